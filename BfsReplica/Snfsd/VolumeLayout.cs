@@ -1,0 +1,35 @@
+namespace BfsReplica.Snfsd;
+
+/// <summary>
+/// Where things are in a region: the first pages of its parts. It follows from the region's size alone.
+/// </summary>
+internal readonly record struct VolumeLayout(long Pages, uint InodeCount, uint InodeBitmapPage, uint BlockBitmapPage,
+    uint InodeTablePage, uint DataPage)
+{
+    /// <summary>The page of the orphan lists, one head for each client.</summary>
+    public const int OrphanPage = 1;
+
+    private const int BitsPerPage = Volume.BlockBytes * 8;
+    private const long RegionBytesPerInode = 8 * 1024;
+
+    public static VolumeLayout For(long regionBytes)
+    {
+        long pages = regionBytes / Volume.BlockBytes;
+        uint inodes = (uint)Math.Clamp(regionBytes / RegionBytesPerInode, 64, 1 << 30);
+        uint inodeBitmap = OrphanPage + 1;
+        uint blockBitmap = inodeBitmap + ((inodes + 1 + BitsPerPage - 1) / BitsPerPage);
+        uint table = blockBitmap + (uint)((pages + BitsPerPage - 1) / BitsPerPage);
+        uint data = table
+            + (uint)((((long)(inodes + 1) * Inode.SizeBytes) + Volume.BlockBytes - 1) / Volume.BlockBytes);
+        return new VolumeLayout(pages, inodes, inodeBitmap, blockBitmap, table, data);
+    }
+
+    /// <summary>Whether the region has room for the parts and at least one block.</summary>
+    public bool Fits => DataPage < Pages;
+
+    /// <summary>Blocks that the region has room for; their numbers of 32 bits suffice for 16 TiB.</summary>
+    public uint BlockCount => (uint)Math.Clamp(Pages - DataPage, 0, uint.MaxValue - 1);
+
+    /// <summary>Whether a number is that of a block.</summary>
+    public bool HasBlock(uint number) => number >= 1 && number <= BlockCount;
+}
