@@ -8,56 +8,56 @@ namespace BfsReplica.Snfsd;
 /// <param name="levels">0 for content, else how many levels of pointers start in this block.</param>
 /// <param name="index">Which block of the file it is; for an indirect block, the first one below it.</param>
 /// <returns>Whether to read what an indirect block points to.</returns>
-internal delegate bool MapVisitor(uint block, int levels, long index);
+internal delegate bool MapVisitor(long block, int levels, long index);
 
 /// <summary>
-/// Where a file's blocks are: 12 direct pointers in the inode, then trees of indirect blocks of 1024 pointers with one,
-/// two and three levels. A zero pointer is a hole. A sequential gigabyte costs one pointer per block; a byte at a
-/// terabyte costs three indirect blocks.
+/// Where a file's blocks are: 12 direct pointers in the inode, then trees of indirect blocks with one, two and three
+/// levels. A zero pointer is a hole. A sequential gigabyte costs one pointer per block; a byte at a terabyte costs
+/// three indirect blocks. Narrow pointers are a word of 32 bits, 1024 to a block. Wide ones are two, and nine trees of
+/// three levels make up for that.
 /// </summary>
-internal sealed class BlockMap(Volume volume)
+internal sealed class BlockMap(Volume volume, Reach reach)
 {
     public const int DirectCount = FileRules.DirectBlocks;
-    public const int PointerCount = DirectCount + 3;
-    private const int Fanout = Volume.BlockBytes / sizeof(uint);
-    private const int FanoutBits = 10;
+    public const int MostRootWords = 2 * WideRoots;
+    private const int NarrowRoots = DirectCount + 3;
+    private const int WideRoots = DirectCount + 2 + 9;
 
     /// <summary>Most indirect blocks that one new data block can need.</summary>
     public const int MaxIndirect = 3;
 
-    /// <summary>Blocks that a file can have.</summary>
-    public const long MaxBlocks = DirectCount + Fanout + ((long)Fanout * Fanout) + ((long)Fanout * Fanout * Fanout);
+    /// <summary>Blocks that a file can have: what a narrow map spans.</summary>
+    public const long MaxBlocks = DirectCount + (1L << 10) + (1L << 20) + (1L << 30);
+
+    public Reach Reach => reach;
+
+    private bool IsWide => reach == Reach.Wide;
+    private int Words => IsWide ? 2 : 1;
+    private int Roots => IsWide ? WideRoots : NarrowRoots;
+    private int FanoutBits => IsWide ? 9 : 10;
+    private int Fanout => 1 << FanoutBits;
 
     /// <summary>The block at an index of the file; zero for a hole.</summary>
-    public uint Find(in Inode inode, long index)
+    public long Find(in Inode inode, long index)
     {
-        if (index < DirectCount)
+        (int root, long within) = Locate(index);
+        long block = Get(inode.Map, root);
+        for (int levels = LevelsOf(root); levels > 0 && block != 0; levels--)
         {
-            return inode.Map[(int)index];
-        }
-        (int root, int levels, long within) = Locate(index);
-        uint block = inode.Map[root];
-        for (int level = levels - 1; level >= 0 && block != 0; level--)
-        {
-            block = Pointers(block)[(int)(within >> (level * FanoutBits)) & (Fanout - 1)];
+            block = Get(Pointers(block), SlotOf(within, levels));
         }
         return block;
     }
 
     /// <summary>How many blocks it takes exactly that there are no holes in a range of a file's blocks.</summary>
-    public long CountMissing(in Pointers map, long first, long last)
+    public long CountMissing(in MapRoots map, long first, long last)
     {
         long missing = 0;
         for (long i = first; i <= last; i++)
         {
-            if (i < DirectCount)
-            {
-                missing += map[(int)i] == 0 ? 1 : 0;
-                continue;
-            }
-            (int root, int levels, long within) = Locate(i);
-            uint block = map[root];
-            for (int level = levels; level > 0; level--)
+            (int root, long within) = Locate(i);
+            long block = Get(map, root);
+            for (int level = LevelsOf(root); level > 0; level--)
             {
                 if (block == 0)
                 {
@@ -65,7 +65,7 @@ internal sealed class BlockMap(Volume volume)
                     missing += i == first || within % SpanOf(level) == 0 ? 1 : 0;
                     continue;
                 }
-                block = Pointers(block)[(int)(within >> ((level - 1) * FanoutBits)) & (Fanout - 1)];
+                block = Get(Pointers(block), SlotOf(within, level));
             }
             missing += block == 0 ? 1 : 0;
         }
@@ -77,25 +77,20 @@ internal sealed class BlockMap(Volume volume)
     /// as far as it returns.</param>
     public long Seek(in Inode inode, long first, SeekTarget target, ref int most)
     {
-        long start = 0;
-        for (int i = 0; i < PointerCount; i++)
+        for (int root = Locate(Math.Min(first, MaxBlocks)).Root; root < Roots; root++)
         {
-            int levels = Math.Max(0, i - DirectCount + 1);
-            if (first < start + SpanOf(levels))
+            (int levels, long start) = (LevelsOf(root), StartOf(root));
+            long within = SeekTree(Get(inode.Map, root), levels, Math.Max(0, first - start), target, ref most);
+            if (within < SpanOf(levels))
             {
-                long within = SeekTree(inode.Map[i], levels, Math.Max(0, first - start), target, ref most);
-                if (within < SpanOf(levels))
-                {
-                    return start + within;
-                }
+                return start + within;
             }
-            start += SpanOf(levels);
         }
         return MaxBlocks;
     }
 
     /// <returns>As many blocks as the tree spans if it has none.</returns>
-    private long SeekTree(uint block, int levels, long first, SeekTarget target, ref int most)
+    private long SeekTree(long block, int levels, long first, SeekTarget target, ref int most)
     {
         if (block == 0 || levels == 0)
         {
@@ -110,7 +105,7 @@ internal sealed class BlockMap(Volume volume)
         for (int i = (int)(first / childSpan); i < Fanout; i++)
         {
             long start = i * childSpan;
-            long within = SeekTree(children[i], levels - 1, Math.Max(0, first - start), target, ref most);
+            long within = SeekTree(Get(children, i), levels - 1, Math.Max(0, first - start), target, ref most);
             if (within < childSpan)
             {
                 return start + within;
@@ -123,22 +118,23 @@ internal sealed class BlockMap(Volume volume)
     /// The block at an index, allocated if there was a hole; a new one is cleared unless the caller overwrites all of
     /// it.
     /// </summary>
-    public uint FindOrAdd(ref Inode inode, long index, bool clear)
+    public long FindOrAdd(ref Inode inode, long index, bool clear)
     {
-        if (index < DirectCount)
+        (int root, long within) = Locate(index);
+        int levels = LevelsOf(root);
+        long block = Get(inode.Map, root);
+        if (block == 0)
         {
-            return Follow(ref inode.Map[(int)index], ref inode, clear);
+            block = NewBlock(ref inode, clear || levels > 0);
+            Set(inode.Map, root, block);
         }
-        (int root, int levels, long within) = Locate(index);
-        uint block = Follow(ref inode.Map[root], ref inode, clear: true);
-        for (int level = levels - 1; level >= 0; level--)
+        for (; levels > 0; levels--)
         {
-            int slot = (int)(within >> (level * FanoutBits)) & (Fanout - 1);
-            uint next = Pointers(block)[slot];
+            long next = Get(Pointers(block), SlotOf(within, levels));
             if (next == 0)
             {
-                Follow(ref next, ref inode, clear || level > 0);
-                ChangePointers(block)[slot] = next;
+                next = NewBlock(ref inode, clear || levels > 1);
+                Set(ChangePointers(block), SlotOf(within, levels), next);
             }
             block = next;
         }
@@ -148,59 +144,42 @@ internal sealed class BlockMap(Volume volume)
     /// <summary>Makes a hole of the block at an index. Indirect blocks stay.</summary>
     public void Remove(ref Inode inode, long index)
     {
-        uint block = Find(inode, index);
-        if (block == 0)
+        (int slot, long within) = Locate(index);
+        long parent = 0, block = Get(inode.Map, slot);
+        for (int levels = LevelsOf(slot); levels > 0 && block != 0; levels--)
         {
-            return;
+            (parent, slot) = (block, SlotOf(within, levels));
+            block = Get(Pointers(parent), slot);
         }
-        if (index < DirectCount)
+        if (block != 0)
         {
-            inode.Map[(int)index] = 0;
+            Set(parent == 0 ? inode.Map : ChangePointers(parent), slot, 0);
+            volume.FreeBlock(block);
+            inode.Blocks--;
         }
-        else
-        {
-            (int root, int levels, long within) = Locate(index);
-            uint parent = inode.Map[root];
-            for (int level = levels - 1; level > 0; level--)
-            {
-                parent = Pointers(parent)[(int)(within >> (level * FanoutBits)) & (Fanout - 1)];
-            }
-            ChangePointers(parent)[(int)within & (Fanout - 1)] = 0;
-        }
-        volume.FreeBlock(block);
-        inode.Blocks--;
     }
 
-    private uint Follow(ref uint pointer, ref Inode inode, bool clear)
+    private long NewBlock(ref Inode inode, bool clear)
     {
-        if (pointer == 0)
+        long block = volume.Zones.Take(reach);
+        inode.Blocks++;
+        if (clear)
         {
-            pointer = volume.AllocateBlock();
-            inode.Blocks++;
-            if (clear)
-            {
-                volume.ClearBlock(pointer);
-            }
+            volume.ClearBlock(block);
         }
-        return pointer;
+        return block;
     }
 
     /// <summary>Frees every block from an index on, and indirect blocks that become empty.</summary>
     /// <param name="most">How many may be freed now; less by those that were.</param>
     /// <returns>Whether none is left.</returns>
-    public bool FreeFrom(ref Pointers map, long first, ref int most)
+    public bool FreeFrom(ref MapRoots map, long first, ref int most)
     {
-        for (int i = 0; i < PointerCount; i++)
+        for (int i = 0; i < Roots; i++)
         {
-            int place = InOrder(i, 0, PointerCount);
-            int levels = Math.Max(0, place - DirectCount + 1);
-            long start = Math.Min(place, DirectCount);
-            for (int below = 1; below < levels; below++)
-            {
-                start += SpanOf(below);
-            }
-            if (map[place] != 0 && first < start + SpanOf(levels)
-                && !FreeTree(ref map[place], levels, Math.Max(0, first - start), ref most))
+            int root = InOrder(i, 0, Roots);
+            if (Get(map, root) != 0 && first < StartOf(root + 1)
+                && !FreeTree(map, root, LevelsOf(root), Math.Max(0, first - StartOf(root)), ref most))
             {
                 return false;
             }
@@ -208,25 +187,25 @@ internal sealed class BlockMap(Volume volume)
         return true;
     }
 
-    private bool FreeTree(ref uint pointer, int levels, long first, ref int most)
+    private bool FreeTree(Span<uint> pointers, int slot, int levels, long first, ref int most)
     {
         if (levels == 0)
         {
-            return Free(ref pointer, ref most);
+            return Free(pointers, slot, ref most);
         }
-        long childSpan = SpanOf(levels - 1);
+        long pointer = Get(pointers, slot), childSpan = SpanOf(levels - 1);
         int firstChild = (int)(first / childSpan);
-        Span<uint> children = stackalloc uint[Fanout];
+        Span<uint> children = stackalloc uint[Fanout * Words];
         Pointers(pointer).CopyTo(children);
         (int next, int end) = (firstChild, Fanout);
         bool isDone = true;
-        while (isDone && Find(children[next..end]) is >= 0 and var found)
+        while (isDone && Find(children[(next * Words)..(end * Words)]) is >= 0 and var found)
         {
-            int i = next + found;
+            int i = next + (found / Words);
             (next, end) = volume.Version > 0 ? (i + 1, end) : (next, i);
-            isDone = FreeTree(ref children[i], levels - 1, i == firstChild ? first % childSpan : 0, ref most);
+            isDone = FreeTree(children, i, levels - 1, i == firstChild ? first % childSpan : 0, ref most);
         }
-        if (isDone && first == 0 && Free(ref pointer, ref most))
+        if (isDone && first == 0 && Free(pointers, slot, ref most))
         {
             // Nobody has to write into a block that is no more.
             return true;
@@ -238,7 +217,7 @@ internal sealed class BlockMap(Volume volume)
         return isDone && first > 0;
     }
 
-    /// <summary>The child that is freed first, see <see cref="InOrder"/>.</summary>
+    /// <summary>A word of the child that is freed first, see <see cref="InOrder"/>.</summary>
     private int Find(ReadOnlySpan<uint> children) =>
         volume.Version > 0 ? children.IndexOfAnyExcept(0u) : children.LastIndexOfAnyExcept(0u);
 
@@ -248,18 +227,15 @@ internal sealed class BlockMap(Volume volume)
     /// </summary>
     private int InOrder(int index, int first, int end) => volume.Version > 0 ? index : first + end - 1 - index;
 
-    private bool Free(ref uint pointer, ref int most)
+    private bool Free(Span<uint> pointers, int slot, ref int most)
     {
-        if (pointer != 0)
+        if (most == 0)
         {
-            if (most == 0)
-            {
-                return false;
-            }
-            volume.FreeBlock(pointer);
-            pointer = 0;
-            most--;
+            return false;
         }
+        volume.FreeBlock(Get(pointers, slot));
+        Set(pointers, slot, 0);
+        most--;
         return true;
     }
 
@@ -268,35 +244,25 @@ internal sealed class BlockMap(Volume volume)
     /// twice then: this takes up to <see cref="MaxIndirect"/> new blocks.
     /// </summary>
     /// <returns>How many it took.</returns>
-    public uint Cut(ref Pointers map, long first, ref Pointers tail)
+    public uint Cut(ref MapRoots map, long first, ref MapRoots tail)
     {
-        for (int i = (int)Math.Min(first, DirectCount); i < DirectCount; i++)
-        {
-            (tail[i], map[i]) = (map[i], 0);
-        }
         uint taken = 0;
-        long start = DirectCount;
-        for (int levels = 1; levels <= 3; levels++)
+        for (int root = Locate(first).Root; root < Roots; root++)
         {
-            if (first < start + SpanOf(levels))
-            {
-                int root = DirectCount + levels - 1;
-                tail[root] = CutTree(ref map[root], levels, Math.Max(0, first - start), ref taken);
-            }
-            start += SpanOf(levels);
+            Set(tail, root, CutTree(map, root, LevelsOf(root), Math.Max(0, first - StartOf(root)), ref taken));
         }
         return taken;
     }
 
-    private uint CutTree(ref uint pointer, int levels, long first, ref uint taken)
+    private long CutTree(Span<uint> pointers, int slot, int levels, long first, ref uint taken)
     {
-        uint tail = pointer;
+        long pointer = Get(pointers, slot);
         if (first == 0 || pointer == 0)
         {
-            pointer = 0;
-            return tail;
+            Set(pointers, slot, 0);
+            return pointer;
         }
-        tail = volume.AllocateBlock();
+        long tail = volume.Zones.Take(reach);
         taken++;
         Span<uint> from = ChangePointers(pointer), to = ChangePointers(tail);
         to.Clear();
@@ -304,27 +270,27 @@ internal sealed class BlockMap(Volume volume)
         int child = (int)(first / childSpan);
         if (first % childSpan > 0)
         {
-            to[child] = CutTree(ref from[child], levels - 1, first % childSpan, ref taken);
+            Set(to, child, CutTree(from, child, levels - 1, first % childSpan, ref taken));
             child++;
         }
-        from[child..].CopyTo(to[child..]);
-        from[child..].Clear();
+        from[(child * Words)..].CopyTo(to[(child * Words)..]);
+        from[(child * Words)..].Clear();
         return tail;
     }
 
     /// <summary>Calls back for every block that a map names, indirect ones included (for checks).</summary>
-    public void Visit(in Pointers map, MapVisitor visitor)
+    public void Visit(in MapRoots map, MapVisitor visitor)
     {
-        long index = 0;
-        for (int i = 0; i < PointerCount; i++)
+        for (int root = 0; root < Roots; root++)
         {
-            int levels = Math.Max(0, i - DirectCount + 1);
-            VisitTree(map[i], levels, index, visitor);
-            index += SpanOf(levels);
+            VisitTree(Get(map, root), LevelsOf(root), StartOf(root), visitor);
         }
     }
 
-    private void VisitTree(uint block, int levels, long index, MapVisitor visitor)
+    /// <summary>The pointers of an indirect block (for checks).</summary>
+    public IEnumerable<long> Below(long block) => Enumerable.Range(0, Fanout).Select(i => Get(Pointers(block), i));
+
+    private void VisitTree(long block, int levels, long index, MapVisitor visitor)
     {
         if (block == 0 || !visitor(block, levels, index))
         {
@@ -332,27 +298,46 @@ internal sealed class BlockMap(Volume volume)
         }
         for (int i = 0; levels > 0 && i < Fanout; i++)
         {
-            VisitTree(Pointers(block)[i], levels - 1, index + (i * SpanOf(levels - 1)), visitor);
+            VisitTree(Get(Pointers(block), i), levels - 1, index + (i * SpanOf(levels - 1)), visitor);
         }
     }
 
     /// <summary>Blocks of the file that are reached through a pointer to so many levels.</summary>
-    private static long SpanOf(int levels) => 1L << (levels * FanoutBits);
+    private long SpanOf(int levels) => 1L << (levels * FanoutBits);
 
-    private static (int Root, int Levels, long Within) Locate(long index)
+    private int SlotOf(long within, int levels) => (int)(within >> ((levels - 1) * FanoutBits)) & (Fanout - 1);
+
+    private static int LevelsOf(int root) => Math.Clamp(root - DirectCount + 1, 0, MaxIndirect);
+
+    /// <summary>The first block of the file that is reached through a pointer in the inode.</summary>
+    private long StartOf(int root) => root <= DirectCount ? root : StartOf(root - 1) + SpanOf(LevelsOf(root - 1));
+
+    private (int Root, long Within) Locate(long index)
     {
-        index -= DirectCount;
-        if (index < Fanout)
+        int root = (int)Math.Min(index, DirectCount);
+        for (index -= root; index >= SpanOf(LevelsOf(root)); root++)
         {
-            return (DirectCount, 1, index);
+            index -= SpanOf(LevelsOf(root));
         }
-        index -= Fanout;
-        return index < (long)Fanout * Fanout
-            ? (DirectCount + 1, 2, index)
-            : (DirectCount + 2, 3, index - ((long)Fanout * Fanout));
+        return (root, index);
     }
 
-    private ReadOnlySpan<uint> Pointers(uint block) => MemoryMarshal.Cast<byte, uint>(volume.Block(block));
+    private long Get(ReadOnlySpan<uint> pointers, int slot) =>
+        IsWide ? Halves.Join(pointers[(2 * slot) + 1], pointers[2 * slot]) : pointers[slot];
 
-    private Span<uint> ChangePointers(uint block) => MemoryMarshal.Cast<byte, uint>(volume.ChangeBlock(block));
+    private void Set(Span<uint> pointers, int slot, long block)
+    {
+        if (IsWide)
+        {
+            (pointers[(2 * slot) + 1], pointers[2 * slot]) = Halves.Of(block);
+        }
+        else
+        {
+            pointers[slot] = checked((uint)block);
+        }
+    }
+
+    private ReadOnlySpan<uint> Pointers(long block) => MemoryMarshal.Cast<byte, uint>(volume.Block(block));
+
+    private Span<uint> ChangePointers(long block) => MemoryMarshal.Cast<byte, uint>(volume.ChangeBlock(block));
 }

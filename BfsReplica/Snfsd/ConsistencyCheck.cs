@@ -16,7 +16,7 @@ public static class ConsistencyCheck
     {
         private readonly Volume _volume = service.Volume;
         private readonly List<string> _problems = [];
-        private readonly HashSet<uint> _blocks = [];
+        private readonly HashSet<long> _blocks = [];
 
         // Blocks that wait to be freed and that a file still counts.
         private readonly Dictionary<uint, uint> _lost = [];
@@ -42,7 +42,7 @@ public static class ConsistencyCheck
             for (uint number = 1; number <= _volume.Super.InodeCount; number++)
             {
                 ref readonly Inode inode = ref _volume.GetInode(number);
-                bool marked = _volume.InodeUsed(number);
+                bool marked = _volume.InodeUsed(number) && number <= _volume.LastInode;
                 if (marked != (inode.Mode != 0))
                 {
                     _problems.Add($"inode {number} is {(marked ? "marked used but free" : "used but marked free")}");
@@ -56,25 +56,32 @@ public static class ConsistencyCheck
             Compare("free inodes", _volume.Super.InodesFree, _volume.Super.InodeCount - used);
         }
 
-        private bool Reference(string what, uint block)
+        private bool Reference(string what, long block, Reach reach = Reach.Narrow)
         {
-            if (block - 1 < _volume.Super.BlockCount && _blocks.Add(block))
+            if (block > 0 && block <= _volume.Zones.Blocks && _volume.Zones.Of(block) < (int)reach
+                && _blocks.Add(block))
             {
                 return true;
             }
-            _problems.Add($"{what} refers to block {block}, which is taken or beyond the end");
+            _problems.Add($"{what} refers to block {block}, which is taken or out of reach");
             return false;
+        }
+
+        private void Reference(string what, in MapRoots roots, InodeFlags flags)
+        {
+            BlockMap map = _volume.MapOf(flags);
+            map.Visit(roots, (block, _, _) => Reference(what, block, map.Reach));
         }
 
         private void CheckRemains()
         {
             const string what = "what waits to be freed";
-            uint uncounted = 0;
-            for (uint at = _volume.Super.FirstRemains; at != 0 && Reference(what, at);)
+            long uncounted = 0;
+            for (long at = _volume.Super.FirstRemains; at != 0 && Reference(what, at, Reach.Wide);)
             {
                 int before = _blocks.Count - 1;
                 Remains remains = _volume.GetRemains(at);
-                service.Map.Visit(remains.Map, (block, _, _) => Reference(what, block));
+                Reference(what, remains.Map, remains.Flags);
                 uint blocks = (uint)(_blocks.Count - before);
                 if (_volume.IsCountedByOwner(remains))
                 {
@@ -107,12 +114,13 @@ public static class ConsistencyCheck
             int before = _blocks.Count;
             if (inode.IsDirectory)
             {
-                service.Directories.VisitBlocks(inode, (block, _, _) => Reference($"inode {number}", block));
+                service.Directories.VisitBlocks(inode,
+                    (block, _, level) => Reference($"inode {number}", block, level > 0 ? Reach.Near : Reach.Narrow));
                 CheckNames(number, inode);
             }
             else if (!inode.IsInline)
             {
-                service.Map.Visit(inode.Map, (block, _, _) => Reference($"inode {number}", block));
+                Reference($"inode {number}", inode.Map, inode.Flags);
                 CheckTail(number, inode);
             }
             Compare($"blocks of inode {number}", inode.Blocks, (uint)(_blocks.Count - before)
@@ -122,7 +130,8 @@ public static class ConsistencyCheck
         private void CheckTail(uint number, in Inode inode)
         {
             int within = (int)(inode.Size % Volume.BlockBytes);
-            uint last = within == 0 ? 0 : service.Map.Find(inode, (long)(inode.Size / Volume.BlockBytes));
+            long last = within == 0 ? 0
+                : _volume.MapOf(inode.Flags).Find(inode, (long)(inode.Size / Volume.BlockBytes));
             if (last != 0 && _volume.Block(last)[within..].ContainsAnyExcept((byte)0))
             {
                 _problems.Add($"inode {number} has bytes beyond its end");
@@ -197,8 +206,8 @@ public static class ConsistencyCheck
                     previous = at;
                 }
             }
-            CheckKept("unclaimed", _volume.Super.Unclaimed, listed);
-            CheckKept("claimed", _volume.Super.Claimed, listed);
+            CheckKept("unclaimed", _volume.Super.Unclaimed, _volume.Super.UnclaimedBlocks, listed);
+            CheckKept("claimed", _volume.Super.Claimed, _volume.Super.ClaimedBlocks, listed);
             for (uint number = 1; number <= _volume.Super.InodeCount; number++)
             {
                 ref readonly Inode inode = ref _volume.GetInode(number);
@@ -209,9 +218,10 @@ public static class ConsistencyCheck
             }
         }
 
-        private void CheckKept(string which, in KeptFiles kept, HashSet<uint> listed)
+        private void CheckKept(string which, in KeptFiles kept, long keptBlocks, HashSet<uint> listed)
         {
-            uint previous = 0, inodes = 0, blocks = 0;
+            uint previous = 0, inodes = 0;
+            long blocks = 0;
             for (uint at = kept.First; at != 0 && listed.Add(at); at = _volume.GetInode(at).OrphanNext)
             {
                 ref readonly Inode inode = ref _volume.GetInode(at);
@@ -225,7 +235,7 @@ public static class ConsistencyCheck
             }
             Compare($"the last {which} file", kept.Last, previous);
             Compare($"{which} files", kept.Inodes, inodes);
-            Compare($"blocks of {which} files", kept.Blocks, blocks);
+            Compare($"blocks of {which} files", keptBlocks, blocks);
         }
 
         /// <summary>Counts all anew, and looks whether everything is in the tree of its directory.</summary>
@@ -233,14 +243,15 @@ public static class ConsistencyCheck
         {
             ref readonly Superblock super = ref _volume.Super;
             int before = _blocks.Count;
-            service.Map.Visit(super.LimitsFile.Map, (block, _, _) => Reference("the table of limits", block));
+            Reference("the table of limits", super.LimitsFile.Map, super.LimitsFile.Flags);
             Compare("blocks of the table of limits", super.LimitsFile.Blocks, (uint)(_blocks.Count - before));
             uint limits = 0;
             for (ulong at = service.Quotas.Next(0); at != ulong.MaxValue; at = service.Quotas.Next(at + 1))
             {
                 ref readonly Quota quota = ref service.Quotas.Get(at);
                 limits += quota.IsLimited ? 1u : 0;
-                uint inodes = 0, blocks = 0;
+                uint inodes = 0;
+                long blocks = 0;
                 for (uint number = 1; number <= super.InodeCount; number++)
                 {
                     ref readonly Inode inode = ref _volume.GetInode(number);
@@ -275,18 +286,21 @@ public static class ConsistencyCheck
 
         private void CheckBlocks()
         {
-            uint used = 0;
-            for (uint block = 1; block <= _volume.Super.BlockCount; block++)
+            var free = new long[_volume.Zones.Count];
+            for (long block = 1; block <= _volume.Zones.Blocks; block++)
             {
-                bool marked = _volume.BlockUsed(block);
-                used += marked ? 1u : 0;
+                bool marked = _volume.Zones.IsUsed(block);
+                free[_volume.Zones.Of(block)] += marked ? 0 : 1;
                 if (marked != _blocks.Contains(block))
                 {
                     _problems.Add($"block {block} is "
                         + $"{(marked ? "marked used but belongs to nothing" : "in use but marked free")}");
                 }
             }
-            Compare("free blocks", _volume.Super.BlocksFree, _volume.Super.BlockCount - used);
+            for (int zone = 0; zone < free.Length; zone++)
+            {
+                Compare($"free blocks of zone {zone}", _volume.Super.GetZone(zone).Free, free[zone]);
+            }
         }
 
         private void CheckDelegation()
@@ -298,7 +312,7 @@ public static class ConsistencyCheck
             }
         }
 
-        private void Compare(string what, uint actual, uint expected)
+        private void Compare(string what, long actual, long expected)
         {
             if (actual != expected)
             {

@@ -128,7 +128,7 @@ internal sealed class Directory(Volume volume)
                 InsertInto(volume.ChangeBlock(directory.Map[0]), key, name, inode, ref directory);
                 return true;
             }
-            directory.Map[0] = NewIndex(directory.Map[0], ref directory);
+            directory.Map[0] = NewIndex(BringNear(directory.Map[0], ref directory), ref directory);
             directory.Flags |= InodeFlags.Indexed;
         }
         return AddIndexed(ref directory, key, name, inode);
@@ -170,6 +170,19 @@ internal sealed class Directory(Volume volume)
         content.Clear();
         directory.Flags &= ~InodeFlags.Inline;
         directory.Map[0] = block;
+    }
+
+    /// <summary>Before version 5 a directory's only leaf may have got a block that no index can point to.</summary>
+    private uint BringNear(uint leaf, ref Inode directory)
+    {
+        if (volume.Zones.Of(leaf) == 0)
+        {
+            return leaf;
+        }
+        uint near = NewBlock(ref directory);
+        volume.Block(leaf).CopyTo(volume.ChangeBlock(near));
+        FreeBlock(leaf, ref directory);
+        return near;
     }
 
     private uint NewBlock(ref Inode directory)

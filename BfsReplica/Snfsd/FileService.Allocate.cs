@@ -52,7 +52,7 @@ public sealed partial class FileService
         LeaveInode(ref inode);
         for (ulong at = offset / Volume.BlockBytes; at * Volume.BlockBytes < end; at++)
         {
-            _map.FindOrAdd(ref inode, (long)at, clear: true);
+            MapOf(inode).FindOrAdd(ref inode, (long)at, clear: true);
         }
     }
 
@@ -71,11 +71,11 @@ public sealed partial class FileService
             int length = (int)Math.Min((ulong)(Volume.BlockBytes - within), end - offset);
             // Nothing of the file is behind its end.
             bool isWhole = within == 0 && (length == Volume.BlockBytes || end == inode.Size);
-            if (_map.Find(inode, (long)(offset / Volume.BlockBytes)) is > 0 and var block)
+            if (MapOf(inode).Find(inode, (long)(offset / Volume.BlockBytes)) is > 0 and var block)
             {
                 if (isWhole)
                 {
-                    _map.Remove(ref inode, (long)(offset / Volume.BlockBytes));
+                    MapOf(inode).Remove(ref inode, (long)(offset / Volume.BlockBytes));
                 }
                 else
                 {

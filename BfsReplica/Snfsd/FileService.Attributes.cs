@@ -105,7 +105,7 @@ public sealed partial class FileService
         : size > MaxFileBytes ? Errno.EFBIG
         // A short file that grows leaves its inode: that takes a block.
         : inode.IsInline && size > Inode.InlineBytes && inode.Size > 0
-            && !HasBlocks(1 + BlockMap.MaxIndirect, caller) ? Errno.ENOSPC
+            && !HasBlocksFor(inode, 1 + BlockMap.MaxIndirect, caller) ? Errno.ENOSPC
         : inode.IsInline && size > Inode.InlineBytes && inode.Size > 0
             && !IsWithinQuotas(inode.Uid, inode.Tree, 0, 1, caller) ? Errno.EDQUOT
         : Errno.Ok;

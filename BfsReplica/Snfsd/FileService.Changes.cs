@@ -50,7 +50,7 @@ public sealed partial class FileService
             BfsAssert.That(body.Remaining >= MaxChangeBytes);
             WriteResult(change, restsOnNanos, context, ref body);
         }
-        start.U64(_volume.BlocksAvailable);
+        start.I64(_volume.BlocksPromised);
         _volume.ChangeSuper().DelegatedChanges += HasDelegation(caller) ? count : 0;
         return Errno.Ok;
     }

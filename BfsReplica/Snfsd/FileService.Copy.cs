@@ -73,6 +73,6 @@ public sealed partial class FileService
 
     /// <param name="count">Of bytes, at most as many as a block has: they lie in one or two.</param>
     private bool IsHole(in Inode inode, ulong offset, int count) => !inode.IsInline
-        && _map.Find(inode, (long)(offset / Volume.BlockBytes)) == 0
-        && _map.Find(inode, (long)((offset + (ulong)count - 1) / Volume.BlockBytes)) == 0;
+        && MapOf(inode).Find(inode, (long)(offset / Volume.BlockBytes)) == 0
+        && MapOf(inode).Find(inode, (long)((offset + (ulong)count - 1) / Volume.BlockBytes)) == 0;
 }

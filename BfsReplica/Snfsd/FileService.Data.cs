@@ -84,7 +84,7 @@ public sealed partial class FileService
         {
             int within = (int)(offset % Volume.BlockBytes);
             int length = Math.Min(Volume.BlockBytes - within, destination.Length);
-            uint block = _map.Find(inode, (long)(offset / Volume.BlockBytes));
+            long block = MapOf(inode).Find(inode, (long)(offset / Volume.BlockBytes));
             if (length == Volume.BlockBytes && pages is not null)
             {
                 PlaceBlock(pages, resultOffset, block);
@@ -103,7 +103,7 @@ public sealed partial class FileService
         }
     }
 
-    private void PlaceBlock(ResultPages pages, int resultOffset, uint block)
+    private void PlaceBlock(ResultPages pages, int resultOffset, long block)
     {
         if (block == 0)
         {
@@ -223,7 +223,7 @@ public sealed partial class FileService
         {
             return Errno.EFBIG;
         }
-        return !HasBlocks(NewBlocksFor(inode, offset, length), caller) ? Errno.ENOSPC
+        return !HasBlocksFor(inode, NewBlocksFor(inode, offset, length), caller) ? Errno.ENOSPC
             : _quotas.IsUsed && !IsWithinQuotas(inode.Uid, inode.Tree, 0, MissingFor(inode, offset, length), caller)
                 ? Errno.EDQUOT
             : Errno.Ok;
@@ -239,8 +239,8 @@ public sealed partial class FileService
         }
         (long first, long last) = ((long)(offset / Volume.BlockBytes), (long)((end - 1) / Volume.BlockBytes));
         // A short file's own content moves to the first block.
-        return !inode.IsInline ? _map.CountMissing(inode.Map, first, last)
-            : _map.CountMissing(default, first, last) + (inode.Size > 0 && first > 0 ? 1 : 0);
+        return !inode.IsInline ? MapOf(inode).CountMissing(inode.Map, first, last)
+            : MapOf(inode).CountMissing(default, first, last) + (inode.Size > 0 && first > 0 ? 1 : 0);
     }
 
     /// <summary>At least as many blocks as a write can need, so that it is done whole or not at all.</summary>
@@ -256,7 +256,7 @@ public sealed partial class FileService
         long holes = inode.IsInline ? last - first + 1 : 0;
         for (long i = first; i <= last && !inode.IsInline; i++)
         {
-            holes += _map.Find(inode, i) == 0 ? 1 : 0;
+            holes += MapOf(inode).Find(inode, i) == 0 ? 1 : 0;
         }
         // The range may cross into a new indirect block; a short file's own content moves to a block too.
         return holes == 0 ? 0 : holes + (2 * BlockMap.MaxIndirect) + 1;
@@ -278,7 +278,7 @@ public sealed partial class FileService
         {
             int within = (int)(offset % Volume.BlockBytes);
             int length = Math.Min(Volume.BlockBytes - within, data.Length);
-            uint block = _map.FindOrAdd(ref inode, (long)(offset / Volume.BlockBytes),
+            long block = MapOf(inode).FindOrAdd(ref inode, (long)(offset / Volume.BlockBytes),
                 clear: length < Volume.BlockBytes);
             if (length == Volume.BlockBytes)
             {
@@ -304,10 +304,11 @@ public sealed partial class FileService
         Span<byte> saved = stackalloc byte[Inode.InlineBytes];
         content.CopyTo(saved);
         content.Clear();
+        inode.Flags |= MapOf(inode).Reach == Reach.Wide ? InodeFlags.Wide : 0;
         inode.Flags &= ~InodeFlags.Inline;
         if (inode.Size > 0)
         {
-            saved.CopyTo(_volume.ChangeBlock(_map.FindOrAdd(ref inode, 0, clear: true)));
+            saved.CopyTo(_volume.ChangeBlock(MapOf(inode).FindOrAdd(ref inode, 0, clear: true)));
         }
     }
 
@@ -339,7 +340,7 @@ public sealed partial class FileService
         int within = (int)(size % Volume.BlockBytes);
         if (within > 0)
         {
-            uint block = _map.Find(inode, keep - 1);
+            long block = MapOf(inode).Find(inode, keep - 1);
             if (block != 0)
             {
                 _volume.ChangeBlock(block, within, Volume.BlockBytes - within).Clear();
@@ -356,7 +357,7 @@ public sealed partial class FileService
     {
         if (inode.Blocks == 0 && inode.Size <= Inode.InlineBytes)
         {
-            inode.Flags |= InodeFlags.Inline;
+            inode.Flags = (inode.Flags & ~InodeFlags.Wide) | InodeFlags.Inline;
             Span<byte> content = inode.Content;
             content.Clear();
         }

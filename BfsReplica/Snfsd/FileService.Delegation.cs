@@ -68,7 +68,7 @@ public sealed partial class FileService
         }
         // The holder's changes come later than this.
         body.I64(Math.Max(caller.TimeNanos, super.LastChangeNanos));
-        body.U64(_volume.BlocksAvailable | (_quotas.IsUsed ? FileLimits.HasQuotas : 0));
+        body.U64((ulong)_volume.BlocksPromised | (_quotas.IsUsed ? FileLimits.HasQuotas : 0));
         uint keep = Math.Min(super.InodeCount / 4, UnreservedInodes);
         for (int i = 0; i < count && super.InodesFree > keep; i++)
         {

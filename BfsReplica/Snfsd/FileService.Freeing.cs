@@ -25,6 +25,9 @@ public sealed partial class FileService
     /// </summary>
     private const int MostFreedAtOnce = 128;
 
+    /// <summary>More than any operation needs; on a large drive names may have taken far more of the room.</summary>
+    private const int MostFreedForRoom = 4096;
+
     /// <summary>
     /// What names may take of full disks, bytes, so that files can be made, linked and moved; and what changes may take
     /// that a client had answered before it could know that the disks were full. Hosts keep more than that in reserve.
@@ -72,7 +75,7 @@ public sealed partial class FileService
     /// Whether there is room for so many new blocks; if that takes what waits to be freed, it is freed now.
     /// </summary>
     /// <param name="forName">They are for a directory, which may take more than content.</param>
-    private bool HasBlocks(long needed, scoped in Caller caller, bool forName = false)
+    private bool HasBlocks(long needed, scoped in Caller caller, bool forName = false, Reach reach = Reach.Near)
     {
         if (needed == 0 && caller.Rules > 1)
         {
@@ -82,10 +85,19 @@ public sealed partial class FileService
         {
             return false;
         }
-        needed += Volume.ReservedBlocks + (forName ? 0 : _volume.BlocksForNames);
-        FreeRemains((int)Math.Max(0, needed - _volume.Super.BlocksFree));
-        return _volume.Super.BlocksFree >= needed;
+        long inReach = needed + Volume.ReservedBlocks, inAll = inReach + (forName ? 0 : _volume.BlocksForNames);
+        long Lacking() => Math.Max(inReach - _volume.Zones.FreeIn(reach), inAll - _volume.Zones.FreeIn(Reach.Wide));
+        FreeRemains((int)Math.Clamp(Lacking(), 0, MostFreedForRoom));
+        return Lacking() <= 0;
     }
+
+    /// <summary>
+    /// The same for a file's content. One that is made shorter and longer again faster than its blocks are freed gets
+    /// no more than it can count.
+    /// </summary>
+    private bool HasBlocksFor(in Inode inode, long needed, scoped in Caller caller) =>
+        HasBlocks(needed, caller, reach: MapOf(inode).Reach)
+            && inode.Blocks - inode.Freed + needed + Volume.ReservedBlocks <= uint.MaxValue;
 
     /// <summary>
     /// Whether the replicas' disks can take so many bytes more. If they are full, as much is freed first of what waits,
@@ -111,7 +123,7 @@ public sealed partial class FileService
         // What waits may take a few new blocks.
         int most = _volume.Super.Rules < 2 ? int.MaxValue : Math.Max(_mayFree, 1 + BlockMap.MaxIndirect);
         int left = most;
-        bool isDone = _map.FreeFrom(ref inode.Map, first, ref left);
+        bool isDone = MapOf(inode).FreeFrom(ref inode.Map, first, ref left);
         inode.Blocks -= (uint)(most - left);
         _mayFree = Math.Max(0, _mayFree - (most - left));
         if (!isDone)
@@ -134,12 +146,12 @@ public sealed partial class FileService
     private void Leave(uint number, ref Inode inode, long first)
     {
         ref Superblock super = ref _volume.ChangeSuper();
-        uint block = _volume.AllocateBlock();
+        long block = _volume.Zones.Take(Reach.Wide);
         _volume.ChangeBlock(block).Clear();
         ref Remains remains = ref _volume.ChangeRemains(block);
         inode.Shortened = inode.Shortened != 0 ? inode.Shortened : super.NextGeneration++;
-        (remains.Owner, remains.Shortened) = (number, inode.Shortened);
-        inode.Blocks += 1 + _map.Cut(ref inode.Map, first, ref remains.Map);
+        (remains.Owner, remains.Shortened, remains.Flags) = (number, inode.Shortened, inode.Flags & InodeFlags.Wide);
+        inode.Blocks += 1 + MapOf(inode).Cut(ref inode.Map, first, ref remains.Map);
         (remains.Next, super.FirstRemains) = (super.FirstRemains, block);
     }
 
@@ -151,7 +163,7 @@ public sealed partial class FileService
             ref Remains remains = ref _volume.ChangeRemains(block);
             Remains whose = remains;
             int left = most;
-            if (_map.FreeFrom(ref remains.Map, 0, ref left) && left > 0)
+            if (_volume.MapOf(remains.Flags).FreeFrom(ref remains.Map, 0, ref left) && left > 0)
             {
                 _volume.ChangeSuper().FirstRemains = remains.Next;
                 _volume.FreeBlock(block);

@@ -112,7 +112,7 @@ public sealed partial class FileService
         }
         kept.Last = number;
         kept.Inodes++;
-        kept.Blocks += inode.Blocks;
+        AddKeptBlocks(inode, inode.Blocks);
     }
 
     /// <summary>The list that a kept file is in, or belongs to.</summary>
@@ -126,7 +126,7 @@ public sealed partial class FileService
     {
         ref KeptFiles kept = ref KeptWith(inode);
         kept.Inodes--;
-        kept.Blocks -= inode.Blocks;
+        AddKeptBlocks(inode, -inode.Blocks);
         if (inode.OrphanPrevious == 0)
         {
             kept.First = inode.OrphanNext;
@@ -150,8 +150,19 @@ public sealed partial class FileService
     {
         if (inode.IsKept)
         {
-            ref KeptFiles kept = ref KeptWith(inode);
-            kept.Blocks = kept.Blocks - blocksBefore + inode.Blocks;
+            AddKeptBlocks(inode, (long)inode.Blocks - blocksBefore);
+        }
+    }
+
+    private void AddKeptBlocks(in Inode inode, long blocks)
+    {
+        if ((inode.Flags & InodeFlags.Claimed) != 0)
+        {
+            _volume.ChangeSuper().ClaimedBlocks += blocks;
+        }
+        else
+        {
+            _volume.ChangeSuper().UnclaimedBlocks += blocks;
         }
     }
 
@@ -161,10 +172,10 @@ public sealed partial class FileService
         ref readonly Superblock super = ref _volume.Super;
         for (int i = 0; (super.Unclaimed.First | super.Claimed.First) != 0; i++)
         {
-            bool isShort = super.InodesFree < FewInodes || super.BlocksFree + super.RemainsBlocks
+            bool isShort = super.InodesFree < FewInodes || _volume.Zones.FreeIn(Reach.Wide) + super.RemainsBlocks
                 < Volume.ReservedBlocks + _volume.BlocksForNames + FewBlocks
                 || _volume.SpaceLeft < FewBlocks * Volume.BlockBytes;
-            bool takesTooMuch = super.Claimed.Blocks > super.BlockCount / ClaimedShare
+            bool takesTooMuch = super.ClaimedBlocks > _volume.Zones.Blocks / ClaimedShare
                 || super.Claimed.Inodes > super.InodeCount / ClaimedShare;
             uint over = IsOver(super.Unclaimed.First, isShort, caller) ? super.Unclaimed.First
                 : IsOver(super.Claimed.First, isShort && takesTooMuch, caller) ? super.Claimed.First

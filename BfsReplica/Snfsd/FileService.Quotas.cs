@@ -9,7 +9,11 @@ namespace BfsReplica.Snfsd;
 public sealed partial class FileService
 {
     /// <summary>From here on it is counted what changes, if there are limits.</summary>
-    private void BeginChange() => _volume.Usage = _quotas.IsUsed ? _usage : null;
+    private void BeginChange()
+    {
+        _volume.FollowVersion();
+        _volume.Usage = _quotas.IsUsed ? _usage : null;
+    }
 
     private void EndChange()
     {
@@ -44,7 +48,7 @@ public sealed partial class FileService
             return status;
         }
         ref readonly Quota old = ref _quotas.Get(subject);
-        uint blocks = mostBytes == FileLimits.SameQuota ? old.MaxBlocks : BlocksOf(mostBytes);
+        long blocks = mostBytes == FileLimits.SameQuota ? old.MaxBlocks : BlocksOf(mostBytes);
         uint inodes = mostFiles == FileLimits.SameQuota ? old.MaxInodes : (uint)Math.Min(mostFiles, uint.MaxValue);
         if ((blocks | inodes) == 0)
         {
@@ -68,8 +72,9 @@ public sealed partial class FileService
         return WithAttributes(number, ref body);
     }
 
-    private static uint BlocksOf(ulong bytes) => (uint)Math.Min(
-        (bytes / Volume.BlockBytes) + (bytes % Volume.BlockBytes > 0 ? 1u : 0), uint.MaxValue);
+    private long BlocksOf(ulong bytes) =>
+        Math.Min((long)(bytes / Volume.BlockBytes) + (bytes % Volume.BlockBytes > 0 ? 1 : 0),
+            _volume.Version < 5 ? uint.MaxValue : Quota.MostBlocks);
 
     /// <summary>
     /// The subject of a limited directory, or a free one: none may be in another one, as an inode has one number.

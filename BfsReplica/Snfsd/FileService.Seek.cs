@@ -37,7 +37,8 @@ public sealed partial class FileService
         int most = MostSought;
         // What is in the inode is data.
         ulong found = !inode.IsInline
-            ? (ulong)_map.Seek(inode, (long)(offset / Volume.BlockBytes), target, ref most) * Volume.BlockBytes
+            ? (ulong)MapOf(inode).Seek(inode, (long)(offset / Volume.BlockBytes), target, ref most)
+                * Volume.BlockBytes
             : target == SeekTarget.Data ? offset : inode.Size;
         if (found >= inode.Size && target == SeekTarget.Data)
         {

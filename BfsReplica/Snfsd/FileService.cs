@@ -16,26 +16,26 @@ public sealed partial class FileService(ClusterConfig config) : IService
     private const int StatusBytes = 4;
 
     private Volume _volume = null!;
-    private BlockMap _map = null!;
     private Directory _directories = null!;
     private LockTable _locks = null!;
     private QuotaTable _quotas = null!;
     private QuotaUsage _usage = null!;
 
     internal Volume Volume => _volume;
-    internal BlockMap Map => _map;
     internal Directory Directories => _directories;
     internal QuotaTable Quotas => _quotas;
+
+    /// <inheritdoc cref="VolumeLayout.ZoneBlocks"/>
+    internal long ZoneBlocks { get; init; } = Zone.UsualBlocks;
 
     /// <summary>Formats a blank region.</summary>
     public void Open(StateRegion state)
     {
         BfsAssert.That(config.Clients.Count <= Volume.MaxClients);
-        _volume = new Volume(state, config.OwnerUid, config.OwnerGid);
-        _map = new BlockMap(_volume);
+        _volume = new Volume(state, config.OwnerUid, config.OwnerGid, ZoneBlocks);
         _directories = new Directory(_volume);
         _locks = new LockTable(_volume);
-        _quotas = new QuotaTable(_volume, _map);
+        _quotas = new QuotaTable(_volume, _volume.MapOf(InodeFlags.None));
         _usage = new QuotaUsage(_volume, _quotas);
     }
 
@@ -147,6 +147,8 @@ public sealed partial class FileService(ClusterConfig config) : IService
             _ => Errno.ENOSYS,
         };
 
+    private BlockMap MapOf(in Inode inode) => _volume.MapOf(inode.Flags);
+
     /// <summary>The inode of a handle, if it is still that file.</summary>
     private Errno Resolve(FileHandle handle, out uint number)
     {
@@ -250,9 +252,9 @@ public sealed partial class FileService(ClusterConfig config) : IService
         uint inodesFree = super.InodesFree + super.Unclaimed.Inodes;
         body.U32(Volume.BlockBytes);
         body.U32(FileLimits.MaxNameBytes);
-        body.U64(quota.MaxBlocks > 0 ? quota.MaxBlocks : _volume.BlockCount);
-        body.U64(quota.MaxBlocks > 0 ? quota.BlocksLeft : _volume.BlocksFree);
-        body.U64(quota.MaxBlocks > 0 ? Math.Min(quota.BlocksLeft, _volume.BlocksAvailable) : _volume.BlocksAvailable);
+        body.I64(quota.MaxBlocks > 0 ? quota.MaxBlocks : _volume.BlockCount);
+        body.I64(quota.MaxBlocks > 0 ? quota.BlocksLeft : _volume.BlocksFree);
+        body.I64(quota.MaxBlocks > 0 ? Math.Min(quota.BlocksLeft, _volume.BlocksAvailable) : _volume.BlocksAvailable);
         body.U64(quota.MaxInodes > 0 ? quota.MaxInodes : super.InodeCount);
         body.U64(quota.MaxInodes > 0 ? quota.InodesLeft : inodesFree);
         return Errno.Ok;

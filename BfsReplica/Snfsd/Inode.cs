@@ -35,11 +35,14 @@ internal enum InodeFlags : uint
 
     /// <summary>As <see cref="AttributeFlags.IsAppendOnly"/>.</summary>
     AppendOnly = 256,
+
+    /// <summary>The pointers of its <see cref="BlockMap"/> have 64 bits.</summary>
+    Wide = 512,
 }
 
-/// <summary>The block map in an inode: 12 direct blocks, then one single, double and triple indirect block.</summary>
-[InlineArray(BlockMap.PointerCount)]
-internal struct Pointers
+/// <summary>The pointers with which a <see cref="BlockMap"/> begins; a directory's root is the first word.</summary>
+[InlineArray(BlockMap.MostRootWords)]
+internal struct MapRoots
 {
     private uint _first;
 }
@@ -116,7 +119,7 @@ internal struct Inode
     /// noted then.
     /// </summary>
     [FieldOffset(92)] public uint ChangedBy;
-    [FieldOffset(ContentAt)] public Pointers Map;
+    [FieldOffset(ContentAt)] public MapRoots Map;
     [FieldOffset(ContentAt)] public InlineContent Content;
 
     private const long NanosPerSecond = 1_000_000_000;
@@ -181,7 +184,7 @@ internal struct Inode
             or ModeBits.Regular or ModeBits.Symlink or ModeBits.Socket
         && (Flags & ~(InodeFlags.Inline | InodeFlags.Indexed | InodeFlags.Claimed
             | InodeFlags.Extended | InodeFlags.Unnamed | InodeFlags.AccessList | InodeFlags.DefaultList
-            | InodeFlags.Immutable | InodeFlags.AppendOnly)) == 0
+            | InodeFlags.Immutable | InodeFlags.AppendOnly | InodeFlags.Wide)) == 0
         && (IsDirectory || !IsInline || Size <= InlineBytes)
         && (OrphanOwner == 0 || Nlink == 0);
 }

@@ -54,11 +54,10 @@ public static class PageOwners
         private const int InodesPerPage = Volume.BlockBytes / Inode.SizeBytes;
 
         private readonly VolumeLayout _layout = VolumeLayout.For(region.SizeBytes);
-        private readonly Dictionary<uint, Claim> _claims = [];
-        private readonly HashSet<(uint Block, PageKind Kind, int Level)> _read = [];
+        private readonly Dictionary<long, Claim> _claims = [];
+        private readonly HashSet<(long Block, PageKind Kind, int Level)> _read = [];
         private InodePaths _paths = null!;
         private Volume _volume = null!;
-        private BlockMap _map = null!;
         private Directory _directories = null!;
         private int _unclaimed;
         private uint _current;
@@ -75,7 +74,6 @@ public static class PageOwners
                 return owners;
             }
             _volume = new Volume(region, _layout);
-            _map = new BlockMap(_volume);
             _directories = new Directory(_volume);
             _paths = new InodePaths(_volume, _directories, _layout);
             FindClaims();
@@ -89,7 +87,7 @@ public static class PageOwners
         }
 
         private PageKind KindOf(long page) =>
-            page < 0 || page >= (long)_layout.DataPage + _layout.BlockCount ? PageKind.Outside
+            page < 0 || page >= _layout.DataPage + _layout.BlockCount ? PageKind.Outside
             : page == 0 ? PageKind.Superblock
             : page < _layout.InodeBitmapPage ? PageKind.OrphanLists
             : page < _layout.BlockBitmapPage ? PageKind.InodeBitmap
@@ -97,7 +95,7 @@ public static class PageOwners
             : page < _layout.DataPage ? PageKind.InodeTable
             : PageKind.FreeBlock;
 
-        private uint BlockOn(long page) => (uint)(page - _layout.DataPage) + 1;
+        private long BlockOn(long page) => page - _layout.DataPage + 1;
 
         /// <summary>
         /// Looks through the inodes that are marked used; through the others only if that leaves a used block without
@@ -114,12 +112,12 @@ public static class PageOwners
             }
             FindRemoved();
             FindLocks();
-            _map.Visit(_volume.Super.LimitsFile.Map, (block, levels, _) => OnBlock(block, PageKind.Quotas, null)
-                && levels > 0 && _read.Add((block, PageKind.Quotas, levels)));
+            _volume.MapOf(InodeFlags.None).Visit(_volume.Super.LimitsFile.Map, (block, levels, _) =>
+                OnBlock(block, PageKind.Quotas, null) && levels > 0 && _read.Add((block, PageKind.Quotas, levels)));
             ClaimFor(marked: true);
-            foreach ((uint block, Claim claim) in _claims)
+            foreach ((long block, Claim claim) in _claims)
             {
-                if (!claim.IsFound && _volume.BlockUsed(block))
+                if (!claim.IsFound && _volume.Zones.IsUsed(block))
                 {
                     ClaimFor(marked: false);
                     return;
@@ -129,12 +127,13 @@ public static class PageOwners
 
         private void FindRemoved()
         {
-            bool OnRemoved(uint block, int levels) => OnBlock(block, PageKind.RemovedBlock, null)
+            bool OnRemoved(long block, int levels) => OnBlock(block, PageKind.RemovedBlock, null)
                 && levels > 0 && _read.Add((block, PageKind.RemovedBlock, levels));
             const int list = int.MaxValue;
-            for (uint at = _volume.Super.FirstRemains; OnRemoved(at, list); at = _volume.GetRemains(at).Next)
+            for (long at = _volume.Super.FirstRemains; OnRemoved(at, list); at = _volume.GetRemains(at).Next)
             {
-                _map.Visit(_volume.GetRemains(at).Map, (block, levels, _) => OnRemoved(block, levels));
+                ref readonly Remains remains = ref _volume.GetRemains(at);
+                _volume.MapOf(remains.Flags).Visit(remains.Map, (block, levels, _) => OnRemoved(block, levels));
             }
         }
 
@@ -150,7 +149,7 @@ public static class PageOwners
         {
             MapVisitor onFile = OnFileBlock;
             DirectoryVisitor onDirectory = OnDirectoryBlock;
-            for (uint number = 1; number <= _layout.InodeCount && _unclaimed > 0; number++)
+            for (uint number = 1; number <= _volume.LastInode && _unclaimed > 0; number++)
             {
                 ref readonly Inode inode = ref _volume.GetInode(number);
                 _current = number;
@@ -168,12 +167,12 @@ public static class PageOwners
                 }
                 else if (!inode.IsInline)
                 {
-                    _map.Visit(inode.Map, onFile);
+                    _volume.MapOf(inode.Flags).Visit(inode.Map, onFile);
                 }
             }
         }
 
-        private bool OnFileBlock(uint block, int levels, long index)
+        private bool OnFileBlock(long block, int levels, long index)
         {
             PageKind kind = levels == 0 ? PageKind.FileBlock : PageKind.IndirectBlock;
             return OnBlock(block, kind, index) && levels > 0 && _read.Add((block, kind, levels));
@@ -189,7 +188,7 @@ public static class PageOwners
         /// Of several that refer to a block, which only damage brings about, the lowest inode counts.
         /// </summary>
         /// <returns>Whether there is such a block.</returns>
-        private bool OnBlock(uint block, PageKind kind, long? index)
+        private bool OnBlock(long block, PageKind kind, long? index)
         {
             ref Claim claim = ref CollectionsMarshal.GetValueRefOrNullRef(_claims, block);
             if (!Unsafe.IsNullRef(ref claim) && !claim.IsFound)
@@ -262,7 +261,7 @@ public static class PageOwners
             }
         }
 
-        private PageOwner OwnerOfBlock(long page, uint block)
+        private PageOwner OwnerOfBlock(long page, long block)
         {
             Claim claim = _claims[block];
             if (claim.Inode != 0)
@@ -271,11 +270,11 @@ public static class PageOwners
                 {
                     Inodes = [Name(claim.Inode)],
                     BlockIndex = claim.Index,
-                    IsUnreadable = !IsRight(claim.Kind, _volume.Block(block)),
+                    IsUnreadable = !IsRight(claim, block),
                 };
             }
             return claim.IsFound ? new PageOwner(page, claim.Kind)
-                : _volume.BlockUsed(block) ? new PageOwner(page, PageKind.LostBlock) { IsUnreadable = true }
+                : _volume.Zones.IsUsed(block) ? new PageOwner(page, PageKind.LostBlock) { IsUnreadable = true }
                 : new PageOwner(page, PageKind.FreeBlock);
         }
 
@@ -284,7 +283,7 @@ public static class PageOwners
             ref readonly Superblock super = ref _volume.Super;
             return !_volume.Page(0).ContainsAnyExcept((byte)0)
                 || (super.Magic == Superblock.RightMagic && super.Version == Superblock.RightVersion
-                    && super.InodeCount == _layout.InodeCount && super.BlockCount == _layout.BlockCount
+                    && super.InodeCount == _layout.InodeCount && super.BlockCount == _layout.NarrowBlockCount
                     && super.InodeBitmapPage == _layout.InodeBitmapPage
                     && super.BlockBitmapPage == _layout.BlockBitmapPage
                     && super.InodeTablePage == _layout.InodeTablePage && super.DataPage == _layout.DataPage
@@ -304,21 +303,15 @@ public static class PageOwners
             return true;
         }
 
-        private bool IsRight(PageKind kind, ReadOnlySpan<byte> block)
+        private bool IsRight(Claim claim, long block) => claim.Kind switch
         {
-            if (kind == PageKind.DirectoryLeaf)
-            {
-                return Leaf.IsRight(block);
-            }
-            bool right = true;
-            foreach (uint pointer in MemoryMarshal.Cast<byte, uint>(
-                kind is PageKind.FileBlock or PageKind.ExtendedAttributes ? default : block))
-            {
-                right &= pointer == 0
-                    || _layout.HasBlock(kind == PageKind.DirectoryIndex ? Directory.BlockOf(pointer) : pointer);
-            }
-            return right;
-        }
+            PageKind.DirectoryLeaf => Leaf.IsRight(_volume.Block(block)),
+            PageKind.DirectoryIndex => MemoryMarshal.Cast<byte, uint>(_volume.Block(block)).ToArray()
+                .All(pointer => pointer == 0 || _layout.HasBlock(Directory.BlockOf(pointer))),
+            PageKind.IndirectBlock => _volume.MapOf(_volume.GetInode(claim.Inode).Flags).Below(block)
+                .All(pointer => pointer == 0 || _layout.HasBlock(pointer)),
+            _ => true,
+        };
 
         private PageInode Name(uint number)
         {

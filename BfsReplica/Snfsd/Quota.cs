@@ -8,26 +8,44 @@ internal struct Quota
 {
     public const int SizeBytes = 32;
 
+    /// <summary>What the numbers of blocks can say: 32 bits before version 5.</summary>
+    public const long MostBlocks = (1L << 48) - 1;
+
+    private uint _maxBlocks;
+
     /// <summary>0: no limit.</summary>
-    public uint MaxBlocks;
     public uint MaxInodes;
-    public uint Blocks;
+    private uint _blocks;
     public uint Inodes;
 
     /// <summary>
     /// The inode of a limited directory. It stays when the limits are gone, as long as inodes may have its number.
     /// </summary>
     public uint Directory;
-    private readonly uint _unused;
+    private ushort _maxBlocksHigh;
+    private ushort _blocksHigh;
 
     /// <summary>
     /// <see cref="Superblock.Counted"/> when the limit was set: what was looked at since then is counted.
     /// </summary>
     public ulong CountedFrom;
 
+    /// <summary>0: no limit.</summary>
+    public long MaxBlocks
+    {
+        readonly get => Halves.Join(_maxBlocksHigh, _maxBlocks);
+        set => (_maxBlocksHigh, _maxBlocks) = ((ushort, uint))Halves.Of(value);
+    }
+
+    public long Blocks
+    {
+        readonly get => Halves.Join(_blocksHigh, _blocks);
+        set => (_blocksHigh, _blocks) = ((ushort, uint))Halves.Of(value);
+    }
+
     public readonly bool IsLimited => (MaxBlocks | MaxInodes) != 0;
 
-    public readonly uint BlocksLeft => MaxBlocks - Math.Min(Blocks, MaxBlocks);
+    public readonly long BlocksLeft => MaxBlocks - Math.Min(Blocks, MaxBlocks);
     public readonly uint InodesLeft => MaxInodes - Math.Min(Inodes, MaxInodes);
 
     /// <summary>Whether there is room for so much more.</summary>

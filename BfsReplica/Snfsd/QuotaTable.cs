@@ -28,14 +28,14 @@ internal sealed class QuotaTable(Volume volume, BlockMap map)
     /// <summary>Zeros if there is none.</summary>
     public ref readonly Quota Get(ulong subject)
     {
-        uint block = map.Find(volume.Super.LimitsFile, (long)(subject / PerBlock));
+        long block = map.Find(volume.Super.LimitsFile, (long)(subject / PerBlock));
         return ref block == 0 ? ref s_none : ref In(volume.Block(block), subject);
     }
 
     /// <summary>The same to change it; for a new one there must be room.</summary>
     public ref Quota Change(ulong subject)
     {
-        uint block = map.FindOrAdd(ref volume.ChangeSuper().LimitsFile, (long)(subject / PerBlock), clear: true);
+        long block = map.FindOrAdd(ref volume.ChangeSuper().LimitsFile, (long)(subject / PerBlock), clear: true);
         return ref MemoryMarshal.Cast<byte, Quota>(volume.ChangeBlock(block))[(int)(subject % PerBlock)];
     }
 

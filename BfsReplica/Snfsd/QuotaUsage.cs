@@ -72,6 +72,6 @@ internal sealed class QuotaUsage(Volume volume, QuotaTable table)
     {
         ref Quota quota = ref table.Change(subject);
         quota.Inodes += (uint)sign * share.Inodes;
-        quota.Blocks += (uint)sign * share.Blocks;
+        quota.Blocks += sign * share.Blocks;
     }
 }

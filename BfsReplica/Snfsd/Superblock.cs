@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace BfsReplica.Snfsd;
@@ -12,15 +13,17 @@ internal struct Superblock
     public ulong Magic;
     public uint Version;
     public uint InodeCount;
+
+    /// <summary><see cref="VolumeLayout.NarrowBlockCount"/>.</summary>
     public uint BlockCount;
     public uint InodesFree;
+
+    /// <summary>Of the first <see cref="Zone"/>, as are the two hints below.</summary>
     public uint BlocksFree;
 
     /// <summary>No inode below this one is free.</summary>
     public uint InodeHint;
-
-    /// <summary>Where the search for a free block goes on when none was freed lately.</summary>
-    public uint BlockHint;
+    private uint _blockHint;
     public uint InodeBitmapPage;
     public uint BlockBitmapPage;
     public uint InodeTablePage;
@@ -31,12 +34,7 @@ internal struct Superblock
 
     /// <summary>The time of the last change to any inode: times are strictly increasing per change.</summary>
     public long LastChangeNanos;
-
-    /// <summary>
-    /// Where blocks were freed before <see cref="BlockHint"/>: they are taken first. The same as that if there are
-    /// none.
-    /// </summary>
-    public uint FreedHint;
+    private uint _freedHint;
 
     /// <summary>One more than the index of the client that has the delegation; 0: nobody.</summary>
     public uint DelegatedTo;
@@ -70,14 +68,10 @@ internal struct Superblock
     /// by an earlier build, and must come to the same state as that; so newer rules hold from an operation on.
     /// </summary>
     public uint Rules;
+    private uint _firstRemains;
+    private uint _remainsBlocks;
 
-    /// <summary>The block with the first <see cref="Remains"/>; 0: nothing waits to be freed.</summary>
-    public uint FirstRemains;
-
-    /// <summary>Blocks that wait to be freed and belong to no inode any more.</summary>
-    public uint RemainsBlocks;
-
-    /// <summary>When some of these were freed last.</summary>
+    /// <summary>When some of what waits was freed last.</summary>
     public long LastFreedNanos;
 
     /// <summary>The first block of the <see cref="LockTable"/>, and how many locks that has.</summary>
@@ -99,6 +93,74 @@ internal struct Superblock
 
     /// <summary>The file that the table is.</summary>
     public Inode LimitsFile;
+
+    /// <summary>No inode from this one on is in use; 0 before version 5, as all that follows.</summary>
+    public uint InodesEnd;
+
+    // The upper halves of numbers that had 32 bits until then.
+    private uint _firstRemainsHigh;
+    private uint _remainsBlocksHigh;
+    private uint _unclaimedBlocksHigh;
+    private uint _claimedBlocksHigh;
+    private LaterZones _laterZones;
+
+    /// <summary>Whether it has what version 5 adds.</summary>
+    public readonly bool HasZones => InodesEnd != 0;
+
+    /// <summary>The block with the first <see cref="Remains"/>; 0: nothing waits to be freed.</summary>
+    public long FirstRemains
+    {
+        readonly get => Halves.Join(_firstRemainsHigh, _firstRemains);
+        set => (_firstRemainsHigh, _firstRemains) = Halves.Of(value);
+    }
+
+    /// <summary>Blocks that wait to be freed and belong to no inode any more.</summary>
+    public long RemainsBlocks
+    {
+        readonly get => Halves.Join(_remainsBlocksHigh, _remainsBlocks);
+        set => (_remainsBlocksHigh, _remainsBlocks) = Halves.Of(value);
+    }
+
+    public long UnclaimedBlocks
+    {
+        readonly get => Halves.Join(_unclaimedBlocksHigh, Unclaimed.BlocksLow);
+        set => (_unclaimedBlocksHigh, Unclaimed.BlocksLow) = Halves.Of(value);
+    }
+
+    public long ClaimedBlocks
+    {
+        readonly get => Halves.Join(_claimedBlocksHigh, Claimed.BlocksLow);
+        set => (_claimedBlocksHigh, Claimed.BlocksLow) = Halves.Of(value);
+    }
+
+    public readonly Zone GetZone(int index) =>
+        index == 0 ? new Zone(BlocksFree, _blockHint, _freedHint) : _laterZones[index - 1];
+
+    public void SetZone(int index, Zone zone)
+    {
+        if (index == 0)
+        {
+            (BlocksFree, _blockHint, _freedHint) = zone;
+        }
+        else
+        {
+            _laterZones[index - 1] = zone;
+        }
+    }
+
+    [InlineArray((int)Reach.Wide - 1)]
+    private struct LaterZones
+    {
+        private Zone _first;
+    }
+}
+
+/// <summary>A number whose halves are stored apart.</summary>
+internal static class Halves
+{
+    public static long Join(uint high, uint low) => ((long)high << 32) | low;
+
+    public static (uint High, uint Low) Of(long number) => ((uint)(number >> 32), (uint)number);
 }
 
 /// <summary>
@@ -107,15 +169,25 @@ internal struct Superblock
 [StructLayout(LayoutKind.Sequential)]
 internal struct Remains
 {
-    /// <summary>The block with the next one.</summary>
-    public uint Next;
+    private uint _next;
 
     /// <summary>
     /// The file that counts these blocks as its own, as long as it has this <see cref="Inode.Shortened"/>.
     /// </summary>
     public uint Owner;
     public uint Shortened;
-    public Pointers Map;
+    public MapRoots Map;
+    private uint _nextHigh;
+
+    /// <summary><see cref="InodeFlags.Wide"/> if the file was.</summary>
+    public InodeFlags Flags;
+
+    /// <summary>The block with the next one.</summary>
+    public long Next
+    {
+        readonly get => Halves.Join(_nextHigh, _next);
+        set => (_nextHigh, _next) = Halves.Of(value);
+    }
 }
 
 /// <summary>A list of inodes, those first whose time is over first, with what they take.</summary>
@@ -125,5 +197,5 @@ internal struct KeptFiles
     public uint First;
     public uint Last;
     public uint Inodes;
-    public uint Blocks;
+    public uint BlocksLow;
 }

@@ -13,18 +13,18 @@ internal sealed class Volume
     /// <summary>Blocks that only removals may use, so that a full drive can always be emptied.</summary>
     public const uint ReservedBlocks = 16;
 
-    /// <summary>How far freed blocks are looked for: 64 MB of the drive.</summary>
-    private const int FreedWindowWords = 256;
-
     private readonly StateRegion _region;
     // Never as the superblock has it: while a replica recovers, that may be what an attacker left (simulator seed
     // 9200594).
     private readonly VolumeLayout _layout;
+    private readonly Bitmap _inodes;
+    private readonly BlockMap _narrow;
+    private readonly BlockMap _wide;
 
     /// <param name="ownerUid">Who owns the root directory if the region is blank.</param>
     /// <param name="ownerGid">Its group.</param>
-    public Volume(StateRegion region, uint ownerUid, uint ownerGid)
-        : this(region, VolumeLayout.For(region.SizeBytes))
+    public Volume(StateRegion region, uint ownerUid, uint ownerGid, long zoneBlocks = Zone.UsualBlocks)
+        : this(region, VolumeLayout.For(region.SizeBytes) with { ZoneBlocks = zoneBlocks })
     {
         if (region.Get<Superblock>(0).Magic == 0)
         {
@@ -41,6 +41,32 @@ internal sealed class Volume
         BfsCore.BfsAssert.That(layout.Fits);
         _region = region;
         _layout = layout;
+        _inodes = new Bitmap(region, layout.InodeBitmapPage);
+        Zones = new Zones(this, layout, new Bitmap(region, layout.BlockBitmapPage));
+        (_narrow, _wide) = (new BlockMap(this, Reach.Narrow), new BlockMap(this, Reach.Wide));
+    }
+
+    public Zones Zones { get; }
+
+    /// <summary>
+    /// The map of a file with these flags; if its content is in the inode, the one that it gets when it grows.
+    /// </summary>
+    public BlockMap MapOf(InodeFlags flags) =>
+        ((flags & InodeFlags.Inline) != 0 ? Zones.Count > (int)Reach.Narrow : (flags & InodeFlags.Wide) != 0)
+            ? _wide : _narrow;
+
+    /// <summary>
+    /// Before each change: the first of version 5 adds to the superblock what that has more. The bitmaps are read as
+    /// far as they are in use.
+    /// </summary>
+    public void FollowVersion()
+    {
+        if (Version >= 5 && !Super.HasZones)
+        {
+            long bits = _layout.InodeCount + 1;
+            ChangeSuper().InodesEnd = (uint)_inodes.CountUsed(0, bits, bits - Super.InodesFree).End;
+            Zones.Divide();
+        }
     }
 
     /// <summary>The superblock, to read.</summary>
@@ -61,7 +87,7 @@ internal sealed class Volume
         super.InodeTablePage = layout.InodeTablePage;
         super.DataPage = layout.DataPage;
         super.InodeCount = layout.InodeCount;
-        super.BlockCount = layout.BlockCount;
+        super.BlockCount = layout.NarrowBlockCount;
         super.InodesFree = super.InodeCount - 1;
         super.BlocksFree = super.BlockCount;
         super.InodeHint = 2;
@@ -109,22 +135,22 @@ internal sealed class Volume
     public ReadOnlySpan<byte> Page(uint number) => _region.Read((long)number * BlockBytes, BlockBytes);
 
     /// <summary>A data block, to read. Blocks are numbered from 1; 0 is a hole.</summary>
-    public ReadOnlySpan<byte> Block(uint number) => _region.Read(OffsetOf(number), BlockBytes);
+    public ReadOnlySpan<byte> Block(long number) => _region.Read(OffsetOf(number), BlockBytes);
 
     /// <summary>Part of a data block, to change.</summary>
-    public Span<byte> ChangeBlock(uint number, int offset, int length) =>
+    public Span<byte> ChangeBlock(long number, int offset, int length) =>
         _region.Modify(OffsetOf(number) + offset, length);
 
-    public Span<byte> ChangeBlock(uint number) => _region.Modify(OffsetOf(number), BlockBytes);
+    public Span<byte> ChangeBlock(long number) => _region.Modify(OffsetOf(number), BlockBytes);
 
     /// <summary>Makes a data block zeros; one that has been that takes no time and no memory.</summary>
-    public void ClearBlock(uint number) => _region.ClearPage(OffsetOf(number));
+    public void ClearBlock(long number) => _region.ClearPage(OffsetOf(number));
 
     /// <summary>What waits to be freed and is noted in a data block, to read.</summary>
-    public ref readonly Remains GetRemains(uint number) => ref _region.Get<Remains>(OffsetOf(number));
+    public ref readonly Remains GetRemains(long number) => ref _region.Get<Remains>(OffsetOf(number));
 
     /// <summary>The same, to change.</summary>
-    public ref Remains ChangeRemains(uint number) => ref _region.Modify<Remains>(OffsetOf(number));
+    public ref Remains ChangeRemains(long number) => ref _region.Modify<Remains>(OffsetOf(number));
 
     /// <summary>Whether a file still counts the blocks that wait to be freed; else the superblock does.</summary>
     public bool IsCountedByOwner(in Remains remains)
@@ -134,23 +160,32 @@ internal sealed class Volume
     }
 
     /// <summary>Makes a data block a copy of <paramref name="content"/>.</summary>
-    public void SetBlock(uint number, ReadOnlySpan<byte> content) => _region.SetPage(OffsetOf(number), content);
+    public void SetBlock(long number, ReadOnlySpan<byte> content) => _region.SetPage(OffsetOf(number), content);
 
     /// <summary>Where in the region a data block starts: a page's start.</summary>
-    public long OffsetOf(uint number) => ((long)_layout.DataPage + number - 1) * BlockBytes;
+    public long OffsetOf(long number) => (_layout.DataPage + number - 1) * BlockBytes;
 
     /// <summary>Free blocks that content may take.</summary>
-    public uint BlocksAvailable =>
+    public long BlocksAvailable =>
         Math.Min(BlocksUnused - Math.Min(BlocksUnused, ReservedBlocks + BlocksForNames), BlocksOfHosts);
 
-    /// <summary>The same with those that are reserved.</summary>
-    public uint BlocksFree => Math.Min(BlocksUnused, BlocksOfHosts);
+    /// <summary>
+    /// Those that a client may count on when it answers changes itself: none if directories may find no room.
+    /// </summary>
+    public long BlocksPromised =>
+        Zones.Count > 1 && Zones.FreeIn(Reach.Near) < BlocksForNames / 2 ? 0 : BlocksAvailable;
+
+    /// <summary>Free blocks with those that are reserved.</summary>
+    public long BlocksFree => Math.Min(BlocksUnused, BlocksOfHosts);
 
     /// <summary>Blocks that there are, or would be if the hosts' disks were large enough.</summary>
-    public uint BlockCount => Super.BlockCount - BlocksUnused + BlocksFree;
+    public long BlockCount => Zones.Blocks + BlocksToCome - BlocksUnused + BlocksFree;
 
     /// <summary>With those of files that are kept only while there is room, or are being freed.</summary>
-    private uint BlocksUnused => Super.BlocksFree + Super.Unclaimed.Blocks + Super.RemainsBlocks;
+    private long BlocksUnused => Zones.FreeIn(Reach.Wide) + BlocksToCome + Super.UnclaimedBlocks + Super.RemainsBlocks;
+
+    /// <summary>Those that the next change finds, see <see cref="FollowVersion"/>.</summary>
+    private long BlocksToCome => Version >= 5 ? _layout.BlockCount - Zones.Blocks : 0;
 
     /// <summary>
     /// So many bytes may be in use as the hosts' disks can take, which the replicas have agreed on; null while there is
@@ -162,62 +197,41 @@ internal sealed class Volume
     public int Version { get; set; }
 
     /// <summary>What the drive takes of the hosts' disks.</summary>
-    public long SpaceUsed => ((long)(Super.BlockCount - Super.BlocksFree) * BlockBytes)
+    public long SpaceUsed => ((Zones.Blocks - Zones.FreeIn(Reach.Wide)) * BlockBytes)
         + ((long)(Super.InodeCount - Super.InodesFree) * Inode.SizeBytes);
 
     /// <summary>
     /// What they can take beyond that, once what waits to be freed is free; negative if they have less.
     /// </summary>
     public long SpaceLeft =>
-        SpaceLimit is { } limit ? limit - SpaceUsed + ((long)Super.RemainsBlocks * BlockBytes) : long.MaxValue;
+        SpaceLimit is { } limit ? limit - SpaceUsed + (Super.RemainsBlocks * BlockBytes) : long.MaxValue;
 
-    private uint BlocksOfHosts => SpaceLimit is null
-        ? uint.MaxValue : (uint)Math.Clamp((SpaceLeft / BlockBytes) + Super.Unclaimed.Blocks, 0, uint.MaxValue);
+    private long BlocksOfHosts =>
+        SpaceLimit is null ? long.MaxValue : Math.Max(0, (SpaceLeft / BlockBytes) + Super.UnclaimedBlocks);
 
     /// <summary>
     /// Blocks that only directories may take, so that files can be made, linked and moved on a full drive: one in 64,
-    /// at most 4 MB, and always enough for one name.
+    /// at most 4 MB, and always enough for one name. With several zones one in 256, as directories have nothing of what
+    /// becomes free in the others.
     /// </summary>
-    public uint BlocksForNames =>
-        Super.Rules < 2 ? 0 : Math.Clamp(Super.BlockCount / 64, Directory.MaxNewBlocks, 1024);
+    public long BlocksForNames => Super.Rules < 2 ? 0
+        : Math.Max(Directory.MaxNewBlocks, Zones.Count > 1 ? Zones.Blocks / 256 : Math.Min(Zones.Blocks / 64, 1024));
 
     /// <summary>Whether a freed block becomes zeros, which take no room on the disks of the replicas.</summary>
     public bool ClearsFreed => Super.Rules > 1;
 
     /// <summary>
-    /// A free block; its content is whatever it was before. The caller made sure that there is one. What was freed
-    /// lately comes first: its page is in memory and in the image already, and who makes and removes files all day
-    /// takes no more of the disk than they need at a time.
+    /// A free block for what is no file's content, with whatever it held before. The caller made sure of one.
     /// </summary>
-    public uint AllocateBlock()
-    {
-        ref Superblock super = ref ChangeSuper();
-        BfsCore.BfsAssert.That(super.BlocksFree > 0);
-        uint bit = FindFreed(super);
-        if (bit < super.BlockHint)
-        {
-            super.FreedHint = bit + 1;
-        }
-        else
-        {
-            bit = FindFree(_layout.BlockBitmapPage, super.BlockHint, super.BlockCount);
-            super.BlockHint = super.FreedHint = bit + 1 == super.BlockCount ? 0 : bit + 1;
-        }
-        SetBit(_layout.BlockBitmapPage, bit, true);
-        super.BlocksFree--;
-        return bit + 1;
-    }
+    public uint AllocateBlock() => (uint)Zones.Take(Reach.Near);
 
-    public void FreeBlock(uint number)
+    public void FreeBlock(long number)
     {
-        SetBit(_layout.BlockBitmapPage, number - 1, false);
+        Zones.GiveBack(number);
         if (ClearsFreed)
         {
             ClearBlock(number);
         }
-        ref Superblock super = ref ChangeSuper();
-        super.BlocksFree++;
-        super.FreedHint = Math.Min(super.FreedHint, number - 1);
     }
 
     /// <summary>A free inode's number, lowest first; zero when there is none.</summary>
@@ -228,32 +242,34 @@ internal sealed class Volume
         {
             return 0;
         }
-        uint number = FindFree(_layout.InodeBitmapPage, super.InodeHint, super.InodeCount + 1);
-        SetBit(_layout.InodeBitmapPage, number, true);
+        uint number = (uint)_inodes.FindFree(0, super.InodeHint, _layout.InodeCount + 1);
+        _inodes.Set(number, used: true);
         super.InodesFree--;
         super.InodeHint = number + 1;
+        super.InodesEnd = super.HasZones ? Math.Max(super.InodesEnd, number + 1) : 0;
         return number;
     }
 
     public void FreeInode(uint number)
     {
-        SetBit(_layout.InodeBitmapPage, number, false);
+        _inodes.Set(number, used: false);
         ref Superblock super = ref ChangeSuper();
         super.InodesFree++;
         super.InodeHint = Math.Min(super.InodeHint, number);
     }
 
-    public bool InodeUsed(uint number) => GetBit(_layout.InodeBitmapPage, number);
+    public bool InodeUsed(uint number) => _inodes.IsUsed(number);
+
+    /// <summary>No inode behind this one is in use.</summary>
+    public uint LastInode => Super.HasZones ? Math.Min(Super.InodesEnd - 1, _layout.InodeCount) : _layout.InodeCount;
 
     /// <summary>How many inodes are free from this one on: all that a single look at the bitmap tells.</summary>
     public uint InodesFreeFrom(uint number)
     {
-        ulong used = BitmapWord(_layout.InodeBitmapPage, number / 64) >> (int)(number % 64);
-        uint free = Math.Min((uint)System.Numerics.BitOperations.TrailingZeroCount(used), 64 - (number % 64));
+        uint free = number > LastInode ? uint.MaxValue
+            : Math.Min((uint)ulong.TrailingZeroCount(_inodes.WordFrom(number)), 64 - (number % 64));
         return Math.Min(free, Super.InodeCount + 1 - number);
     }
-
-    public bool BlockUsed(uint number) => GetBit(_layout.BlockBitmapPage, number - 1);
 
     /// <summary>First orphan that a client holds, reserved inodes included; zero when there is none.</summary>
     public uint OrphanHead(int client) =>
@@ -264,64 +280,4 @@ internal sealed class Volume
 
     /// <summary>Clients whose orphans the volume can list.</summary>
     public static int MaxClients => BlockBytes / sizeof(uint);
-
-    /// <summary>
-    /// The first block that is free from <see cref="Superblock.FreedHint"/> on; <see cref="Superblock.BlockHint"/> or
-    /// more if there is none nearby. What lies further away waits until the search for free blocks comes round: no
-    /// operation goes through a whole full drive.
-    /// </summary>
-    private uint FindFreed(in Superblock super)
-    {
-        long word = super.FreedHint / 64;
-        ulong ignore = (1UL << (int)(super.FreedHint % 64)) - 1;
-        long end = Math.Min(word + FreedWindowWords, ((long)Math.Min(super.BlockHint, _layout.BlockCount) + 63) / 64);
-        for (; word < end; word++)
-        {
-            ulong free = ~(BitmapWord(_layout.BlockBitmapPage, word) | ignore);
-            ignore = 0;
-            if (free != 0)
-            {
-                return (uint)(word * 64) + (uint)System.Numerics.BitOperations.TrailingZeroCount(free);
-            }
-        }
-        return uint.MaxValue;
-    }
-
-    private ulong BitmapWord(uint bitmapPage, long word) =>
-        _region.Get<ulong>(((long)bitmapPage * BlockBytes) + (word * 8));
-
-    /// <summary>The first zero bit from a start, going round once. There must be one.</summary>
-    private uint FindFree(uint bitmapPage, uint start, uint bits)
-    {
-        long words = ((long)bits + 63) / 64;
-        long word = start / 64 % words;
-        ulong ignore = start < bits ? (1UL << (int)(start % 64)) - 1 : 0;
-        for (long i = 0; i <= words; i++)
-        {
-            ulong value = BitmapWord(bitmapPage, word) | ignore;
-            ignore = 0;
-            if (value != ulong.MaxValue)
-            {
-                uint bit = (uint)(word * 64) + (uint)System.Numerics.BitOperations.TrailingZeroCount(~value);
-                if (bit < bits)
-                {
-                    return bit;
-                }
-            }
-            word = word + 1 == words ? 0 : word + 1;
-        }
-        BfsCore.BfsAssert.Fail("a bitmap has no free bit though its count says so");
-        return 0;
-    }
-
-    private bool GetBit(uint bitmapPage, uint bit) =>
-        (BitmapWord(bitmapPage, bit / 64) & (1UL << (int)(bit % 64))) != 0;
-
-    private void SetBit(uint bitmapPage, uint bit, bool used)
-    {
-        ref ulong word = ref _region.Modify<ulong>(((long)bitmapPage * BlockBytes) + (bit / 64 * 8));
-        ulong mask = 1UL << (int)(bit % 64);
-        BfsCore.BfsAssert.That((word & mask) != 0 != used);
-        word = used ? word | mask : word & ~mask;
-    }
 }

@@ -9,7 +9,7 @@ internal readonly record struct VolumeLayout(long Pages, uint InodeCount, uint I
     /// <summary>The page of the orphan lists, one head for each client.</summary>
     public const int OrphanPage = 1;
 
-    private const int BitsPerPage = Volume.BlockBytes * 8;
+    private const int BitsPerPage = Bitmap.BitsPerPage;
     private const long RegionBytesPerInode = 8 * 1024;
 
     public static VolumeLayout For(long regionBytes)
@@ -27,9 +27,15 @@ internal readonly record struct VolumeLayout(long Pages, uint InodeCount, uint I
     /// <summary>Whether the region has room for the parts and at least one block.</summary>
     public bool Fits => DataPage < Pages;
 
-    /// <summary>Blocks that the region has room for; their numbers of 32 bits suffice for 16 TiB.</summary>
-    public uint BlockCount => (uint)Math.Clamp(Pages - DataPage, 0, uint.MaxValue - 1);
+    /// <summary>Blocks that the region has room for.</summary>
+    public long BlockCount => Math.Clamp(Pages - DataPage, 0, (int)Reach.Wide * ZoneBlocks);
+
+    /// <summary>Those of them that pointers of 32 bits reach: before version 5 there are no others.</summary>
+    public uint NarrowBlockCount => (uint)Math.Min(BlockCount, (int)Reach.Narrow * ZoneBlocks);
+
+    /// <summary>Of each <see cref="Zone"/> but the last; fewer in tests.</summary>
+    public long ZoneBlocks { get; init; } = Zone.UsualBlocks;
 
     /// <summary>Whether a number is that of a block.</summary>
-    public bool HasBlock(uint number) => number >= 1 && number <= BlockCount;
+    public bool HasBlock(long number) => number >= 1 && number <= BlockCount;
 }

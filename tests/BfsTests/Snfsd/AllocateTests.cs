@@ -19,13 +19,7 @@ public sealed class AllocateTests : IDisposable
     }
 
     private Reply Allocate(ulong offset, uint length, AllocateChange change) =>
-        _volume.Call(FileOp.Allocate, (ref WireWriter w) =>
-        {
-            w.Handle(_file);
-            w.U64(offset);
-            w.U32(length);
-            w.U8((byte)change);
-        });
+        _volume.Allocate(_file, offset, length, change);
 
     /// <summary>Else the replicas would copy, hash and save them: a large file took minutes.</summary>
     [Fact]

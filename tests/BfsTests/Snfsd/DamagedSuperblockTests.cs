@@ -11,7 +11,7 @@ namespace BfsTests.Snfsd;
 /// </summary>
 public sealed class DamagedSuperblockTests
 {
-    private const long SizeBytes = 4 << 20;
+    private const long SizeBytes = 1 << 20;
 
     [Fact]
     public void Opened_over_a_damaged_superblock_it_does_right_when_that_is_repaired()
@@ -21,8 +21,8 @@ public sealed class DamagedSuperblockTests
         new FileService(config).Open(right.Window(0, SizeBytes));
         VolumeLayout layout = VolumeLayout.For(SizeBytes);
         int damaged = 0;
-        // Everything after magic and version, up to the last field: a file, which is not read at the start.
-        for (int at = 12; at < Unsafe.SizeOf<Superblock>() - Unsafe.SizeOf<Inode>(); at++)
+        // Everything after magic and version.
+        for (int at = 12; at < Unsafe.SizeOf<Superblock>(); at++)
         {
             using var state = new PagedState(SizeBytes);
             right.Read(0, (int)SizeBytes).CopyTo(state.Modify(0, (int)SizeBytes));
@@ -35,6 +35,6 @@ public sealed class DamagedSuperblockTests
             Assert.Equal(7, state.Read(layout.InodeBitmapPage * PagedState.PageBytes, 1)[0]);
             damaged++;
         }
-        Assert.InRange(damaged, 40, 250);
+        Assert.InRange(damaged, 40, PagedState.PageBytes);
     }
 }

@@ -6,7 +6,7 @@ namespace BfsTests.Snfsd;
 
 /// <summary>
 /// What an earlier build has logged is executed again by its rules, and leaves the state that it left there. The
-/// digests are those of the last build that knew no newer rules.
+/// digests are those of the last build that knew no newer rules, or version.
 /// </summary>
 public sealed class EarlierRulesTests : IDisposable
 {
@@ -18,12 +18,13 @@ public sealed class EarlierRulesTests : IDisposable
     public void Dispose() => _volume.Dispose();
 
     [Theory]
-    [InlineData(0, "b3961a08661b2286")]
-    [InlineData(1, "00deebbab3c81c20")]
-    [InlineData(3, "8da7816bb17ef56a")]
-    public void Operations_leave_the_state_that_they_left_then(ushort rules, string digest)
+    [InlineData(0, 0, "b3961a08661b2286")]
+    [InlineData(1, 0, "00deebbab3c81c20")]
+    [InlineData(3, 0, "8da7816bb17ef56a")]
+    [InlineData(3, 4, "8da7816bb17ef56a")]
+    public void Operations_leave_the_state_that_they_left_then(ushort rules, int version, string digest)
     {
-        _volume.Version = 0;
+        _volume.Version = version;
         _volume.Call(FileOp.ReclaimOrphans, (ref WireWriter w) => w.U16(rules));
         for (int i = 0; i < 20_000; i++)
         {
@@ -31,6 +32,34 @@ public sealed class EarlierRulesTests : IDisposable
             _volume.NextTime += 1_000_000L * Below(1000);
             Change((byte)i);
         }
+        AssertState(digest);
+    }
+
+    [Theory]
+    [InlineData(0, "43f0c27a117693c0")]
+    [InlineData(4, "476ec69cc6d84133")]
+    public void So_do_large_files_that_are_cut_on_a_full_drive(int version, string digest)
+    {
+        _volume.Version = version;
+        _volume.ReclaimOrphans();
+        for (int i = 0; i < 20_000; i++)
+        {
+            _volume.NextTime += 1000L * Below(100);
+            string name = $"{Below(3)}";
+            FileHandle file = _volume.Create(Root, name).Attributes(at: 1).Handle;
+            ulong offset = (ulong)Below(1000) << (8 * (1 + Below(4)));
+            _ = Below(60) switch
+            {
+                0 => _volume.Unlink(Root, name),
+                1 or 2 => _volume.SetAttr(file, SetAttrMask.Size, size: offset),
+                _ => _volume.Write(file, offset, [.. Enumerable.Repeat((byte)i, Below(61_440))]),
+            };
+        }
+        AssertState(digest);
+    }
+
+    private void AssertState(string digest)
+    {
         Assert.Empty(ConsistencyCheck.Run(_volume.Service));
         _volume.Pages.TakeCheckpoint(new SeqNum(1));
         Assert.Equal(digest, _volume.Pages.CheckpointDigest(new SeqNum(1)).ToString()[..16]);

@@ -29,7 +29,7 @@ public sealed class FreeBlocksTests : IDisposable
         {
             uint[] file = Take(5);
             highest = Math.Max(highest, file.Max());
-            Array.ForEach(file, _volume.FreeBlock);
+            Array.ForEach(file, block => _volume.FreeBlock(block));
         }
         Assert.Equal(kept.Max() + 5, highest);
     }

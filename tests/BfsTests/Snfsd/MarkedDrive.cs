@@ -164,7 +164,7 @@ internal sealed class MarkedDrive : IDisposable
             var targets = new SortedSet<uint>(MemoryMarshal.Cast<byte, uint>(Volume.Service.Volume.Block(block))
                 .ToArray());
             targets.Remove(0);
-            if (!expected.ContainsKey(block) && Volume.Service.Volume.BlockUsed(block) && targets.Count > 0
+            if (!expected.ContainsKey(block) && Volume.Service.Volume.Zones.IsUsed(block) && targets.Count > 0
                 && targets.All(expected.ContainsKey) && targets.Select(target => expected[target].Owner).Distinct()
                     .Count() == 1)
             {

@@ -19,12 +19,7 @@ public sealed class SeekTests : IDisposable
         _volume.Dispose();
     }
 
-    private Reply SeekOnce(ulong offset, SeekTarget target) => _volume.Call(FileOp.Seek, (ref WireWriter w) =>
-    {
-        w.Handle(_file);
-        w.U64(offset);
-        w.U8((byte)target);
-    });
+    private Reply SeekOnce(ulong offset, SeekTarget target) => _volume.Seek(_file, offset, target);
 
     /// <summary>As a mount asks: again, until it is found.</summary>
     /// <returns>Where it is; -1 for ENXIO.</returns>

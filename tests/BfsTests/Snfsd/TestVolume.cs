@@ -30,7 +30,7 @@ internal sealed class TestVolume : IDisposable
 
     /// <param name="stored">What the region holds at first; else it is blank.</param>
     public TestVolume(long sizeBytes = 16 << 20, bool rootSquash = false, uint ownerUid = 0, uint ownerGid = 0,
-        ReadOnlySpan<byte> stored = default)
+        ReadOnlySpan<byte> stored = default, long zoneBlocks = Zone.UsualBlocks, int? version = null)
     {
         Pages = new PagedState(sizeBytes);
         stored.CopyTo(Pages.Window(0, sizeBytes).Modify(0, stored.Length));
@@ -42,7 +42,9 @@ internal sealed class TestVolume : IDisposable
             Clients = [.. clients],
             OwnerUid = ownerUid,
             OwnerGid = ownerGid,
-        });
+        })
+        { ZoneBlocks = zoneBlocks };
+        Version = version ?? ProtocolVersion.Latest;
         Service.Open(Pages.Window(0, sizeBytes));
         ResultPages = new ResultPages(Pages, 0);
         if (stored.IsEmpty)
@@ -75,7 +77,7 @@ internal sealed class TestVolume : IDisposable
     public long? SpaceLimit { get; set; }
 
     /// <summary>What the replicas have agreed on.</summary>
-    public int Version { get; set; } = ProtocolVersion.Latest;
+    public int Version { get; set; }
 
     /// <summary>What the last operation read and changed.</summary>
     public TouchedParts Parts { get; } = new();
@@ -293,6 +295,22 @@ internal sealed class TestVolume : IDisposable
         {
             w.Bytes(data);
         }
+    });
+
+    public Reply Allocate(FileHandle handle, ulong offset, uint length, AllocateChange change) =>
+        Call(FileOp.Allocate, (ref WireWriter w) =>
+        {
+            w.Handle(handle);
+            w.U64(offset);
+            w.U32(length);
+            w.U8((byte)change);
+        });
+
+    public Reply Seek(FileHandle handle, ulong offset, SeekTarget target) => Call(FileOp.Seek, (ref WireWriter w) =>
+    {
+        w.Handle(handle);
+        w.U64(offset);
+        w.U8((byte)target);
     });
 
     public Reply Access(FileHandle handle, uint mask) => Call(FileOp.Access, (ref WireWriter w) =>

@@ -1,0 +1,67 @@
+using System.Numerics;
+using System.Runtime.InteropServices;
+using BfsCore.State;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>One bit for each inode or block, set if that is in use.</summary>
+internal readonly struct Bitmap(StateRegion region, uint firstPage)
+{
+    public const int BitsPerPage = Volume.BlockBytes * 8;
+
+    public bool IsUsed(long bit) => (WordFrom(bit) & 1) != 0;
+
+    public void Set(long bit, bool used)
+    {
+        BfsCore.BfsAssert.That(IsUsed(bit) != used);
+        region.Modify<ulong>(OffsetOf(bit)) ^= 1UL << (int)(bit % 64);
+    }
+
+    /// <summary>A bit, and those behind it in its word.</summary>
+    public ulong WordFrom(long bit) => region.Get<ulong>(OffsetOf(bit)) >> (int)(bit % 64);
+
+    /// <summary>The first one of a range that is in use, or free; the range's end if none is.</summary>
+    public long Find(long bit, long end, bool used)
+    {
+        ulong others = used ? 0 : ulong.MaxValue;
+        while (bit < end)
+        {
+            long offset = OffsetOf(bit);
+            ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(
+                region.Read(offset, Volume.BlockBytes - (int)(offset % Volume.BlockBytes)));
+            ulong wanted = (words[0] ^ others) >> (int)(bit % 64);
+            if (wanted != 0)
+            {
+                return Math.Min(bit + BitOperations.TrailingZeroCount(wanted), end);
+            }
+            int next = words[1..].IndexOfAnyExcept(others);
+            bit = ((bit / 64) + (next < 0 ? words.Length : next + 1)) * 64;
+        }
+        return end;
+    }
+
+    /// <summary>The first free one of a range from a hint on, going round once. There must be one.</summary>
+    public long FindFree(long first, long hint, long end)
+    {
+        long bit = Find(hint, end, used: false);
+        bit = bit < end ? bit : Find(first, end, used: false);
+        BfsCore.BfsAssert.That(bit < end);
+        return bit;
+    }
+
+    /// <summary>How many of a range are in use, and where they end.</summary>
+    /// <param name="most">No more are: nothing is read behind the last.</param>
+    public (long Count, long End) CountUsed(long bit, long end, long most)
+    {
+        long count = 0;
+        while (count < most && bit < end)
+        {
+            long first = Find(bit, end, used: true);
+            bit = Find(first, end, used: false);
+            count += bit - first;
+        }
+        return (count, bit);
+    }
+
+    private long OffsetOf(long bit) => ((long)firstPage * Volume.BlockBytes) + (bit / 64 * sizeof(ulong));
+}
