@@ -26,10 +26,17 @@ public static class DurableFile
             ? PrivateFiles.Create(temporary) : new FileStream(temporary, options))
         {
             file.Write(content);
-            file.Flush(flushToDisk: true);
+            Flush(file);
         }
         File.Move(temporary, path, overwrite: true);
         SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
+    }
+
+    /// <summary>As <see cref="FlushContent"/>. On Linux, .NET's own calls say nothing when fsync fails.</summary>
+    internal static void Flush(FileStream file)
+    {
+        file.Flush();
+        FlushContent(file.SafeFileHandle, file.Name);
     }
 
     /// <summary>

@@ -20,7 +20,7 @@ public static class RecoveryJournal
             bool torn = file.Length > 0 && (file.Seek(-1, SeekOrigin.End), file.ReadByte()).Item2 != '\n';
             file.Seek(0, SeekOrigin.End);
             file.Write(torn ? [(byte)'\n', .. line] : line);
-            file.Flush(flushToDisk: true);
+            DurableFile.Flush(file);
         }
         if (isNew)
         {

@@ -5,7 +5,7 @@ namespace BfsCore.Hosting.Storage;
 /// <summary>
 /// The state's files in a directory: state.image, state.digests, state.journal, state.meta. One process at a time.
 /// </summary>
-internal sealed unsafe class StateDisk : IStateDisk
+internal sealed class StateDisk : IStateDisk
 {
     private const int MetaMaxBytes = 4096;
 
@@ -28,7 +28,7 @@ internal sealed unsafe class StateDisk : IStateDisk
             {
                 _files.Add(new LongFile(Path.Combine(directory, name), pieceBytes));
             }
-            SyncDirectory();
+            DurableFile.SyncDirectory(directory);
         }
         catch
         {
@@ -68,17 +68,7 @@ internal sealed unsafe class StateDisk : IStateDisk
         return bytes[..n];
     }
 
-    public void ReplaceMeta(ReadOnlySpan<byte> meta)
-    {
-        string path = MetaPath + ".new";
-        using (SafeFileHandle file = File.OpenHandle(path, FileMode.Create, FileAccess.Write))
-        {
-            RandomAccess.Write(file, meta, 0);
-            RandomAccess.FlushToDisk(file);
-        }
-        File.Move(path, MetaPath, overwrite: true);
-        SyncDirectory();
-    }
+    public void ReplaceMeta(ReadOnlySpan<byte> meta) => DurableFile.Replace(MetaPath, meta);
 
     public MappedImage MapImage() => MapImage(MappedImage.UsualChunkPages);
 
@@ -88,20 +78,4 @@ internal sealed unsafe class StateDisk : IStateDisk
     public MappedDigests MapDigests() => new MappedDigests(_files[(int)StatePart.Digests]);
 
     public void Dispose() => _files.ForEach(file => file.Dispose());
-
-    private void SyncDirectory()
-    {
-        int directory = LibC.Open(_directory, LibC.OpenReadOnly);
-        if (directory < 0)
-        {
-            throw LibC.Error("opening " + _directory);
-        }
-        int result = LibC.Sync(directory);
-        IOException? error = result == 0 ? null : LibC.Error("syncing " + _directory);
-        _ = LibC.Close(directory);
-        if (error != null)
-        {
-            throw error;
-        }
-    }
 }

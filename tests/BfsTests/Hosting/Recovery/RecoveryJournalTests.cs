@@ -25,6 +25,13 @@ public sealed class RecoveryJournalTests : IDisposable
         ProgramFiles = [new TamperedFile("a.dll", "changed", "/evidence/a.dll")],
     };
 
+    /// <summary>That device takes what is written, and refuses fsync.</summary>
+    [Fact]
+    public void A_record_that_does_not_reach_the_disk_is_an_error() =>
+        Assert.Contains("does not reach the disk",
+            Assert.Throws<IOException>(() => RecoveryJournal.Append("/dev/null", Record(0))).Message,
+            StringComparison.Ordinal);
+
     [Fact]
     public void Records_are_read_as_they_were_added_a_line_each()
     {
