@@ -41,6 +41,9 @@ public readonly record struct MountResult(string Error)
 /// </summary>
 public sealed class Relay : IDisposable
 {
+    /// <summary>A drive can be unmounted while the replicas are away, if they have all its changes.</summary>
+    private static readonly TimeSpan s_diskPatience = TimeSpan.FromSeconds(5);
+
     private readonly EventLoop _loop;
     private readonly RelayOptions _options;
     private readonly KnownDrive _drive;
@@ -146,6 +149,7 @@ public sealed class Relay : IDisposable
         {
             _loop.RunOnce();
         }
+        AwaitDisks();
         ValueTask closing = _drive.CloseAsync();
         while (!closing.IsCompleted && !late)
         {
@@ -181,6 +185,22 @@ public sealed class Relay : IDisposable
     {
         _front?.Dispose();
         _front = null;
+    }
+
+    /// <summary>Who has unmounted a drive may switch the machines off.</summary>
+    private void AwaitDisks()
+    {
+        bool late = false;
+        _loop.AddTimer(s_diskPatience, () => late = true);
+        ValueTask<Errno> syncing = _files.SyncAllAsync();
+        while (!syncing.IsCompleted && !late)
+        {
+            _loop.RunOnce();
+        }
+        if (!syncing.IsCompleted || syncing.Result != Errno.Ok)
+        {
+            Warn?.Invoke("the replicas did not confirm that the last changes are on their disks");
+        }
     }
 
     /// <summary>

@@ -172,6 +172,9 @@ public interface IFileOperations
     /// <summary>Like flush, and the replicas make it durable.</summary>
     ValueTask<Errno> FsyncAsync(OpenFile file);
 
+    /// <summary>The same for all that was changed through this mount.</summary>
+    ValueTask<Errno> SyncAllAsync();
+
     /// <summary>
     /// Takes, changes or gives up a lock on a part of a file, or on the whole: EAGAIN if another program, here or on
     /// another machine, keeps it from being held.

@@ -16,6 +16,9 @@ public sealed partial class RemoteFileSystem
     // What the count of changes was after the last that was lost.
     private long _lostAfter = -1;
 
+    // And when all was last brought to the disks.
+    private long _syncedAfter;
+
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
     {
         // Who reads past the kernel's pages wants to know what is there now.
@@ -86,6 +89,23 @@ public sealed partial class RemoteFileSystem
         await _writes.DrainAsync(file.Node);
         Errno status = await _drive.SyncAsync(file.Opener, file.Handle);
         Errno writeError = TakeError(file);
+        return writeError != Errno.Ok ? writeError : status;
+    }
+
+    public async ValueTask<Errno> SyncAllAsync()
+    {
+        (Node Node, int Errors)[] written =
+            [.. _nodes.Values.Where(node => !node.Writes.IsEmpty).Select(node => (node, node.Writes.ErrorCount))];
+        Errno writeError = Errno.Ok;
+        foreach ((Node node, int errors) in written)
+        {
+            await _writes.DrainAsync(node);
+            writeError = node.Writes.ErrorCount == errors ? writeError : node.Writes.LastError;
+        }
+        // sync(2) asks all drives: one that has nothing new does not make it wait for replicas that are away.
+        long last = _drive.LastChange;
+        Errno status = last == _syncedAfter ? Errno.Ok : await _drive.SyncAsync(Housekeeping, FileHandle.Root);
+        _syncedAfter = status == Errno.Ok ? last : _syncedAfter;
         return writeError != Errno.Ok ? writeError : status;
     }
 

@@ -50,6 +50,7 @@ internal enum FuseOpcode : uint
     Rename2 = 45,
     Seek = 46,
     Copy = 47,
+    SyncAll = 50,
     CreateUnnamed = 51,
     GetMoreAttr = 52,
 }
@@ -81,6 +82,9 @@ internal enum FuseInitFlags : ulong
     InitExt = 1UL << 30,
     HasExpireOnly = 1UL << 35,
     DirectIoAllowMmap = 1UL << 36,
+
+    /// <summary>Since 7.47 the kernel passes on sync(2) and syncfs(2), if root has mounted.</summary>
+    HasSyncAll = 1UL << 44,
 }
 
 /// <summary>fuse_setattr_in.valid.</summary>

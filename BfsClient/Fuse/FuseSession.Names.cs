@@ -29,7 +29,7 @@ internal sealed partial class FuseSession
         FuseInitFlags.AutoInvalidateData | FuseInitFlags.DoReadDirPlus |
         FuseInitFlags.AsyncDirectIo | FuseInitFlags.ParallelDirOps | FuseInitFlags.AbortError | FuseInitFlags.MaxPages |
         FuseInitFlags.HandleKillPrivV2 | FuseInitFlags.InitExt | FuseInitFlags.HasExpireOnly |
-        FuseInitFlags.DirectIoAllowMmap;
+        FuseInitFlags.DirectIoAllowMmap | FuseInitFlags.HasSyncAll;
 
     /// <summary>The kernel asks for the access control lists of files that are not the caller's.</summary>
     private const FuseInitFlags WantedForAccessLists = FuseInitFlags.PosixAcl | FuseInitFlags.DontMask;

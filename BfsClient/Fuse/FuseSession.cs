@@ -129,6 +129,7 @@ internal sealed partial class FuseSession
         FuseOpcode.Flush => Flush(request, ref reader),
         FuseOpcode.Fsync => Fsync(request, ref reader),
         FuseOpcode.FsyncDir => Fsync(request, ref reader),
+        FuseOpcode.SyncAll => ReplyStatusAsync(request, _files.SyncAllAsync()),
         FuseOpcode.Release => Release(request, ref reader),
         FuseOpcode.ReleaseDir => Release(request, ref reader),
         FuseOpcode.OpenDir => OpenDir(request, ref reader),

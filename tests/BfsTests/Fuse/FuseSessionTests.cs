@@ -72,6 +72,20 @@ public sealed class FuseSessionTests : IDisposable
     }
 
     [Fact]
+    public void SyncBringsOpenFilesToTheDisksAndAsksNobodyIfNothingIsNew()
+    {
+        foreach (string name in (string[])["a", "b"])
+        {
+            _fixture.Wait(_fixture.Files.WriteAsync(_fixture.Create(name), 0, new byte[4096], keepSetId: true));
+        }
+        Assert.Equal(0, Ask(FuseOpcode.SyncAll, 1, new byte[8]).Error);
+        int operations = _fixture.Invoker.Submitted.Count;
+        Assert.Equal((2, operations), (_fixture.Drive.Writes.Count, _fixture.Invoker.Durable));
+        Assert.Equal(0, Ask(FuseOpcode.SyncAll, 1, new byte[8]).Error);
+        Assert.Equal(operations, _fixture.Invoker.Submitted.Count);
+    }
+
+    [Fact]
     public void PagesAndAttributesAreKeptOnlyIfNothingChanged()
     {
         FileHandle file = _fixture.Create("a").Handle;

@@ -28,6 +28,9 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
 
     public List<(FileOp Op, bool ReadOnly)> Submitted { get; } = [];
 
+    /// <summary>How many had been submitted with the last one that asked for the disks.</summary>
+    public int Durable { get; private set; }
+
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
     {
         if (_busy == slots)
@@ -37,6 +40,7 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
         _busy++;
         MostBusy = Math.Max(MostBusy, _busy);
         Submitted.Add(((FileOp)operation[0], kind == RequestKind.ReadOnly));
+        Durable = kind == RequestKind.Durable ? Submitted.Count : Durable;
         byte[] copy = operation.ToArray();
         if (Held)
         {

@@ -52,7 +52,10 @@ public sealed class FullDiskTests : IDisposable
         string drive = _cluster.Mount();
         _cluster.Work(drive, "head -c 3000000 /dev/urandom > kept; md5sum kept > sums; sync kept sums");
         _cluster.Work(disk, $$"""
-            fallocate -l $(($(df --output=avail -B1 . | tail -1) - {{24_000_000 * replicas}})) ballast
+            # In steps, as btrfs only estimates what is free.
+            touch ballast
+            while sync -f .; more=$(($(df --output=avail -B1 . | tail -1) - {{24_000_000 * replicas}})); ((more > 99999))
+            do fallocate -o $(stat -c %s ballast) -l $((more / 2)) ballast; done
             """);
         if (replicas > 1)
         {

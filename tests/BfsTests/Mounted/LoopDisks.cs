@@ -19,15 +19,17 @@ internal sealed partial class LoopDisks : IDisposable
 
     /// <param name="images">A new directory for the images.</param>
     /// <param name="directories">Where each is mounted.</param>
-    public LoopDisks(string images, string[] directories, int megabytes)
+    /// <param name="fileSystem">Else what BFS_TEST_FILE_SYSTEM names, or ext4.</param>
+    public LoopDisks(string images, string[] directories, int megabytes, string? fileSystem = null)
     {
+        fileSystem ??= Environment.GetEnvironmentVariable("BFS_TEST_FILE_SYSTEM") ?? "ext4";
         (_images, _directories) = (images, directories);
         Directory.CreateDirectory(images);
         for (int i = 0; i < directories.Length; i++)
         {
             Directory.CreateDirectory(directories[i]);
             Run("truncate", "-s", $"{megabytes}M", Image(i));
-            Run("mkfs.ext4", "-q", "-F", Image(i));
+            Run("mkfs." + fileSystem, "-q", Image(i));
         }
         Attach();
     }
@@ -90,7 +92,7 @@ internal sealed partial class LoopDisks : IDisposable
         try
         {
             using LoopDisks disks = new(Path.Combine(directory.FullName, "images"),
-                [Path.Combine(directory.FullName, "disk")], megabytes: 8);
+                [Path.Combine(directory.FullName, "disk")], megabytes: 8, "ext4");
             disks.LosePower();
             return null;
         }

@@ -17,7 +17,7 @@ public sealed class PowerLossTests : IDisposable
 
     /// <summary>BFS_TEST_POWER_FAILURES makes it more.</summary>
     private static int Failures =>
-        int.TryParse(Environment.GetEnvironmentVariable("BFS_TEST_POWER_FAILURES"), out int failures) ? failures : 2;
+        int.TryParse(Environment.GetEnvironmentVariable("BFS_TEST_POWER_FAILURES"), out int failures) ? failures : 3;
 
     public void Dispose()
     {
@@ -29,12 +29,7 @@ public sealed class PowerLossTests : IDisposable
     [LoopDisksFact]
     public void What_was_synced_outlasts_any_number_of_power_failures()
     {
-        _cluster.Bfs("cluster", "init", "--size", "256M").Succeeded();
-        _cluster.SetWatchdog(0);
-        string[] replicas = [.. Enumerable.Range(0, 4).Select(i => _cluster.Files.Replica(new ReplicaId(i)))];
-        var disks = new LoopDisks(_cluster.PathOf("images"), replicas, megabytes: 600);
-        _disks.Add(disks);
-        _cluster.Bfs("cluster", "start").Succeeded();
+        LoopDisks disks = StartOnDisks();
         string drive = _cluster.Mount();
         string synced = _cluster.PathOf("synced");
         for (int round = 0; round < Failures; round++)
@@ -46,7 +41,7 @@ public sealed class PowerLossTests : IDisposable
                   [ {{i}} = 2 ] || { sync $f && md5sum $f >> '{{synced}}'; }
                 done
                 """))];
-            Thread.Sleep(2000 + (500 * (round % 5)));
+            Thread.Sleep(1500 + (500 * (round % 5)));
             // Their locks are on the disks.
             _processes = _cluster.Processes();
             disks.LosePower();
@@ -58,15 +53,64 @@ public sealed class PowerLossTests : IDisposable
             _processes.ForEach(ClusterFixture.Kill);
             _cluster.Bfs("unmount", "--lazy", drive);
             disks.Restart();
-            PowerFailureTests.ForgetBoot(_cluster, [0, 1, 2, 3]);
-            _cluster.Bfs("cluster", "start").Succeeded();
-            _processes = _cluster.Processes();
-            _cluster.Bfs("mount", drive).Succeeded();
+            DamageLog(DiskOf(round % 4), round);
+            StartAfterFailure(drive);
             // The last line may be half a one.
             _cluster.Work(drive, $$"""
                 test -s '{{synced}}'
                 grep -E '^[0-9a-f]{32}  f-[0-9-]+$' '{{synced}}' | md5sum --quiet -c -
                 """);
+            // Only one may be faulty at a time.
+            _cluster.Bfs("status", "--wait", "120").Succeeded();
+        }
+    }
+
+    [LoopDisksFact]
+    public void What_was_written_before_unmounting_outlasts_a_power_failure()
+    {
+        LoopDisks disks = StartOnDisks();
+        string drive = _cluster.Mount();
+        _processes = _cluster.Processes();
+        // A log is synced now and then by itself: not within seconds after this.
+        _cluster.Work(drive, "echo first > file; sleep 1.2; echo last > file");
+        _cluster.Bfs("unmount", drive).Succeeded();
+        disks.LosePower();
+        _processes.ForEach(ClusterFixture.Kill);
+        disks.Restart();
+        StartAfterFailure(drive);
+        Assert.Equal("last\n", _cluster.Work(drive, "cat file"));
+    }
+
+    private string DiskOf(int replica) => _cluster.Files.Replica(new ReplicaId(replica));
+
+    private LoopDisks StartOnDisks()
+    {
+        _cluster.Bfs("cluster", "init", "--size", "256M").Succeeded();
+        _cluster.SetWatchdog(0);
+        var disks = new LoopDisks(_cluster.PathOf("images"), [.. Enumerable.Range(0, 4).Select(DiskOf)], 600);
+        _disks.Add(disks);
+        _cluster.Bfs("cluster", "start").Succeeded();
+        return disks;
+    }
+
+    private void StartAfterFailure(string drive)
+    {
+        PowerFailureTests.ForgetBoot(_cluster, [0, 1, 2, 3]);
+        _cluster.Bfs("cluster", "start").Succeeded();
+        _processes = _cluster.Processes();
+        _cluster.Bfs("mount", drive).Succeeded();
+    }
+
+    /// <summary>By turns a replica's log stays as it is, is cut off among its records, or has a bit flipped.</summary>
+    private static void DamageLog(string replica, int round)
+    {
+        var random = new Random(round);
+        foreach (string path in round % 3 == 0 ? [] : Directory.GetFiles(replica, "votes.?"))
+        {
+            byte[] log = File.ReadAllBytes(path);
+            int at = 4096 + random.Next(Math.Max(0, log.AsSpan(4096).LastIndexOfAnyExcept((byte)0)));
+            log[at] ^= 1;
+            File.WriteAllBytes(path, round % 3 == 1 ? log.AsSpan(0, at) : log);
         }
     }
 }
