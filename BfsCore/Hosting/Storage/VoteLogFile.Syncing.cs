@@ -28,6 +28,11 @@ public sealed partial class VoteLogFile
 
     public long RequestSync()
     {
+        // On a full disk that copies on write, a block can be written only once.
+        if (KeptBytes > ReserveBytes)
+        {
+            _parts[_current].WriteAhead();
+        }
         _toSync = _parts[_current];
         long number = Interlocked.Increment(ref _requested);
         if (_syncing is null)

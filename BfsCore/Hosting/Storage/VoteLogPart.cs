@@ -24,6 +24,11 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>Far more than there is between two checkpoints.</summary>
     private const long MostBytes = 2L << 30;
 
+    /// <summary>So far ahead blocks are written, see <see cref="WriteAhead"/>.</summary>
+    private const int AheadBytes = 512 * 1024;
+
+    private static readonly byte[] s_zeros = new byte[8 * PageBytes];
+
     private readonly SafeFileHandle _file;
 
     /// <summary>The page that the next record begins in, as far as it is written, and room for the record.</summary>
@@ -33,6 +38,10 @@ internal sealed class VoteLogPart : IDisposable
     private int _begunAt;
     private int _reserved;
     private long _keptBytes;
+
+    // How far this process has written the file in any generation, and where the records ended at the last sync.
+    private long _writtenTo;
+    private long _endAtSync;
 
     /// <summary>The checksum of the last record, which the next one's begins with.</summary>
     private uint _chain;
@@ -156,6 +165,7 @@ internal sealed class VoteLogPart : IDisposable
         int whole = (contentEnd + PageBytes - 1) / PageBytes * PageBytes;
         _pages.AsSpan(contentEnd, whole - contentEnd).Clear();
         RandomAccess.Write(_file, _pages.AsSpan(0, whole), End - begun);
+        _writtenTo = Math.Max(_writtenTo, End - begun + whole);
         (End, _chain) = (Next(End, _reserved), crc);
         _begunAt = (begun + RecordHeaderBytes + Rounded(_reserved)) / PageBytes * PageBytes;
         return record;
@@ -186,6 +196,31 @@ internal sealed class VoteLogPart : IDisposable
         Header = header;
     }
 
+    /// <summary>
+    /// Before a sync. Of a block that is written for the first time the file system has to note that too, in its
+    /// journal, which takes longer than the block. So where syncs bring little each, one of them writes zeros into the
+    /// blocks of the next ones.
+    /// </summary>
+    public void WriteAhead()
+    {
+        long added = End - _endAtSync;
+        _endAtSync = End;
+        long from = Math.Max(_writtenTo, (End + PageBytes - 1) / PageBytes * PageBytes);
+        if (added is <= 0 or > AheadBytes / 4 || from >= End + added)
+        {
+            return;
+        }
+        _writtenTo = Math.Min(from + AheadBytes, Length);
+        try
+        {
+            WriteZeros(from, _writtenTo);
+        }
+        catch (IOException)
+        {
+            // Nothing relies on them.
+        }
+    }
+
     /// <summary>Brings everything to the disk.</summary>
     /// <exception cref="IOException">The disk refuses. The system counts the data as written nevertheless, so that no
     /// later attempt tells.</exception>
@@ -200,7 +235,7 @@ internal sealed class VoteLogPart : IDisposable
         if (Length > length)
         {
             RandomAccess.SetLength(_file, length);
-            Length = length;
+            (Length, _writtenTo) = (length, Math.Min(_writtenTo, length));
         }
     }
 
@@ -246,18 +281,17 @@ internal sealed class VoteLogPart : IDisposable
             {
                 throw new StateFileException(error.Message + ": make room on the disk");
             }
-            WriteZeros(length);
+            // Not every file system allocates without writing.
+            WriteZeros(RandomAccess.GetLength(_file), length);
         }
         Length = length;
     }
 
-    /// <summary>Not every file system allocates without writing.</summary>
-    private void WriteZeros(long end)
+    private void WriteZeros(long at, long end)
     {
-        byte[] zeros = new byte[StepBytes];
-        for (long at = RandomAccess.GetLength(_file); at < end; at += zeros.Length)
+        for (; at < end; at += s_zeros.Length)
         {
-            RandomAccess.Write(_file, zeros.AsSpan(0, (int)Math.Min(zeros.Length, end - at)), at);
+            RandomAccess.Write(_file, s_zeros.AsSpan(0, (int)Math.Min(s_zeros.Length, end - at)), at);
         }
     }
 

@@ -42,6 +42,23 @@ public sealed class VoteLogFileTests : IDisposable
         Assert.Equal("one a longer one three", Reopened());
     }
 
+    [Fact]
+    public void Zeros_that_are_written_ahead_of_small_syncs_harm_no_record()
+    {
+        string[] records =
+            [.. Enumerable.Range(0, 300).Select(i => $"{i}".PadRight(i % 70 == 9 ? 600_000 : 5000, 'x'))];
+        foreach (string[] ofOneStart in records.Chunk(100))
+        {
+            using VoteLogFile log = VoteLogFile.Open(_directory);
+            foreach (string record in ofOneStart)
+            {
+                _ = log.RequestSync();
+                Append(log, record);
+            }
+        }
+        Assert.Equal(string.Join(' ', records), Reopened());
+    }
+
     /// <summary>Within a page, to its very end, and over many.</summary>
     [Fact]
     public void Records_of_all_sizes_follow_each_other()
