@@ -1,4 +1,5 @@
-using System.Buffers;
+using System.Numerics;
+using System.Runtime.InteropServices;
 
 namespace BfsClient.FileSystem;
 
@@ -6,12 +7,13 @@ namespace BfsClient.FileSystem;
 /// All that a file held at a change time, with what programs have written here since, whether or not the replicas have
 /// that. Kept by <see cref="KnownContents"/>.
 /// </summary>
-internal sealed class KnownContent(KnownFile file)
+internal sealed unsafe class KnownContent(KnownFile file)
 {
-    /// <summary>Memory is taken in chunks of so many bytes; of a short file, in one that fits.</summary>
+    /// <summary>Memory grows by so many bytes; that of a short file doubles.</summary>
     public const int ChunkBytes = 64 << 10;
 
-    private readonly List<byte[]> _chunks = [];
+    // Not the garbage collector's, which would copy all contents from each generation to the next.
+    private byte* _memory;
 
     public KnownFile File => file;
 
@@ -48,40 +50,25 @@ internal sealed class KnownContent(KnownFile file)
     public LinkedListNode<KnownContent>? Place { get; set; }
 
     /// <summary>Bytes that there is memory for.</summary>
-    public int CapacityBytes => _chunks.Count switch
-    {
-        0 => 0,
-        1 => _chunks[0].Length,
-        _ => _chunks.Count * ChunkBytes,
-    };
+    public int CapacityBytes { get; private set; }
 
-    /// <summary>Takes memory for so many bytes.</summary>
+    private Span<byte> Bytes => new(_memory, CapacityBytes);
+
+    /// <summary>Takes memory for so many bytes, which are more than it has.</summary>
     public void Reserve(int bytes)
     {
-        while (CapacityBytes < bytes)
-        {
-            if (_chunks.Count == 1 && _chunks[0].Length < ChunkBytes)
-            {
-                // A short file that grows is likely to grow on.
-                byte[] larger = ArrayPool<byte>.Shared.Rent(Math.Min(ChunkBytes,
-                    Math.Max(bytes, 2 * _chunks[0].Length)));
-                _chunks[0].AsSpan(0, Length).CopyTo(larger);
-                ArrayPool<byte>.Shared.Return(_chunks[0]);
-                _chunks[0] = larger;
-            }
-            else
-            {
-                _chunks.Add(ArrayPool<byte>.Shared.Rent(_chunks.Count > 0 ? ChunkBytes : Math.Min(bytes, ChunkBytes)));
-            }
-        }
+        int capacity = bytes > ChunkBytes ? (bytes + ChunkBytes - 1) / ChunkBytes * ChunkBytes
+            : (int)BitOperations.RoundUpToPowerOf2((uint)bytes);
+        _memory = (byte*)NativeMemory.Realloc(_memory, (nuint)capacity);
+        CapacityBytes = capacity;
     }
 
     /// <summary>Gives all memory back.</summary>
     public void Release()
     {
-        _chunks.ForEach(chunk => ArrayPool<byte>.Shared.Return(chunk));
-        _chunks.Clear();
-        Length = 0;
+        NativeMemory.Free(_memory);
+        _memory = null;
+        Length = CapacityBytes = 0;
     }
 
     /// <summary>Adds what is written to the file; there is memory for it.</summary>
@@ -93,13 +80,7 @@ internal sealed class KnownContent(KnownFile file)
         }
         IsWrittenOutOfOrder |= IsNew && offset != Length;
         Resize(Math.Max(Length, offset + data.Length), zeroUpTo: offset);
-        while (data.Length > 0)
-        {
-            Span<byte> place = At(offset, data.Length);
-            data[..place.Length].CopyTo(place);
-            offset += place.Length;
-            data = data[place.Length..];
-        }
+        data.CopyTo(Bytes[offset..]);
     }
 
     /// <summary>Makes the file shorter or longer; there is memory for it.</summary>
@@ -115,12 +96,7 @@ internal sealed class KnownContent(KnownFile file)
     /// <summary>What lies between the end and what is written behind it is a hole, which reads as zeros.</summary>
     private void Resize(int length, int zeroUpTo)
     {
-        while (Length < Math.Min(length, zeroUpTo))
-        {
-            Span<byte> hole = At(Length, Math.Min(length, zeroUpTo) - Length);
-            hole.Clear();
-            Length += hole.Length;
-        }
+        Bytes[Length..Math.Max(Length, zeroUpTo)].Clear();
         Length = length;
     }
 
@@ -129,19 +105,7 @@ internal sealed class KnownContent(KnownFile file)
     {
         int start = (int)Math.Min(offset, (ulong)Length);
         int count = Math.Min(destination.Length, Length - start);
-        for (int done = 0; done < count;)
-        {
-            Span<byte> part = At(start + done, count - done);
-            part.CopyTo(destination[done..]);
-            done += part.Length;
-        }
+        Bytes.Slice(start, count).CopyTo(destination);
         return count;
-    }
-
-    /// <summary>As much of a range as lies in its first chunk.</summary>
-    private Span<byte> At(int offset, int count)
-    {
-        int within = offset % ChunkBytes;
-        return _chunks[offset / ChunkBytes].AsSpan(within, Math.Min(count, ChunkBytes - within));
     }
 }
