@@ -264,11 +264,14 @@ internal sealed class StateJournal
         return true;
     }
 
-    /// <summary>How many entries from one on are neighbours of one kind; those with content at most a chunk.</summary>
+    /// <summary>
+    /// How many entries from one on are neighbours of one kind, within a chunk of the image. Holes are no larger: while
+    /// one is made the file system may tell the disk of it, and the vote log waits.
+    /// </summary>
     private int RunLength(int first, bool zero)
     {
         int run = 1;
-        while (first + run < Count && (zero || run < ChunkPages)
+        while (first + run < Count && (PageAt(first) + run) % ChunkPages != 0
             && PageAt(first + run) == PageAt(first) + run && DigestOf(first + run).IsZero == zero)
         {
             run++;
