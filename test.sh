@@ -35,6 +35,7 @@ install_tools() {
   need awk gawk
   need setpriv util-linux
   need setfacl acl
+  need setcap libcap2-bin
   need python3 python3
   [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}" ||
     printf 'test.sh: cannot install %s; tests that use them will fail\n' "${missing[*]}" >&2

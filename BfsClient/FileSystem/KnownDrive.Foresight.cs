@@ -305,15 +305,16 @@ internal sealed partial class KnownDrive
 
     /// <summary>
     /// Whether a file that somebody writes or gives away keeps or loses setgid in all versions: which one the replicas
-    /// use is not known here.
+    /// use is not known here. Nor is whether it has other extended attributes than the capabilities that it loses.
     /// </summary>
-    private static bool IsSetGidSure(in FileAttributes file, in Asker by) =>
-        FileRules.ModeOnceGiven(file.Mode) == FileRules.ModeOnceGiven(file.Mode, by.Uid, by.IsIn(file.Gid));
+    private static bool AreRightsSure(in FileAttributes file, in Asker by) =>
+        FileRules.ModeOnceGiven(file.Mode) == FileRules.ModeOnceGiven(file.Mode, by.Uid, by.IsIn(file.Gid))
+            && (file.Flags & AttributeFlags.HasCapabilities) == 0;
 
     private ChangeResult? Write(DataWriting change, long time)
     {
         if (!TryGetUnprotected(change.File, out FileAttributes file) || !IsRegular(file)
-            || !IsSetGidSure(file, change.By)
+            || !AreRightsSure(file, change.By)
             || !(change.By.Uid == file.Uid || change.By.IsGranted(file, WriteContent)))
         {
             return null;
@@ -345,7 +346,7 @@ internal sealed partial class KnownDrive
         SetAttrMask mask = what.Mask;
         Asker by = change.By;
         if (mask == SetAttrMask.None || !TryGetUnprotected(change.File, out FileAttributes file)
-            || !IsSetGidSure(file, by)
+            || !AreRightsSure(file, by)
             || FileRules.MaySet(by.Uid, (mask, what.Uid, what.Gid), file.Uid, file.Gid, by.IsIn(what.Gid),
                 mayWrite: by.IsGranted(file, WriteContent)) != Errno.Ok)
         {

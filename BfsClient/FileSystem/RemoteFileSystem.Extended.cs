@@ -47,7 +47,17 @@ public sealed partial class RemoteFileSystem
         writer.Name(name);
         writer.U8((byte)change);
         writer.Bytes(value);
-        return _drive.ChangeAsync(new OtherChange(FileOp.SetExtended, AskerOf(caller), file, arguments), caller.Call);
+        return SetExtendedAsync(new OtherChange(FileOp.SetExtended, AskerOf(caller), file, arguments), caller.Call);
+    }
+
+    /// <summary>What was written before comes before: it would take capabilities, or an ACL might forbid it.</summary>
+    private async ValueTask<Errno> SetExtendedAsync(OtherChange change, CallToken? call)
+    {
+        if (_nodes.TryGetValue(change.File.Packed, out Node? node))
+        {
+            await _writes.DrainAsync(node);
+        }
+        return await _drive.ChangeAsync(change, call);
     }
 
     public async ValueTask<Outcome<FileAttributes>> ProtectAsync(Caller caller, FileHandle file,

@@ -166,6 +166,9 @@ public enum AttributeFlags : uint
     /// <summary>It may only grow: a file at its end, a directory by new names.</summary>
     IsAppendOnly = 16,
     Protection = IsImmutable | IsAppendOnly,
+
+    /// <summary>It has capabilities, which it loses when it is written or given away.</summary>
+    HasCapabilities = 32,
 }
 
 /// <summary>What a lock lets others do.</summary>

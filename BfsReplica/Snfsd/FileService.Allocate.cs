@@ -35,9 +35,7 @@ public sealed partial class FileService
             Fill(ref inode, offset, offset + length);
             inode.Size = change == AllocateChange.KeepSize ? inode.Size : Math.Max(inode.Size, offset + length);
         }
-        CountKept(inode, before);
-        inode.MtimeNanos = ChangeTime(caller);
-        inode.Change(inode.MtimeNanos, caller);
+        NoteWritten(number, ref inode, before, caller);
         inode.Mode = _volume.Version < 4 ? inode.Mode : caller.ModeOnceWritten(inode);
         return WithAttributes(number, ref body);
     }

@@ -69,6 +69,10 @@ public sealed partial class FileService
                 inode.MtimeNanos = now;
                 inode.Mode = caller.ModeOnceWritten(inode);
             }
+            if ((mask & (SetAttrMask.Size | SetAttrMask.Uid | SetAttrMask.Gid)) != 0)
+            {
+                LoseCapabilities(number, inode, caller);
+            }
             SetModeAndOwner(ref inode, mask, mode, uid, gid, caller);
             if ((mask & SetAttrMask.Mode) != 0)
             {

@@ -39,9 +39,7 @@ public sealed partial class FileService
             uint before = inode.Blocks;
             inode.ForgetFreed();
             CopyContent(source, sourceOffset, ref inode, targetOffset, length);
-            CountKept(inode, before);
-            inode.MtimeNanos = ChangeTime(caller);
-            inode.Change(inode.MtimeNanos, caller);
+            NoteWritten(target, ref inode, before, caller);
             inode.Mode = caller.ModeOnceWritten(inode);
         }
         WriteAttributes(target, ref body);

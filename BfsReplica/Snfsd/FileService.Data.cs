@@ -189,14 +189,21 @@ public sealed partial class FileService
         uint before = inode.Blocks;
         inode.ForgetFreed();
         CopyIn(ref inode, offset, data);
-        CountKept(inode, before);
-        inode.MtimeNanos = ChangeTime(caller);
-        inode.Change(inode.MtimeNanos, caller);
+        NoteWritten(number, ref inode, before, caller);
         if ((flags & KeepSetIdsFlag) == 0)
         {
             inode.Mode = caller.ModeOnceWritten(inode);
         }
         return Errno.Ok;
+    }
+
+    /// <summary>What follows from a change of a file's content, but for its mode.</summary>
+    private void NoteWritten(uint number, ref Inode inode, uint blocksBefore, scoped in Caller caller)
+    {
+        CountKept(inode, blocksBefore);
+        inode.MtimeNanos = ChangeTime(caller);
+        inode.Change(inode.MtimeNanos, caller);
+        LoseCapabilities(number, inode, caller);
     }
 
     private Errno WithAttributes(uint number, ref WireWriter body)

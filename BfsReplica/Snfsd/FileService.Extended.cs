@@ -16,16 +16,21 @@ public sealed partial class FileService
         /// <summary>To be read by everybody and written by root.</summary>
         Security,
 
+        /// <summary>The same, and removed by whoever may change the file: kernels do so for them.</summary>
+        Capabilities,
+
         /// <summary>Access control lists, to be read by everybody and written by the file's owner.</summary>
         AccessList,
         Unknown,
     }
 
+    private static ReadOnlySpan<byte> CapabilitiesName => "security.capability"u8;
+
     private Namespace NamespaceOf(scoped ReadOnlySpan<byte> name) =>
         name.StartsWith("user."u8) ? Namespace.User
         : name.StartsWith("trusted."u8) ? Namespace.Trusted
-        // What a program may do is lost when it is written, which nobody would see to here.
-        : name.StartsWith("security."u8) && !name.SequenceEqual("security.capability"u8) ? Namespace.Security
+        : name.SequenceEqual(CapabilitiesName) ? (_volume.Version < 5 ? Namespace.Unknown : Namespace.Capabilities)
+        : name.StartsWith("security."u8) ? Namespace.Security
         : IsAccessList(name) && _volume.Version > 0 ? Namespace.AccessList
         : Namespace.Unknown;
 
@@ -91,7 +96,7 @@ public sealed partial class FileService
             return Errno.EINVAL;
         }
         Errno status = ResolveToChange(handle, caller, out uint number);
-        status = status == Errno.Ok ? CheckExtended(_volume.GetInode(number), name, caller) : status;
+        status = status == Errno.Ok ? CheckExtended(_volume.GetInode(number), name, change, caller) : status;
         if (status != Errno.Ok)
         {
             return status;
@@ -145,11 +150,27 @@ public sealed partial class FileService
             ExtendedEntries.Write(entries[(all.Length - replaced)..], name, value);
         }
         KeepExtended(number, entries, length);
+        if (name.SequenceEqual(CapabilitiesName))
+        {
+            ref InodeFlags flags = ref _volume.ChangeInode(number).Flags;
+            flags = isKept ? flags | InodeFlags.Capabilities : flags & ~InodeFlags.Capabilities;
+        }
         return Errno.Ok;
     }
 
-    private Errno CheckExtended(in Inode inode, scoped ReadOnlySpan<byte> name, scoped in Caller caller) =>
-        NamespaceOf(name) switch
+    /// <summary>
+    /// A file's content or owner changes, whoever does that. The kernel that sent this may not know that it has any.
+    /// </summary>
+    private void LoseCapabilities(uint number, in Inode inode, scoped in Caller caller)
+    {
+        if (inode is { HasCapabilities: true, IsDirectory: false })
+        {
+            _ = PutExtended(number, CapabilitiesName, default, isKept: false, caller);
+        }
+    }
+
+    private Errno CheckExtended(in Inode inode, scoped ReadOnlySpan<byte> name, ExtendedChange change,
+        scoped in Caller caller) => NamespaceOf(name) switch
         {
             Namespace.Unknown => Errno.EOPNOTSUPP,
             Namespace.User => !inode.IsRegular && !inode.IsDirectory ? Errno.EPERM
@@ -157,6 +178,8 @@ public sealed partial class FileService
                 : caller.May(inode, 2) ? Errno.Ok : Errno.EACCES,
             Namespace.AccessList => !MayHaveExtended(inode) || inode.IsSymlink ? Errno.EOPNOTSUPP
                 : caller.Owns(inode) ? Errno.Ok : Errno.EPERM,
+            Namespace.Capabilities when change == ExtendedChange.Remove =>
+                caller.MayUseOpen(inode, 2) ? Errno.Ok : Errno.EPERM,
             _ => !MayHaveExtended(inode) ? Errno.EOPNOTSUPP : caller.IsRoot ? Errno.Ok : Errno.EPERM,
         };
 

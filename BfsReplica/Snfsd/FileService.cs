@@ -229,6 +229,7 @@ public sealed partial class FileService(ClusterConfig config) : IService
             Flags = (inode.HasExtended ? AttributeFlags.HasExtended : 0)
                 | (inode.HasAccessList ? AttributeFlags.HasAccessList : 0)
                 | (inode.HasDefaultList ? AttributeFlags.HasDefaultList : 0)
+                | (inode.HasCapabilities ? AttributeFlags.HasCapabilities : 0)
                 | (inode.IsImmutable ? AttributeFlags.IsImmutable : 0)
                 | ((inode.Flags & InodeFlags.AppendOnly) != 0 ? AttributeFlags.IsAppendOnly : 0),
         };

@@ -38,6 +38,9 @@ internal enum InodeFlags : uint
 
     /// <summary>The pointers of its <see cref="BlockMap"/> have 64 bits.</summary>
     Wide = 512,
+
+    /// <summary>As <see cref="AttributeFlags.HasCapabilities"/>.</summary>
+    Capabilities = 1024,
 }
 
 /// <summary>The pointers with which a <see cref="BlockMap"/> begins; a directory's root is the first word.</summary>
@@ -147,6 +150,7 @@ internal struct Inode
     public readonly bool IsUnnamed => (Flags & InodeFlags.Unnamed) != 0;
     public readonly bool HasAccessList => (Flags & InodeFlags.AccessList) != 0;
     public readonly bool HasDefaultList => (Flags & InodeFlags.DefaultList) != 0;
+    public readonly bool HasCapabilities => (Flags & InodeFlags.Capabilities) != 0;
     public readonly bool IsImmutable => (Flags & InodeFlags.Immutable) != 0;
 
     /// <summary>It may not be changed, or only grow: then it stays where it is, with its mode and owner.</summary>
@@ -184,7 +188,7 @@ internal struct Inode
             or ModeBits.Regular or ModeBits.Symlink or ModeBits.Socket
         && (Flags & ~(InodeFlags.Inline | InodeFlags.Indexed | InodeFlags.Claimed
             | InodeFlags.Extended | InodeFlags.Unnamed | InodeFlags.AccessList | InodeFlags.DefaultList
-            | InodeFlags.Immutable | InodeFlags.AppendOnly | InodeFlags.Wide)) == 0
+            | InodeFlags.Immutable | InodeFlags.AppendOnly | InodeFlags.Wide | InodeFlags.Capabilities)) == 0
         && (IsDirectory || !IsInline || Size <= InlineBytes)
         && (OrphanOwner == 0 || Nlink == 0);
 }

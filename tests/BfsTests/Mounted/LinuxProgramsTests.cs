@@ -197,6 +197,21 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
     }
 
     [Fact]
+    public void Capabilities_are_copied_and_packed_and_lost_by_writing()
+    {
+        string output = _drive.Work("""
+            mkdir -p capable/unpacked; cd capable
+            head -c 1024000 /dev/urandom > given; chmod 777 given; setcap cap_net_raw=ep given
+            for name in copied appended overwritten; do cp -a --reflink=never given $name; done
+            rsync -aX given synced
+            tar --xattrs -c given | tar --xattrs --xattrs-include='*' -x -C unpacked
+            setpriv --reuid 4321 --regid 4321 --clear-groups sh -ec 'echo x >> appended; echo x 1<> overwritten'
+            getcap -r . | grep cap_net_raw | cut -d' ' -f1 | sort | xargs
+            """);
+        Assert.Equal("./copied ./given ./synced ./unpacked/given", output);
+    }
+
+    [Fact]
     public void Devices_have_lists_and_attributes_too()
     {
         Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root may make devices");

@@ -17,16 +17,6 @@ public sealed class CopyTests : IDisposable
     }
 
     /// <summary>Attributes of the target, then how many bytes were copied.</summary>
-    private Reply Copy(FileHandle source, int from, FileHandle target, int to, int length) =>
-        _volume.Call(FileOp.Copy, (ref WireWriter w) =>
-        {
-            w.Handle(target);
-            w.U64((ulong)to);
-            w.Handle(source);
-            w.U64((ulong)from);
-            w.U32((uint)length);
-        });
-
     [Theory]
     [InlineData(1, 500)]
     [InlineData(2, 20_000)]
@@ -52,7 +42,7 @@ public sealed class CopyTests : IDisposable
             }
             byte[] copied = model[source][Math.Min(from, model[source].Length)..];
             copied = copied[..Math.Min(length, copied.Length)];
-            Reply reply = Copy(files[source], from, files[target], to, length);
+            Reply reply = _volume.Copy(files[source], from, files[target], to, length);
             if (source == target && Math.Abs(from - to) < copied.Length)
             {
                 Assert.Equal(Errno.EINVAL, reply.Status);
@@ -86,12 +76,12 @@ public sealed class CopyTests : IDisposable
     {
         (FileHandle source, FileHandle target) = (_volume.NewFile(Root, "source"), _volume.NewFile(Root, "target"));
         _volume.Write(source, 300_000, [1]);
-        Assert.Equal(2 * 8ul, Copy(source, 0, target, 0, 400_000).Attributes().Blocks512);
+        Assert.Equal(2 * 8ul, _volume.Copy(source, 0, target, 0, 400_000).Attributes().Blocks512);
         FileHandle full = _volume.NewFile(Root, "full");
         for (ulong at = 0; _volume.Write(full, at, new byte[60_000]).Status == Errno.Ok; at += 60_000)
         {
         }
-        Assert.Equal(Errno.ENOSPC, Copy(full, 0, target, 1 << 20, 400_000).Status);
+        Assert.Equal(Errno.ENOSPC, _volume.Copy(full, 0, target, 1 << 20, 400_000).Status);
         Assert.Equal(300_001ul, _volume.GetAttr(target).Attributes().SizeBytes);
     }
 
@@ -104,11 +94,11 @@ public sealed class CopyTests : IDisposable
         FileHandle setUid = _volume.NewFile(Root, "c", 0x9b6);
         _volume.Uid = 1000;
         Assert.Equal((Errno.EACCES, Errno.EACCES),
-            (Copy(secret, 0, open, 0, 1).Status, Copy(open, 0, secret, 0, 1).Status));
+            (_volume.Copy(secret, 0, open, 0, 1).Status, _volume.Copy(open, 0, secret, 0, 1).Status));
         // As when it is written.
-        Assert.Equal(ModeBits.Regular | 0x1b6, Copy(open, 0, setUid, 0, 1).Attributes().Mode);
-        Assert.Equal(Errno.EINVAL, Copy(open, 0, setUid, 0, FileLimits.MaxCopyBytes + 1).Status);
+        Assert.Equal(ModeBits.Regular | 0x1b6, _volume.Copy(open, 0, setUid, 0, 1).Attributes().Mode);
+        Assert.Equal(Errno.EINVAL, _volume.Copy(open, 0, setUid, 0, FileLimits.MaxCopyBytes + 1).Status);
         _volume.Version = 0;
-        Assert.Equal(Errno.ENOSYS, Copy(open, 0, setUid, 0, 1).Status);
+        Assert.Equal(Errno.ENOSYS, _volume.Copy(open, 0, setUid, 0, 1).Status);
     }
 }

@@ -72,6 +72,44 @@ public sealed class ExtendedAttributesTests : IDisposable
     }
 
     [Fact]
+    public void Capabilities_go_with_any_change_of_content_or_owner()
+    {
+        Func<Reply>[] changes =
+        [
+            () => _volume.Write(_file, 0, [1], flags: 2),
+            () => _volume.WriteParts(_file, 0, (1, [1])),
+            () => _volume.Copy(_file, 0, _file, 5, 1),
+            () => _volume.Allocate(_file, 0, 1, AllocateChange.Free),
+            () => _volume.SetAttr(_file, SetAttrMask.Size),
+            () => _volume.SetAttr(_file, SetAttrMask.Uid, uid: 7),
+            () => _volume.SetAttr(_file, SetAttrMask.Gid, gid: 7),
+        ];
+        Assert.Equal(Errno.Ok, Set("user.stays", ""));
+        Assert.All(changes, change =>
+        {
+            Assert.Equal(Errno.Ok, Set("security.capability", "all"));
+            Assert.Equal(AttributeFlags.HasExtended | AttributeFlags.HasCapabilities,
+                _volume.SetAttr(_file, SetAttrMask.Mode | SetAttrMask.MtimeNow, mode: 0x1ed).Attributes().Flags);
+            Assert.Equal((AttributeFlags.HasExtended, "user.stays"), (change().Attributes().Flags, Names));
+        });
+    }
+
+    [Fact]
+    public void Capabilities_are_given_by_root_since_version_5_and_taken_by_who_may_write()
+    {
+        const string name = "security.capability";
+        _volume.SetAttr(_file, SetAttrMask.Uid, uid: 1000);
+        _volume.Version = 4;
+        Assert.Equal(Errno.EOPNOTSUPP, Set(name, "few"));
+        _volume.Version = 5;
+        Assert.Equal(Errno.Ok, Set(name, "few"));
+        _volume.Uid = 1001;
+        Assert.Equal((Errno.EPERM, "few"), (Set(name, "", ExtendedChange.Remove), Get(name)));
+        _volume.Uid = 1000;
+        Assert.Equal((Errno.EPERM, Errno.Ok), (Set(name, "all"), Set(name, "", ExtendedChange.Remove)));
+    }
+
+    [Fact]
     public void Who_may_use_them_depends_on_their_kind()
     {
         _volume.SetAttr(_file, SetAttrMask.Mode, mode: 0x1a4);
@@ -79,7 +117,6 @@ public sealed class ExtendedAttributesTests : IDisposable
         Assert.Equal(Errno.Ok, Set("security.label", "secret"));
         Assert.Equal(Errno.Ok, Set("user.a", "1"));
         Assert.Equal(Errno.EOPNOTSUPP, Set("system.other", ""));
-        Assert.Equal(Errno.EOPNOTSUPP, Set("security.capability", ""));
         _volume.Uid = 1000;
         Assert.Equal("security.label user.a", Names);
         Assert.Equal(("ENODATA", "secret", "1"),

@@ -313,6 +313,16 @@ internal sealed class TestVolume : IDisposable
         w.U8((byte)target);
     });
 
+    public Reply Copy(FileHandle source, int from, FileHandle target, int to, int length) =>
+        Call(FileOp.Copy, (ref WireWriter w) =>
+        {
+            w.Handle(target);
+            w.U64((ulong)to);
+            w.Handle(source);
+            w.U64((ulong)from);
+            w.U32((uint)length);
+        });
+
     public Reply Access(FileHandle handle, uint mask) => Call(FileOp.Access, (ref WireWriter w) =>
     {
         w.Handle(handle);
