@@ -15,7 +15,6 @@ public sealed class FourMountsTests : IDisposable
 {
     private const int Mounts = 4;
     private const int Replicas = 4;
-    private const int Operations = 60;
     private const string Fresh = "attr_timeout=0,entry_timeout=0";
 
     /// <summary>
@@ -45,17 +44,56 @@ public sealed class FourMountsTests : IDisposable
         done
         """;
 
+    /// <summary>
+    /// The same lines for files (f) and directories (d) that move around in a tree. Each mount moves them to names of
+    /// its own: a kernel that finds one file under both names, one after the other, does nothing and says "done".
+    /// </summary>
+    private const string TreeWork = """
+        python3 - $seed $operations <<'END'
+        import errno, os, random, sys, time
+        seed, operations = map(int, sys.argv[1:])
+        random.seed(seed)
+        places = ["a", "a/b", "c"]
+        def move(name, to, again=5):
+            try: os.rename(name, to)
+            except OSError as error:
+                # Of a directory that another mount has moved: docs/using.md, "Errors".
+                if error.errno != errno.ESTALE or name[-2] != "d" or again == 0: raise
+                os.path.exists(name), os.path.exists(to)
+                move(name, to, again - 1)
+        for i in range(operations):
+            what, kind = random.choice(["make", "remove", "move", "move", "list"]), random.choice("fd")
+            place = random.choice(places)
+            name, to = f"{place}/{kind}{random.randint(1, 4)}", f"{random.choice(places)}/{kind}{seed}"
+            result, begin = "yes", time.time_ns() // 1000
+            try:
+                if what == "make": os.mkdir(name) if kind == "d" else os.mknod(name)
+                if what == "remove": os.rmdir(name) if kind == "d" else os.unlink(name)
+                if what == "move": move(name, to)
+                if what == "list": name, result = place, "=" + ",".join(sorted(set(os.listdir(place)) - {"b"}))
+            except (FileExistsError, FileNotFoundError):
+                result = "no"
+            print(begin, time.time_ns() // 1000, what, name, to, result)
+        END
+        """;
+
     private readonly ClusterFixture _cluster = new();
 
     public void Dispose() => _cluster.Dispose();
 
     [Fact]
-    public void Mounts_see_one_directory_while_replicas_die()
+    public void Mounts_see_one_directory_while_replicas_die() => Check(Work, operations: 60, new DirectoryModel());
+
+    [Fact]
+    public void Mounts_see_one_tree_while_replicas_die() => Check(TreeWork, operations: 1000, new TreeModel());
+
+    private void Check(string work, int operations, ISequentialModel model)
     {
         _cluster.Start("--size", "64M");
         string[] mounts = [.. Enumerable.Range(0, Mounts).Select(i => _cluster.Mount($"drive{i}", "-o", Fresh))];
+        _cluster.Work(mounts[0], "mkdir -p a/b c");
         Process[] workers = [.. mounts.Select((m, i) => _cluster.Launch("bash", "-c",
-            $"set -euo pipefail; cd '{m}'; mount=m{i} seed={i + 1} operations={Operations}\n{Work}"))];
+            $"set -euo pipefail; cd '{m}'; mount=m{i} seed={i + 1} operations={operations}\n{work}"))];
         Task<string>[] logs = [.. workers.Select(w => w.StandardOutput.ReadToEndAsync())];
         Task<string>[] errors = [.. workers.Select(w => w.StandardError.ReadToEndAsync())];
         for (int victim = 0; workers.Any(w => !w.HasExited); victim = (victim + 1) % Replicas)
@@ -64,18 +102,19 @@ public sealed class FourMountsTests : IDisposable
             _cluster.Bfs("cluster", "start").Succeeded();
             _cluster.Bfs("status", "--wait", "60").Succeeded();
         }
-        Assert.All(errors, e => Assert.Equal("", e.Result));
+        Assert.All(errors, e => Assert.True(e.Result.Length == 0, e.Result));
         HistoryEntry[] history = [.. logs.SelectMany((l, i) =>
             l.Result.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(line => EntryOf(i, line)))];
-        Assert.Equal(Mounts * Operations, history.Length);
-        string? violated = new LinearizabilityChecker(new DirectoryModel()).FirstViolation(history);
+        Assert.Equal(Mounts * operations, history.Length);
+        string? violated = new LinearizabilityChecker(model).FirstViolation(history);
         Assert.True(violated is null, $"no single directory shows this of {violated}:\n{LinesOf(logs, violated)}");
     }
 
     /// <summary>What the mounts saw of a name, in the order in which it began.</summary>
     private static string LinesOf(Task<string>[] logs, string? name) =>
         string.Join('\n', logs.SelectMany((l, i) => l.Result.Split('\n').Select(line => $"{line} (mount {i})"))
-            .Where(l => l.Contains($" {name} ", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
+            .Where(l => name == TreeModel.All || l.Contains($" {name} ", StringComparison.Ordinal))
+            .Order(StringComparer.Ordinal));
 
     private static HistoryEntry EntryOf(int mount, string line)
     {
@@ -119,7 +158,36 @@ public sealed class FourMountsTests : IDisposable
             };
             return (next, Encoding.Latin1.GetBytes(result));
         }
-
-        private static string[] Words(byte[] operation) => Encoding.Latin1.GetString(operation).Split(' ');
     }
+
+    /// <summary>All paths that there are, in their order.</summary>
+    private sealed class TreeModel : ISequentialModel
+    {
+        public const string All = "the tree";
+
+        public string InitialState => "";
+
+        public string ObjectOf(byte[] operation) => All;
+
+        public bool ChangedNothing(byte[] operation, byte[] result) => !result.AsSpan().SequenceEqual("yes"u8);
+
+        public bool IsSeen(string state, byte[] operation, byte[] result) => true;
+
+        public (string State, byte[] Result) Apply(string state, byte[] operation)
+        {
+            string[] words = Words(operation);
+            SortedSet<string> paths =
+                new(state.Split(' ', StringSplitOptions.RemoveEmptyEntries), StringComparer.Ordinal);
+            string result = words[0] == "list"
+                ? "=" + string.Join(',', paths.Where(p => p[..^3] == words[1]).Select(Path.GetFileName))
+                : (words[0] == "make" ? paths.Add(words[1]) : paths.Remove(words[1])) ? "yes" : "no";
+            if (words[0] == "move" && result == "yes")
+            {
+                paths.Add(words[2]);
+            }
+            return (string.Join(' ', paths), Encoding.Latin1.GetBytes(result));
+        }
+    }
+
+    private static string[] Words(byte[] operation) => Encoding.Latin1.GetString(operation).Split(' ');
 }
