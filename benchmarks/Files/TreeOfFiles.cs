@@ -3,12 +3,15 @@ using System.Diagnostics;
 namespace BfsBench;
 
 /// <summary>
-/// A tree of small files, as programs use it: copied, packed, looked through for changes and removed. Packing and
-/// looking are done once more right after mounting, when nobody knows anything of the files.
+/// A tree of small files, as programs use it: copied, packed, looked through for changes and removed.
 /// </summary>
-internal sealed class TreeOfFiles(int copies) : IFileWorkload
+/// <param name="cold">Each is done right after mounting, by a new process that knows nothing of the files.</param>
+internal sealed class TreeOfFiles(int copies, bool cold) : IFileWorkload
 {
     public const string Cold = "-cold";
+
+    /// <summary>Enough for the programs of a drive to be compiled.</summary>
+    private const int WarmCopies = 30;
 
     /// <summary>What is done to it, and by which command, in the directory that the tree is in.</summary>
     public static readonly (string Name, string Command)[] Work =
@@ -19,25 +22,29 @@ internal sealed class TreeOfFiles(int copies) : IFileWorkload
         ("remove", "rm -r tree"),
     ];
 
-    public string Name => "tree";
+    public string Name => "tree" + Suffix;
 
-    public string Description => $"tree: {copies * SourceTree.Files.Count:#,0} source files, {copies} copies of "
-        + $"Andrew's; git has its own files elsewhere. \"{Cold[1..]}\": right after mounting.";
+    private string Suffix => cold ? Cold : "";
+
+    public string Description => cold ? $"{Name}: the drive is mounted anew before each step."
+        : $"{Name}: {copies * SourceTree.Files.Count:#,0} source files, {copies} copies of Andrew's, on a mount that "
+            + "has done the same once before; git has its own files elsewhere.";
 
     public string? WhyNot() => ChildProgram.Find("git") is null ? "git is missing (package git)" : null;
 
     /// <summary>The pass-through shows what FUSE itself costs.</summary>
     public bool TakesPart(string system, int run) =>
-        system is SystemNames.PassThrough or SystemNames.MooseFs || SystemNames.Compared.Contains(system);
+        system is SystemNames.PassThrough or SystemNames.Bfs or SystemNames.NoRep
+        || (!cold && (system is SystemNames.MooseFs || SystemNames.Compared.Contains(system)));
 
-    public int Rounds => 3;
+    public int Rounds => cold ? 2 : 5;
 
-    public void WarmUp(string directory) => Do(new Place("", directory), 2, (_, _) => { });
+    public void WarmUp(string directory) => Do(new Place("", directory), Math.Min(copies, WarmCopies), (_, _) => { });
 
     public void Run(Place place, Results results) =>
-        Do(place, copies, (what, seconds) => results.Add($"{Name}-{what}", place.System, "s", seconds));
+        Do(place, copies, (what, seconds) => results.Add($"tree-{what}{Suffix}", place.System, "s", seconds));
 
-    private static void Do(Place place, int count, Action<string, double> onDone)
+    private void Do(Place place, int count, Action<string, double> onDone)
     {
         using var scratch = new Scratch("tree", inMemory: true);
         string source = scratch.Make("source");
@@ -61,12 +68,11 @@ internal sealed class TreeOfFiles(int copies) : IFileWorkload
             {
                 Run("git init -q && git add tree");
             }
-            onDone(what, Run(command));
-            if (what is "read" or "status" && place.Remount is { } remount)
+            if (cold)
             {
-                remount();
-                onDone(what + Cold, Run(command));
+                place.Remount?.Invoke();
             }
+            onDone(what, Run(command));
         }
     }
 }

@@ -52,6 +52,10 @@ internal static class BenchmarkCatalog
             BenchmarkOptions.Systems | BenchmarkOptions.Copies | BenchmarkOptions.Scale | BenchmarkOptions.NoQuick
                 | BenchmarkOptions.Thesis,
             [.. Together(settings => settings, fileSystemRuns: 1)]),
+        new("removal", "How long others wait while a large file is removed; needs 20 GB of disk, with --quick 5",
+            BenchmarkOptions.None,
+            [(settings, results) => OnFileSystems("removal", [new RemovedFile(settings.Quick ? 200_000 : 1_000_000)],
+                settings with { Systems = [SystemNames.Bfs, SystemNames.Local] }, results)]),
     ];
 
     public static int Copies(BenchmarkSize size) =>
@@ -97,7 +101,8 @@ internal static class BenchmarkCatalog
         bool once = IsBrief(settings);
         return
         [
-            new TreeOfFiles(settings.Quick ? QuickTreeCopies : TreeCopies),
+            new TreeOfFiles(settings.Quick ? QuickTreeCopies : TreeCopies, cold: true),
+            new TreeOfFiles(settings.Quick ? QuickTreeCopies : TreeCopies, cold: false),
             new SyncedFiles(settings.Quick ? QuickSyncedFiles : MostSyncedFiles),
             new SequentialFiles(once),
             new DbenchProgram(settings.Quick ? QuickDbenchSeconds : DbenchSeconds, once),

@@ -82,9 +82,9 @@ internal static class GoalCatalog
         AtLeast("dbench, MB/s over GlusterFS", "", 5, r => r.Over(SystemNames.GlusterFs, "dbench")),
         .. TreeOfFiles.Work.Select(work => AtMost($"many small files, {work.Name}, over a pass-through", "", 1.3,
             r => r.Over(SystemNames.PassThrough, $"tree-{work.Name}"))),
-        .. ((string[])["read", "status"]).Select(work => AtMost(
-            $"many small files, {work} right after mounting, over a pass-through", "", 1.6,
-            r => r.Over(SystemNames.PassThrough, $"tree-{work}{TreeOfFiles.Cold}"))),
+        .. TreeOfFiles.Work.Select(work => AtMost(
+            $"many small files, {work.Name} right after mounting, over a pass-through", "", 1.6,
+            r => r.Over(SystemNames.PassThrough, $"tree-{work.Name}{TreeOfFiles.Cold}"))),
         AtLeast("many small files, copy, times faster than GlusterFS", "", 20, r =>
             r.TimesFasterThan(SystemNames.GlusterFs, "tree-copy")),
         AtLeast("many small files, copy, times faster than MooseFS", "", 10, r =>
