@@ -1,4 +1,3 @@
-using System.Numerics;
 using System.Runtime.InteropServices;
 
 namespace BfsClient.FileSystem;
@@ -9,7 +8,7 @@ namespace BfsClient.FileSystem;
 /// </summary>
 internal sealed unsafe class KnownContent(KnownFile file)
 {
-    /// <summary>Memory grows by so many bytes; that of a short file doubles.</summary>
+    /// <summary>Memory grows by so many bytes; that of a short file by a quarter or more.</summary>
     public const int ChunkBytes = 64 << 10;
 
     // Not the garbage collector's, which would copy all contents from each generation to the next.
@@ -58,7 +57,7 @@ internal sealed unsafe class KnownContent(KnownFile file)
     public void Reserve(int bytes)
     {
         int capacity = bytes > ChunkBytes ? (bytes + ChunkBytes - 1) / ChunkBytes * ChunkBytes
-            : (int)BitOperations.RoundUpToPowerOf2((uint)bytes);
+            : Math.Clamp(CapacityBytes * 5 / 4, bytes, ChunkBytes);
         _memory = (byte*)NativeMemory.Realloc(_memory, (nuint)capacity);
         CapacityBytes = capacity;
     }

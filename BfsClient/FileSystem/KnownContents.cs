@@ -17,7 +17,7 @@ internal sealed class KnownContents(long mostBytes)
     public const int MostBytesOfOwn = 16 << 20;
 
     private const long LeastMostBytes = 32 << 20;
-    private const long GreatestMostBytes = 128 << 20;
+    private const long GreatestMostBytes = 64 << 20;
     private const int PartOfMemory = 64;
 
     /// <summary>Whose use is the longest ago comes first.</summary>
