@@ -181,7 +181,7 @@ public class OpenContentTests
     [Fact]
     public void ContentsTakeBoundedMemory()
     {
-        using FileSystemFixture fixture = new(mostContentBytes: 10 * 128);
+        using FileSystemFixture fixture = new(mostContentBytes: 10 * 100);
         OpenFile[] opened = [.. Enumerable.Range(0, 20).Select(i => Open(fixture, NewFile(fixture, 100, $"{i}")))];
         fixture.Drive.Log.Clear();
         Assert.All(opened, f => Assert.Equal(100, Read(fixture, f, 0, new byte[200])));
