@@ -36,6 +36,7 @@ install_tools() {
   need setpriv util-linux
   need setfacl acl
   need setcap libcap2-bin
+  [ "$(id -u)" != 0 ] || need mkfs.btrfs btrfs-progs # Only root can mount disks.
   need python3 python3
   [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}" ||
     printf 'test.sh: cannot install %s; tests that use them will fail\n' "${missing[*]}" >&2

@@ -57,6 +57,9 @@ public static class DurableFile
         }
     }
 
+    /// <summary>ENOSPC or EDQUOT: on Linux, exceptions have the system's number.</summary>
+    internal static bool IsDiskFull(IOException error) => error.HResult is 28 or 122;
+
     /// <summary>Makes names that were created, renamed or removed in a directory durable.</summary>
     public static void SyncDirectory(string directory)
     {

@@ -30,7 +30,7 @@ public sealed class FileCounter
     }
 
     /// <summary>Greater than every value returned before, in this life and earlier ones.</summary>
-    /// <exception cref="IOException">A new block cannot be reserved: the disk is full, for example.</exception>
+    /// <exception cref="IOException">A new block cannot be reserved: the disk fails, for example.</exception>
     public ulong Next()
     {
         if (_last == _reserved)
@@ -39,10 +39,26 @@ public sealed class FileCounter
             Span<byte> content = stackalloc byte[FileBytes];
             BinaryPrimitives.WriteUInt64LittleEndian(content, end);
             BinaryPrimitives.WriteUInt64LittleEndian(content[8..], ~end);
-            DurableFile.Replace(_path, content);
+            Store(content);
             _reserved = end;
         }
         return ++_last;
+    }
+
+    private void Store(ReadOnlySpan<byte> content)
+    {
+        try
+        {
+            DurableFile.Replace(_path, content);
+        }
+        catch (IOException e) when (DurableFile.IsDiskFull(e) && File.Exists(_path))
+        {
+            // Keys go on changing. Disks write a sector whole; if one does not, the check shows it.
+            using FileStream file = File.OpenWrite(_path);
+            file.Write(content);
+            DurableFile.Flush(file);
+            DurableFile.SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(_path))!);
+        }
     }
 
     private static ulong Load(string path)

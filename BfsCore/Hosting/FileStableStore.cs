@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
+using BfsCore.Hosting.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting;
@@ -63,6 +64,10 @@ public sealed class FileStableStore : IStableStore
                 RandomAccess.Write(file, found, 0);
             }
             Sync();
+        }
+        if (OperatingSystem.IsLinux())
+        {
+            ReservedFile.Prepare(path);
         }
     }
 

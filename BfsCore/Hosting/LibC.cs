@@ -27,7 +27,6 @@ internal static unsafe partial class LibC
     public const int RemapMayMove = 1;
     public const int RemapFixed = 2;
     public const int RemapDontUnmap = 4;
-    public const int FallocKeepSize = 1;
     public const int FallocKeepSizePunchHole = 3;
     public const uint BeginWriting = 2;
     public const uint AwaitWriting = 7;
@@ -66,6 +65,12 @@ internal static unsafe partial class LibC
 
     [LibraryImport("libc", EntryPoint = "statx", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Status(int directory, string path, int flags, uint mask, byte* status);
+
+    [LibraryImport("libc", EntryPoint = "statfs", StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int FileSystemStatus(string path, byte* status);
+
+    [LibraryImport("libc", EntryPoint = "ioctl", SetLastError = true)]
+    private static partial int ControlFile(SafeFileHandle file, nuint request, int* argument);
 
     [LibraryImport("libc", EntryPoint = "lseek", SetLastError = true)]
     public static partial long Seek(SafeFileHandle file, long offset, int whence);
@@ -144,6 +149,33 @@ internal static unsafe partial class LibC
         return Status(currentDirectory, path, 0, 0, status) == 0 ? *(ulong*)(status + deviceAt) : 0;
     }
 
+    public static bool IsOnBtrfs(string path)
+    {
+        const uint btrfsMagic = 0x9123_683E;
+        const int statusBytes = 120;
+        byte* status = stackalloc byte[statusBytes];
+        return FileSystemStatus(path, status) == 0 && *(uint*)status == btrfsMagic;
+    }
+
+    /// <summary>What lsattr shows; none where there are none.</summary>
+    public static int FlagsOf(SafeFileHandle file)
+    {
+        const nuint getFlags = 0x8008_6601;
+        int flags = 0;
+        return ControlFile(file, getFlags, &flags) == 0 ? flags : 0;
+    }
+
+    /// <summary>What chattr does.</summary>
+    /// <exception cref="IOException">The file system refuses.</exception>
+    public static void SetFlags(SafeFileHandle file, int flags)
+    {
+        const nuint setFlags = 0x4008_6602;
+        if (ControlFile(file, setFlags, &flags) != 0)
+        {
+            throw Error("cannot set the attributes of a file");
+        }
+    }
+
     /// <summary>The first address from one on that is a multiple of a power of two.</summary>
     public static byte* Align(byte* address, int bytes) =>
         (byte*)(((nuint)address + (nuint)bytes - 1) & ~((nuint)bytes - 1));
@@ -161,5 +193,5 @@ internal static unsafe partial class LibC
 
     /// <summary>The last call's error as an exception.</summary>
     public static IOException Error(string what) =>
-        new($"{what}: {Marshal.GetLastPInvokeErrorMessage()}");
+        new($"{what}: {Marshal.GetLastPInvokeErrorMessage()}", Marshal.GetLastPInvokeError());
 }

@@ -22,8 +22,7 @@ internal interface IStateDisk : IDisposable
     void Resize(StatePart part, long bytes);
 
     /// <summary>
-    /// Keeps room on the disk for a file to grow to so many bytes; with less than it has, what was kept is given back.
-    /// Where that is not possible nothing happens.
+    /// Gives a file at least so many bytes, with their blocks. Where the file system cannot do that nothing happens.
     /// </summary>
     void Reserve(StatePart part, long bytes);
 

@@ -67,17 +67,14 @@ internal sealed unsafe class LongFile : IDisposable
     /// <summary>See <see cref="IStateDisk.Reserve"/>; no more than the first piece can have.</summary>
     public void Reserve(long bytes)
     {
-        long length = Length;
-        if (bytes <= length)
+        // In steps: of a call that fails, a file system may keep blocks that the length does not show.
+        for (long length = Length; length < bytes; length += StepBytes)
         {
-            // Not every file system gives back what lies behind the end unless that moves.
-            Resize(length + 1);
-            Resize(length);
-        }
-        else if (LibC.Allocate(_pieces[0], LibC.FallocKeepSize, 0, bytes) != 0
-            && Marshal.GetLastPInvokeError() != LibC.Eopnotsupp)
-        {
-            throw LibC.Error("keeping room for " + _path);
+            if (LibC.Allocate(_pieces[0], 0, length, Math.Min(StepBytes, bytes - length)) != 0
+                && Marshal.GetLastPInvokeError() != LibC.Eopnotsupp)
+            {
+                throw LibC.Error("keeping room for " + _path);
+            }
         }
     }
 

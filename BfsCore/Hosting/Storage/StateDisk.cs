@@ -24,10 +24,12 @@ internal sealed class StateDisk : IStateDisk
         Directory.CreateDirectory(directory);
         try
         {
-            foreach (string name in (string[])["state.image", "state.journal", "state.digests"])
-            {
-                _files.Add(new LongFile(Path.Combine(directory, name), pieceBytes));
-            }
+            // Who has the image has them all.
+            _files.Add(new LongFile(Path.Combine(directory, "state.image"), pieceBytes));
+            string journal = Path.Combine(directory, "state.journal");
+            ReservedFile.Prepare(journal);
+            _files.Add(new LongFile(journal, pieceBytes));
+            _files.Add(new LongFile(Path.Combine(directory, "state.digests"), pieceBytes));
             DurableFile.SyncDirectory(directory);
         }
         catch

@@ -5,65 +5,10 @@ namespace BfsCore.Hosting.Storage;
 // Saving: at once, or in three steps. The second may run on another thread, the others take a little time now and then.
 public sealed unsafe partial class StateFile
 {
-    /// <summary>
-    /// What the journal keeps of the disk: more than a save needs that begins before much has gathered, and than the
-    /// image may grow by when others have filled the disk.
-    /// </summary>
-    public const long ReserveBytes = 24 << 20;
-
-    /// <summary>What the journal keeps at most once there is nothing to do.</summary>
-    public const long UsualJournalBytes = 128 << 20;
-
-    /// <summary>
-    /// What <see cref="JournalBytes"/> is on a disk with room, as <see cref="VoteLogFile.BusyBytes"/>.
-    /// </summary>
-    internal const long BusyJournalBytes = 256 << 20;
-
     private ImageSave? _save;
-    private bool _hasReserve;
 
     /// <summary>A save was begun and not ended.</summary>
     public bool IsSaving => _save != null;
-
-    /// <summary>
-    /// So much of its blocks the journal keeps at most; without room on the disk less is better.
-    /// </summary>
-    public long JournalBytes { get; set; } = BusyJournalBytes;
-
-    /// <summary>What the journal takes of the disk beyond its reserve; negative if that could not be kept.</summary>
-    public long JournalExcessBytes =>
-        _hasReserve ? Math.Max(0, _disk.Length(StatePart.Journal) - ReserveBytes) : -ReserveBytes;
-
-    /// <summary>There is nothing to do: what only large saves need is given back. Not while one is under way.</summary>
-    internal void GiveBack()
-    {
-        if (_disk.Length(StatePart.Journal) > UsualJournalBytes)
-        {
-            GiveJournalBack();
-            KeepReserve();
-        }
-    }
-
-    /// <summary>Keeps room for the next save, if the disk has any. Not while one is under way.</summary>
-    public void KeepReserve()
-    {
-        if (_hasReserve)
-        {
-            return;
-        }
-        try
-        {
-            if (_disk.Length(StatePart.Journal) < ReserveBytes)
-            {
-                _disk.Reserve(StatePart.Journal, ReserveBytes);
-            }
-            _hasReserve = true;
-        }
-        catch (IOException)
-        {
-            // Later, perhaps.
-        }
-    }
 
     /// <summary>
     /// Brings the image to checkpoint <paramref name="stable"/>, which must be held, and gives back the memory of pages
@@ -174,9 +119,9 @@ public sealed unsafe partial class StateFile
                 _disk.Sync(StatePart.Digests);
                 journal.Complete(_disk);
                 save.JournalIsDurable = true;
-                SpendReserve(() => journal.Apply(_disk, _meta.Used));
+                SpendReserve(journal, () => journal.Apply(_disk, _meta.Used));
             }
-            WriteMeta(save.Target);
+            SpendReserve(save.Journal, () => WriteMeta(save.Target));
         }
         catch (IOException e)
         {
@@ -237,42 +182,6 @@ public sealed unsafe partial class StateFile
         throw CannotSave(save.Target, failure);
     }
 
-    /// <summary>If the disk lets us: a journal that was applied changes nothing.</summary>
-    private void VoidJournal()
-    {
-        if (_meta.CleanStop)
-        {
-            GiveJournalBack();
-            return;
-        }
-        try
-        {
-            // What was spent was given to the image.
-            _hasReserve &= _disk.Length(StatePart.Journal) <= JournalBytes;
-            StateJournal.Void(_disk, JournalBytes);
-        }
-        catch (IOException)
-        {
-            // Whoever saves next finds out.
-        }
-    }
-
-    /// <summary>If the disk is full, once more with what the journal has kept and does not need.</summary>
-    /// <param name="write">May be repeated.</param>
-    private void SpendReserve(Action write)
-    {
-        try
-        {
-            write();
-        }
-        catch (IOException) when (_hasReserve)
-        {
-            _hasReserve = false;
-            _disk.Reserve(StatePart.Journal, 0);
-            write();
-        }
-    }
-
     private static StateFileException CannotSave(StateMeta target, IOException e) =>
         new($"cannot save the state at checkpoint {target.Checkpoint}: {e.Message}", e);
 
@@ -296,7 +205,7 @@ public sealed unsafe partial class StateFile
                 run++;
             }
             (long first, long count) = (page, run);
-            SpendReserve(() => run = zero ? Clear(first, count) : Write(first, count));
+            SpendReserve(_save!.Journal, () => run = zero ? Clear(first, count) : Write(first, count));
             yield return zero ? 1 : (int)run;
         }
 
@@ -320,30 +229,13 @@ public sealed unsafe partial class StateFile
         bool IsZero(long page) => DigestOf(page).IsZero;
     }
 
-    /// <summary>
-    /// Its space, if the disk still lets us: a journal that was applied or is not complete changes nothing.
-    /// </summary>
-    private void GiveJournalBack()
-    {
-        _hasReserve = false;
-        try
-        {
-            _disk.Resize(StatePart.Journal, 0);
-        }
-        catch (IOException)
-        {
-            // Whoever saves next finds out.
-        }
-    }
-
     private void FinishPending()
     {
-        if (_pending != null)
+        if (_pending is { } pending)
         {
-            StateJournal pending = _pending;
-            SpendReserve(() => pending.Apply(_disk, _meta.Used));
-            WriteMeta(_pending.Target);
-            _meta = _pending.Target;
+            SpendReserve(pending, () => pending.Apply(_disk, _meta.Used));
+            SpendReserve(pending, () => WriteMeta(pending.Target));
+            _meta = pending.Target;
             _pending = null;
         }
     }

@@ -40,6 +40,10 @@ internal sealed class StateJournal
     /// <summary>How many pages it holds.</summary>
     public int Count => _table.Length / EntryBytes;
 
+    /// <summary>How much of its file it takes.</summary>
+    public long CountBytes() =>
+        ContentStart + (Enumerable.Range(0, Count).LongCount(entry => !DigestOf(entry).IsZero) * PageBytes);
+
     public long PageAt(int entry) => BinaryPrimitives.ReadInt64LittleEndian(_table.AsSpan(entry * EntryBytes));
 
     private Digest DigestOf(int entry) => Digest.Read(_table.AsSpan((entry * EntryBytes) + 8));

@@ -73,6 +73,7 @@ internal sealed class VoteLogPart : IDisposable
     /// <param name="reserve">Bytes that it should have on the disk; fewer if there is no room.</param>
     public static VoteLogPart Open(string path, long reserve)
     {
+        ReservedFile.Prepare(path);
         SafeFileHandle file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
         var part = new VoteLogPart(file, RandomAccess.GetLength(file));
         try

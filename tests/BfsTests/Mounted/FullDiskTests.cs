@@ -39,18 +39,7 @@ public sealed class FullDiskTests : IDisposable
     [InlineData(4)]
     public void Nothing_is_lost_and_all_goes_on_when_there_is_room(int replicas)
     {
-        _cluster.Bfs("cluster", "init", "--size", "1G").Succeeded();
-        _cluster.SetWatchdog(0);
-        string disk = _cluster.PathOf("disk"), ballast = Path.Combine(disk, "ballast");
-        _disks = new LoopDisks(_cluster.PathOf("images"), [disk], megabytes: 1000);
-        _cluster.Work(_cluster.Home, $$"""
-            for i in $(seq 0 {{replicas - 1}}); do
-              mv replica-$i '{{disk}}'; ln -s '{{disk}}'/replica-$i replica-$i
-            done
-            """);
-        _cluster.Bfs("cluster", "start").Succeeded();
-        string drive = _cluster.Mount();
-        _cluster.Work(drive, "head -c 3000000 /dev/urandom > kept; md5sum kept > sums; sync kept sums");
+        (string disk, string drive) = StartOnOneDisk(replicas);
         _cluster.Work(disk, $$"""
             # In steps, as btrfs only estimates what is free.
             touch ballast
@@ -67,7 +56,46 @@ public sealed class FullDiskTests : IDisposable
             """);
         Assert.Equal(replicas > 1, written.Contains("No space left on device", StringComparison.Ordinal));
         Assert.Equal(replicas == 1, written.Contains("f16", StringComparison.Ordinal));
-        File.Delete(ballast);
+        GoOnWithRoom(disk, drive);
+    }
+
+    /// <summary>More is written over a file than the logs have room for, so saves have to succeed meanwhile.</summary>
+    [LoopDisksFact]
+    public void Files_can_be_changed_when_others_have_taken_the_last_block()
+    {
+        (string disk, string drive) = StartOnOneDisk(replicas: 4);
+        _cluster.PassCheckpoint(drive);
+        LoopDisks.Fill(disk);
+        ClusterFixture.WaitFor(() => new DriveInfo(drive).AvailableFreeSpace < 30_000_000);
+        _cluster.Work(drive, """
+            for i in $(seq 120); do dd if=/dev/urandom of=kept bs=256K count=1 conv=notrunc,fsync status=none; done
+            md5sum kept | dd of=sums conv=notrunc status=none
+            touch new; mv new newer; rm newer
+            """);
+        GoOnWithRoom(disk, drive);
+    }
+
+    /// <returns>The drive has a file "kept", and "sums" with its checksum.</returns>
+    private (string Disk, string Drive) StartOnOneDisk(int replicas)
+    {
+        _cluster.Bfs("cluster", "init", "--size", "1G").Succeeded();
+        _cluster.SetWatchdog(0);
+        string disk = _cluster.PathOf("disk");
+        _disks = new LoopDisks(_cluster.PathOf("images"), [disk], megabytes: 1000);
+        _cluster.Work(_cluster.Home, $$"""
+            for i in $(seq 0 {{replicas - 1}}); do
+              mv replica-$i '{{disk}}'; ln -s '{{disk}}'/replica-$i replica-$i
+            done
+            """);
+        _cluster.Bfs("cluster", "start").Succeeded();
+        string drive = _cluster.Mount();
+        _cluster.Work(drive, "head -c 3000000 /dev/urandom > kept; md5sum kept > sums; sync kept sums");
+        return (disk, drive);
+    }
+
+    private void GoOnWithRoom(string disk, string drive)
+    {
+        File.Delete(Path.Combine(disk, "ballast"));
         ClusterFixture.WaitFor(() => _cluster.Status().GetProperty("replicas").EnumerateArray().All(replica =>
             replica.GetProperty("diskSpaceLeft") is { ValueKind: JsonValueKind.Number } left
             && left.GetInt64() > 30_000_000));

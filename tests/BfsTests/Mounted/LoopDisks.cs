@@ -35,7 +35,18 @@ internal sealed partial class LoopDisks : IDisposable
     }
 
     /// <summary>Why there can be none here; null if there can.</summary>
-    public static string? Unavailable { get; } = FindObstacle();
+    public static string? Unavailable { get; } = FindObstacle("ext4", megabytes: 8, disks => disks.LosePower());
+
+    /// <summary>The same of disks with btrfs, which cannot lose their power on every kernel.</summary>
+    public static string? BtrfsUnavailable { get; } = FindObstacle("btrfs", megabytes: 128, _ => { });
+
+    /// <summary>A file named "ballast" takes every block that is free on a disk.</summary>
+    public static void Fill(string directory) => Run("bash", "-c", """
+        cd "$0" && touch ballast && sync -f . || exit
+        free=$(df --output=avail -B1 . | tail -1)
+        ((free < 9999999)) || fallocate -o $(stat -c %s ballast) -l $((free * 9 / 10)) ballast
+        for size in 1M 1K; do dd if=/dev/zero bs=$size >> ballast; sync -f .; done
+        """, directory);
 
     /// <summary>What the disks hold from now on is what they held before; whoever uses them gets errors.</summary>
     public void LosePower()
@@ -82,7 +93,7 @@ internal sealed partial class LoopDisks : IDisposable
         }
     }
 
-    private static string? FindObstacle()
+    private static string? FindObstacle(string fileSystem, int megabytes, Action<LoopDisks> use)
     {
         if (Environment.UserName != "root")
         {
@@ -92,13 +103,13 @@ internal sealed partial class LoopDisks : IDisposable
         try
         {
             using LoopDisks disks = new(Path.Combine(directory.FullName, "images"),
-                [Path.Combine(directory.FullName, "disk")], megabytes: 8, "ext4");
-            disks.LosePower();
+                [Path.Combine(directory.FullName, "disk")], megabytes, fileSystem);
+            use(disks);
             return null;
         }
         catch (Exception e) when (e is Win32Exception or InvalidOperationException or IOException)
         {
-            return "disks that can lose their power cannot be mounted here: " + e.Message;
+            return $"disks with {fileSystem} cannot be played here: {e.Message}";
         }
         finally
         {
@@ -138,4 +149,10 @@ internal sealed class LoopDisksFactAttribute : FactAttribute
 internal sealed class LoopDisksTheoryAttribute : TheoryAttribute
 {
     public LoopDisksTheoryAttribute() => Skip = LoopDisks.Unavailable;
+}
+
+/// <summary>A test that needs one with btrfs.</summary>
+internal sealed class BtrfsFactAttribute : FactAttribute
+{
+    public BtrfsFactAttribute() => Skip = LoopDisks.BtrfsUnavailable;
 }
