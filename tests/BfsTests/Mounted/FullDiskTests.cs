@@ -67,8 +67,11 @@ public sealed class FullDiskTests : IDisposable
         _cluster.PassCheckpoint(drive);
         LoopDisks.Fill(disk);
         ClusterFixture.WaitFor(() => new DriveInfo(drive).AvailableFreeSpace < 30_000_000);
-        _cluster.Work(drive, """
-            for i in $(seq 120); do dd if=/dev/urandom of=kept bs=256K count=1 conv=notrunc,fsync status=none; done
+        _cluster.Work(drive, $"""
+            for i in $(seq 200); do
+              dd if=/dev/urandom of=kept bs=256K count=1 conv=notrunc,fsync status=none
+              dd if=/dev/zero bs=4K >> '{disk}'/ballast 2> /dev/null || true
+            done
             md5sum kept | dd of=sums conv=notrunc status=none
             touch new; mv new newer; rm newer
             """);
