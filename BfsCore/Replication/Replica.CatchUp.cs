@@ -29,12 +29,15 @@ public sealed partial class Replica
             {
                 return;
             }
-            if (status.View == _view && status.Prepared((int)(seq - status.LastExecuted) - 1))
+            int index = (int)(seq - status.LastExecuted) - 1;
+            bool prepared = status.View == _view && status.Prepared(index);
+            if (prepared && status.Committed(index))
             {
                 continue;
             }
+            // Also if it prepared there: who saw it commit in an earlier view may never send a commit in this one.
             _outbox.VoteAgain(status.Replica, MessageTag.Committed, _view, seq, digest);
-            if (_log.Find(seq) is { Complete: true, ItemCount: > 0 } entry && entry.Digest == digest)
+            if (!prepared && _log.Find(seq) is { Complete: true, ItemCount: > 0 } entry && entry.Digest == digest)
             {
                 SendBatch(status.Replica, entry);
             }

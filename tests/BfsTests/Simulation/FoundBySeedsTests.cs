@@ -167,6 +167,19 @@ public sealed class FoundBySeedsTests
         cluster.Run();
     }
 
+    /// <summary>Pitfall 13: it has all of the batch but the commits, which those who have gone on never send.</summary>
+    [Fact]
+    public void Who_has_prepared_and_gets_too_few_commits_learns_that_it_committed()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster();
+        cluster.Start();
+        cluster.Filter = (to, from, m) =>
+            !(to == 3 && from < 2 && MessageHeader.TryReadTag(m, out MessageTag tag) && tag == MessageTag.Commit);
+        cluster.Invoke([]);
+        cluster.Pass(200_000);
+        Assert.All(cluster.Replicas, replica => Assert.Equal(new SeqNum(1), replica.LastCommitted));
+    }
+
     /// <summary>Pitfall 2: what is not authenticated is never answered with more bytes than it had.</summary>
     [Fact]
     public void A_request_under_an_unknown_key_is_answered_with_less()

@@ -89,6 +89,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [Fact]
     public void What_is_damaged_on_a_disk_is_repaired_when_it_is_used() => Run(530519257547);
 
+    /// <summary>Two replicas saw a batch commit in one view, and did not prepare it again in a later one.</summary>
+    [Fact]
+    public void What_committed_in_an_earlier_view_is_told_to_who_has_prepared_it() => Run(464006628948);
+
     /// <summary>Two replicas had told a third what committed before their own commits had left them.</summary>
     [Fact]
     public void What_others_say_committed_had_a_quorum() => Run(705681377387, SimProfiles.PowerName);
