@@ -309,12 +309,7 @@ public sealed class Simulation : IDisposable
         Tally.Add("liars repaired as another was silent");
         foreach (ReplicaNode liar in _replicas.Where(r => !IsCorrect(r)))
         {
-            _network.SetStrategy(liar.Address, null);
-            if (!liar.Crashed)
-            {
-                liar.Crash();
-            }
-            liar.Restart(recover: true);
+            _faults.Repair(liar);
         }
     }
 

@@ -18,6 +18,8 @@ public sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRando
     private const int LongestRebootMicros = 500_000;
 
     private readonly List<ReplicaNode> _copies = [];
+    private readonly List<FaultyReplica> _liars = [];
+    private readonly bool[] _isLeftAlone = new bool[options.Replicas];
     private readonly Administrator? _administrator =
         options.ReplacesMachines ? new Administrator(config, replicas, events, network) : null;
     private Intruder? _intruder;
@@ -74,6 +76,26 @@ public sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRando
                 replica.Restart();
             }
         }
+    }
+
+    /// <summary>
+    /// An operator has a faulty replica recover. Whoever made it lie goes on with the keys that it had; unless keys
+    /// change only by agreement, which he could prevent for ever.
+    /// </summary>
+    public void Repair(ReplicaNode node)
+    {
+        _isLeftAlone[node.Address] = options.KeyRefreshMillis == 0;
+        foreach (FaultyReplica liar in _liars.Where(l => l.Address == node.Address && !l.IsLost))
+        {
+            liar.Lose();
+        }
+        network.SetStrategy(node.Address, null);
+        network.SetTwins(node.Address, null);
+        foreach (ReplicaNode process in _copies.Append(node).Where(p => p.Address == node.Address && !p.Crashed))
+        {
+            process.Crash();
+        }
+        node.Restart(recover: true);
     }
 
     private void DrawFaultyReplicas()
@@ -149,8 +171,17 @@ public sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRando
         }
     }
 
-    private FaultyReplica LiarAt(int replica) => new(replicas[replica], config, events, random.Fork(), tally,
-        (to, message) => network.Carry(replica, to, message));
+    private FaultyReplica LiarAt(int replica)
+    {
+        _liars.Add(new FaultyReplica(replicas[replica], config, events, random.Fork(), tally, (to, message) =>
+        {
+            if (!_isLeftAlone[replica])
+            {
+                network.Carry(replica, to, message);
+            }
+        }));
+        return _liars[^1];
+    }
 
     /// <summary>Up to three ways of lying together.</summary>
     private ISendStrategy DrawStrategies(FaultyReplica self)

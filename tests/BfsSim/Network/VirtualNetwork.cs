@@ -53,8 +53,8 @@ public sealed class VirtualNetwork
     /// <summary>The node at this address is faulty from now on; null makes it correct again.</summary>
     public void SetStrategy(int address, ISendStrategy? strategy) => _strategies[address] = strategy;
 
-    /// <summary>The replica at this address has two copies from now on.</summary>
-    public void SetTwins(int address, Twins twins) => _twins[address] = twins;
+    /// <summary>The replica at this address has two copies from now on; with null, one again.</summary>
+    public void SetTwins(int address, Twins? twins) => _twins[address] = twins;
 
     /// <summary>The process at an address that hears a node: with twins one of two.</summary>
     public SimNode HeardBy(SimNode node, int from) =>

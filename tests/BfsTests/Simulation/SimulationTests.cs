@@ -130,6 +130,17 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [InlineData(9010453)]
     public void Replicas_go_on_together_after_a_blackout(long seed) => Run(seed, SimProfiles.BlackoutName);
 
+    /// <summary>A fourth replica is silent, so that no view begins while the liar forges VIEW-CHANGEs.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(15_000)]
+    public void All_go_on_when_a_liar_that_they_need_was_recovered(int keyRefreshMillis)
+    {
+        using var simulation = new Simulation(8069, adjust: options =>
+            SimProfiles.All[SimProfiles.BlackoutName](options) with { KeyRefreshMillis = keyRefreshMillis });
+        Assert.Equal(1, simulation.Run().Tally.Counts["liars repaired as another was silent"]);
+    }
+
     private List<SimResult> RunAll(long first, int count, string? profile = null)
     {
         var results = new SimResult[count];
