@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using BfsCore.Hosting.Storage;
 using Microsoft.Win32.SafeHandles;
 
@@ -15,6 +16,20 @@ public static class DurableFile
     /// <exception cref="IOException">I/O failed; the old content is still there.</exception>
     public static void Replace(string path, ReadOnlySpan<byte> content, bool secret = false)
     {
+        byte[] bytes = content.ToArray();
+        try
+        {
+            Replace(path, file => file.Write(bytes), secret);
+        }
+        finally
+        {
+            CryptographicOperations.ZeroMemory(bytes);
+        }
+    }
+
+    /// <param name="write">Gets the new file, which is empty.</param>
+    internal static void Replace(string path, Action<FileStream> write, bool secret = false)
+    {
         string temporary = path + ".new";
         File.Delete(temporary);
         var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
@@ -22,11 +37,17 @@ public static class DurableFile
         {
             options.UnixCreateMode = secret ? OwnerOnly : OwnerOnly | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
         }
-        using (FileStream file = secret && OperatingSystem.IsWindows()
-            ? PrivateFiles.Create(temporary) : new FileStream(temporary, options))
+        try
         {
-            file.Write(content);
+            using FileStream file = secret && OperatingSystem.IsWindows()
+                ? PrivateFiles.Create(temporary) : new FileStream(temporary, options);
+            write(file);
             Flush(file);
+        }
+        catch (IOException)
+        {
+            File.Delete(temporary);
+            throw;
         }
         File.Move(temporary, path, overwrite: true);
         SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);

@@ -86,6 +86,11 @@ internal sealed class ReplicaStorage : IDisposable
             _votes.SyncFailed = failure => post(() => throw new IOException(
                 $"{failure.Message}; this replica ends, as it cannot remember its votes: check the disk"));
         }
+        if (_votes is { IsWrittenInPlace: false })
+        {
+            _logger.LogWarning("cannot copy the vote log to files that btrfs writes in place, so that this replica "
+                + "ends if the disk fills up: make room, and start it again");
+        }
         if (config.Mode == ClusterMode.NoRep)
         {
             _votes?.Adopt();

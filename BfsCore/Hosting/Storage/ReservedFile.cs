@@ -10,51 +10,44 @@ internal static class ReservedFile
     private const int WrittenInPlace = 0x0080_0000;
 
     /// <summary>
-    /// Before it is opened: on btrfs, makes it with that attribute, or replaces it by a copy that has it. One that
-    /// cannot be copied, as on a full disk, stays as it is until the next time.
+    /// Before it is opened: on btrfs, makes it with that attribute, or replaces it by a copy that has it.
     /// </summary>
+    /// <returns>False if that failed, as on a full disk: the file stays as it is until the next time.</returns>
     /// <exception cref="IOException">The disk fails.</exception>
-    public static void Prepare(string path)
+    public static bool Prepare(string path)
     {
         // Who has moved it to another disk and left a link wants it there.
         var named = new FileInfo(path);
         path = (named.LinkTarget is null ? named : named.ResolveLinkTarget(returnFinalTarget: true)!).FullName;
-        string directory = Path.GetDirectoryName(path)!, copy = path + ".new";
+        string directory = Path.GetDirectoryName(path)!;
         if (!LibC.IsOnBtrfs(directory))
         {
-            return;
+            return true;
         }
         using FileStream file = File.Open(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
         if ((LibC.FlagsOf(file.SafeFileHandle) & WrittenInPlace) != 0)
         {
-            return;
+            return true;
         }
         try
         {
-            Copy(file, copy);
-            File.Move(copy, path, overwrite: true);
+            DurableFile.Replace(path, copy => Copy(file, copy), secret: true);
+            return true;
         }
         catch (IOException)
         {
-            File.Delete(copy);
-            return;
+            // Whichever of the two has the name keeps it when the power fails.
+            DurableFile.SyncDirectory(directory);
+            return false;
         }
-        DurableFile.SyncDirectory(directory);
     }
 
-    private static void Copy(FileStream file, string path)
+    private static void Copy(FileStream file, FileStream copy)
     {
-        File.Delete(path);
-        using var copy = new FileStream(path, new FileStreamOptions
-        {
-            Mode = FileMode.CreateNew,
-            Access = FileAccess.Write,
-            UnixCreateMode = File.GetUnixFileMode(file.SafeFileHandle),
-        });
+        File.SetUnixFileMode(copy.SafeFileHandle, File.GetUnixFileMode(file.SafeFileHandle));
         // Compression, which it may have of its directory, has to go first: the two exclude each other.
         LibC.SetFlags(copy.SafeFileHandle, 0);
         LibC.SetFlags(copy.SafeFileHandle, WrittenInPlace);
         file.CopyTo(copy);
-        DurableFile.Flush(copy);
     }
 }

@@ -57,6 +57,9 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// <summary>What both files take of the disk beyond their reserve; negative if that could not be kept.</summary>
     public long ExcessBytes => _parts[0].Length + _parts[1].Length - (2 * ReserveBytes);
 
+    /// <summary>Otherwise its reserve can be written only once.</summary>
+    internal bool IsWrittenInPlace => _parts.All(part => part.IsWrittenInPlace);
+
     /// <summary>No generation was found: the log is new, or it was lost.</summary>
     public bool IsEmpty { get; private set; }
 

@@ -57,6 +57,9 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>The file could not be read to its end: the disk has lost some of it.</summary>
     public bool IsDamaged { get; private set; }
 
+    /// <summary>See <see cref="ReservedFile"/>.</summary>
+    public bool IsWrittenInPlace { get; private init; }
+
     /// <summary>Bytes that the file has on the disk.</summary>
     public long Length { get; private set; }
 
@@ -73,9 +76,9 @@ internal sealed class VoteLogPart : IDisposable
     /// <param name="reserve">Bytes that it should have on the disk; fewer if there is no room.</param>
     public static VoteLogPart Open(string path, long reserve)
     {
-        ReservedFile.Prepare(path);
+        bool inPlace = ReservedFile.Prepare(path);
         SafeFileHandle file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
-        var part = new VoteLogPart(file, RandomAccess.GetLength(file));
+        var part = new VoteLogPart(file, RandomAccess.GetLength(file)) { IsWrittenInPlace = inPlace };
         try
         {
             if (!OperatingSystem.IsWindows())

@@ -15,6 +15,9 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
     /// <summary>How many more changes succeed.</summary>
     public int ChangesLeft { get; set; } = int.MaxValue;
 
+    /// <summary>It then fails as a disk that others keep full: the journal alone has its blocks.</summary>
+    public bool FillsUp { get; init; }
+
     public int Changes { get; private set; }
 
     public long Length(StatePart part) => _inner.Length(part);
@@ -103,7 +106,10 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
         {
             _synced[part] = Content(part);
         }
-        CountChange();
+        if (!FillsUp || part != StatePart.Journal)
+        {
+            CountChange();
+        }
     }
 
     private void CountChange()
@@ -111,7 +117,7 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
         if (ChangesLeft-- <= 0)
         {
             ChangesLeft = 0;
-            throw new IOException("No space left on device");
+            throw FillsUp ? new IOException("No space left on device", 28) : new IOException("Input/output error", 5);
         }
         Changes++;
     }

@@ -32,9 +32,9 @@ public sealed class LastBlockTests : IDisposable
     {
         string disk = NewDisk("ext4"), path = Path.Combine(disk, "counter");
         ulong last = new FileCounter(path).Next();
-        LoopDisks.Fill(disk);
         for (int round = 0; round < Rounds; round++)
         {
+            LoopDisks.Fill(disk);
             ulong next = new FileCounter(path).Next();
             Assert.True(next > last);
             last = next;
@@ -70,6 +70,20 @@ public sealed class LastBlockTests : IDisposable
         LoopDisks.Fill(disk);
         Assert.Equal([1], VotesIn(disk));
         Assert.Empty(Directory.GetFiles(disk, "*.new"));
+        using VoteLogFile log = VoteLogFile.Open(disk);
+        Assert.False(log.IsWrittenInPlace);
+    }
+
+    [BtrfsFact]
+    public void A_copy_that_a_power_failure_has_left_unfinished_is_made_again()
+    {
+        string disk = NewDisk("btrfs");
+        BringFilesWithOneVote(disk);
+        File.WriteAllBytes(Path.Combine(disk, "votes.0.new"), new byte[4096]);
+        Assert.Equal([1], VotesIn(disk));
+        Assert.Empty(Directory.GetFiles(disk, "*.new"));
+        using VoteLogFile log = VoteLogFile.Open(disk);
+        Assert.True(log.IsWrittenInPlace);
     }
 
     private string NewDisk(string fileSystem)

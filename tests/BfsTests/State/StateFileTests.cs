@@ -431,16 +431,17 @@ public sealed class StateFileTests : IDisposable
     /// Pitfall 35: at whatever change the power fails, the one or the other checkpoint is there, whole.
     /// </summary>
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_stop_at_any_change_leaves_a_whole_checkpoint(bool goesOn)
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void A_stop_at_any_change_leaves_a_whole_checkpoint(bool goesOn, bool fillsUp)
     {
         int olds = 0;
         int news = 0;
         for (int seed = 0, stop = 0; seed < 1; stop++)
         {
             var random = new Random((1000 * seed) + stop);
-            (byte[] before, byte[] after, bool done) = SaveTwiceAndStop(stop, random, goesOn);
+            (byte[] before, byte[] after, bool done) = SaveTwiceAndStop(stop, random, goesOn, fillsUp);
             // The start that repairs may be stopped as well, more than once.
             _ = OpensBeforeStop(random.Next(50), random) || OpensBeforeStop(random.Next(50), random);
             using StateFile file = Open();
@@ -460,14 +461,17 @@ public sealed class StateFileTests : IDisposable
     }
 
     /// <param name="goesOn">The state changes while the second save is under way.</param>
-    private (byte[] Before, byte[] After, bool Done) SaveTwiceAndStop(int stop, Random random, bool goesOn)
+    /// <param name="fillsUp">Before the power fails, the journal gives away what it can of its reserve.</param>
+    private (byte[] Before, byte[] After, bool Done) SaveTwiceAndStop(int stop, Random random, bool goesOn,
+        bool fillsUp)
     {
         foreach (string path in Directory.GetFiles(_directory))
         {
             File.Delete(path);
         }
-        var disk = new FaultyDisk(_directory);
+        var disk = new FaultyDisk(_directory) { FillsUp = fillsUp };
         using StateFile file = StateFile.Open(disk, SizeBytes);
+        disk.Resize(StatePart.Journal, fillsUp ? SizeBytes : 0);
         Scribble(file.State, random, pages: random.Next(1, Pages));
         file.State.TakeCheckpoint(new SeqNum(1));
         file.Save(new SeqNum(1));
@@ -485,6 +489,7 @@ public sealed class StateFileTests : IDisposable
                 file.State.DiscardBefore(file.State.LastCheckpoint);
             }
         }));
+        Assert.True(done || disk.Length(StatePart.Journal) < SizeBytes);
         disk.CutPower(random);
         return (before, after, done);
     }
