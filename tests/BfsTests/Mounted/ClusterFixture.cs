@@ -138,14 +138,19 @@ internal sealed class ClusterFixture : IDisposable
     public int? PidOf(int replica) => ProcessLock.HolderOf(Files.PidFile(new ReplicaId(replica)));
 
     /// <summary>Ends a process of this cluster as a crash would, and waits until it is gone.</summary>
-    public static void Kill(int pid)
+    public static void Kill(int pid) => Kill(pid, withChildren: false);
+
+    private static void Kill(int pid, bool withChildren)
     {
-        if (Signals.HasEnded(pid))
+        try
         {
-            return;
+            using var process = Process.GetProcessById(pid);
+            process.Kill(withChildren);
         }
-        using var process = Process.GetProcessById(pid);
-        process.Kill();
+        catch (ArgumentException)
+        {
+            // It has ended already.
+        }
         while (!Signals.HasEnded(pid))
         {
             Thread.Sleep(10);
@@ -189,7 +194,11 @@ internal sealed class ClusterFixture : IDisposable
         foreach (string directory in Directory.GetDirectories(_root)
             .Where(d => File.Exists(Path.Combine(d, "cluster.json"))))
         {
-            Processes(new ClusterDirectory(directory)).ForEach(Kill);
+            // A monitor may just have started a replica, which holds no lock yet.
+            while (Processes(new ClusterDirectory(directory)) is { Count: > 0 } running)
+            {
+                running.ForEach(pid => Kill(pid, withChildren: true));
+            }
         }
         Directory.Delete(_root, recursive: true);
     }
