@@ -10,10 +10,14 @@ internal sealed partial class KnownDrive
     /// Has a change made. When it is done, its result says what came of it: at once where that is known before the
     /// replicas know of the change.
     /// </summary>
-    public ValueTask<Errno> ChangeAsync(Change change, CallToken? call) =>
-        TryForesee(change, out ForeseenChange foreseen) ? AcknowledgeAsync(change, foreseen)
+    public ValueTask<Errno> ChangeAsync(Change change, CallToken? call)
+    {
+        ValueTask<Errno> made = TryForesee(change, out ForeseenChange foreseen) ? AcknowledgeAsync(change, foreseen)
             : MayTakeTurn(change.Op) ? ChangeInTurnAsync(change, call)
             : ChangeUnforeseenAsync(change, call);
+        _quotas?.Refresh();
+        return made;
+    }
 
     /// <summary>
     /// A program has written to a file, and the replicas will hear of it: after what was written before to the same

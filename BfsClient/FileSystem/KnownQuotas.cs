@@ -19,6 +19,7 @@ internal sealed class KnownQuotas(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<
     private const long Unlimited = long.MaxValue / 4;
 
     private readonly Dictionary<ulong, Room> _rooms = [];
+    private readonly Queue<(ulong Subject, Room Room)> _toAsk = new();
     private readonly BackgroundWork _asking = new();
 
     /// <summary>What is left to a subject, and what it has taken since the replicas were asked for that.</summary>
@@ -64,9 +65,20 @@ internal sealed class KnownQuotas(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<
             && nowMicros() >= room.NotBeforeMicros)
         {
             room.IsAsked = true;
-            _asking.Start(AskAsync(subject, room));
+            _toAsk.Enqueue((subject, room));
         }
         return allows;
+    }
+
+    /// <summary>
+    /// Asks for what may have become more. All that was taken must be on its way: the answer takes its place.
+    /// </summary>
+    public void Refresh()
+    {
+        while (_toAsk.TryDequeue(out (ulong Subject, Room Room) next))
+        {
+            _asking.Start(AskAsync(next.Subject, next.Room));
+        }
     }
 
     /// <summary>They take it, or may do so.</summary>

@@ -43,15 +43,17 @@ public sealed class CloseToLimitTests : IDisposable
 
     public void Dispose() => _service.Dispose();
 
-    private FileHandle MakeHome(string name)
+    private FileHandle MakeHome(string name) => MakeDirectory(user: 0, FileHandle.Root, name);
+
+    private FileHandle MakeDirectory(uint user, FileHandle parent, string name)
     {
         byte[] body = new byte[Limits.MaxResultBytes];
         Assert.Equal(Errno.Ok, Complete(_invoker.InvokeAsync(TestVolume.Operation(FileOp.Mkdir, (ref WireWriter w) =>
         {
-            w.Handle(FileHandle.Root);
+            w.Handle(parent);
             w.Name(TestVolume.Bytes(name));
             w.U32(0x1ff);
-        }), readOnly: false, body).AsTask()));
+        }, user, user), readOnly: false, body).AsTask()));
         return new WireReader(body).Handle();
     }
 
@@ -84,6 +86,26 @@ public sealed class CloseToLimitTests : IDisposable
             made += Complete(Create(Limited, _limitedHome, i)) == Errno.Ok ? 1 : 0;
         }
         Assert.Equal((100, 0L), (made, _invoker.Mistaken));
+    }
+
+    /// <summary>What is left is asked for again when half of it is taken, by a change that is not sent yet.</summary>
+    [Theory]
+    [InlineData(20)]
+    [InlineData(60)]
+    [InlineData(200)]
+    public void No_file_too_many_is_promised_however_slowly_they_are_made(int pauseMillis)
+    {
+        FileHandle own = MakeDirectory(Limited, _limitedHome, "own");
+        for (int i = 91; i < 105; i++)
+        {
+            _service.Pass(TimeSpan.FromMilliseconds(i < 98 ? pauseMillis : 0));
+            _timers.Run();
+            _service.Holds = true;
+            Task<InvokeResult> made = Create(Limited, own, i);
+            _service.Holds = false;
+            _service.CompleteInAnyOrder(new BfsSim.SimRandom((ulong)i));
+            Assert.Equal(i < 100 ? Errno.Ok : Errno.EDQUOT, Complete(made));
+        }
     }
 
     [Fact]
