@@ -117,11 +117,8 @@ public sealed partial class Replica
         }
         place = _pool.Keep(request, client, authentic: true, proven);
         place.ArrivedMicros = _now.MonotonicMicros;
-        if (request.OperationBytes > _config.InlineThresholdBytes
-            && _standing[client].LeadMicros(_now.MonotonicMicros) is var lead and > 0)
-        {
-            place.OrderableMicros = _now.MonotonicMicros + lead;
-        }
+        bool isLarge = request.OperationBytes > _config.InlineThresholdBytes;
+        place.OrderableMicros = _standing[client].HoldBack(isLarge, _now.MonotonicMicros);
         place.OfSuspect = suspected;
         QueueOf(place).Append(place);
         Relay(request, place, again);

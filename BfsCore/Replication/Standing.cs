@@ -26,6 +26,7 @@ internal struct Standing
     private long _withholdsUntilMicros;
     private long _leadMicros;
     private long _lateMicros;
+    private long _heldUntilMicros;
 
     /// <summary>Others could not authenticate what it sent: its requests must be signed.</summary>
     public bool Suspected { get; set; }
@@ -67,8 +68,18 @@ internal struct Standing
         (_leadMicros, _lateMicros) = (Math.Max(2 * lead, FirstLeadMicros), nowMicros);
     }
 
+    /// <summary>
+    /// A request has come. None overtakes one that waits: a client that counts on their order would send it again.
+    /// </summary>
+    /// <returns>When it may be ordered; 0: at once.</returns>
+    public long HoldBack(bool isLarge, long nowMicros)
+    {
+        _heldUntilMicros = Math.Max(_heldUntilMicros, nowMicros + (isLarge ? LeadMicros(nowMicros) : 0));
+        return _heldUntilMicros > nowMicros ? _heldUntilMicros : 0;
+    }
+
     /// <summary>How long its large requests wait before they are ordered.</summary>
-    public readonly long LeadMicros(long nowMicros) =>
+    private readonly long LeadMicros(long nowMicros) =>
         _leadMicros >> (int)Math.Min((nowMicros - _lateMicros) / LeadKeptMicros, 62);
 
     private void Withhold(long nowMicros)

@@ -54,6 +54,22 @@ public sealed class LateBodiesTests : IDisposable
     }
 
     [Fact]
+    public void A_small_request_does_not_overtake_a_large_one_that_waits()
+    {
+        const long large = 100, small = 101;
+        DelayFor(5_000, 1, 2, 3);
+        for (int i = 0; i < 10; i++)
+        {
+            Invoke();
+        }
+        Assert.True(_cluster.Clients[0].TryInvoke(_operation, readOnly: false, large));
+        Assert.True(_cluster.Clients[0].TryInvoke(_operation.AsSpan(0, 3), readOnly: false, small));
+        Dictionary<long, byte[]> counts = _cluster.Results[0].Completed;
+        _wire!.PassUntil(() => counts.ContainsKey(large) && counts.ContainsKey(small));
+        Assert.Equal((11, 12), (BitConverter.ToInt64(counts[large]), BitConverter.ToInt64(counts[small])));
+    }
+
+    [Fact]
     public void Who_alone_gets_a_request_later_waits_for_it()
     {
         DelayFor(5_000, 3);
