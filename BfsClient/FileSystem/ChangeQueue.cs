@@ -22,10 +22,11 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
     /// <summary>Who waits for others that synced lately goes on when none has come for so long.</summary>
     private static readonly TimeSpan s_patience = TimeSpan.FromMicroseconds(500);
 
-    private const int MostUnderWay = 4;
+    private const int MostUnderWay = 8;
 
     /// <summary>Beyond so many, who makes a change waits until the first has its result.</summary>
-    private const int MostBatches = 8;
+    private const int MostBatches = 16;
+    private const int MostChanges = 8 * FileLimits.MaxChanges;
 
     /// <summary>How often a batch is sent again before it waits for all that come before it.</summary>
     private const int MostOvertakings = 3;
@@ -128,10 +129,12 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
     public void NoteTaken(ulong blocks) =>
         (BlocksAvailable, KnowsBlocksAvailable) = (BlocksAvailable - Math.Min(blocks, BlocksAvailable), false);
 
+    private bool HasRoom => _batches.Count <= MostBatches && Count <= MostChanges;
+
     /// <summary>Waits until there is room for more.</summary>
     public ValueTask WhenRoomAsync()
     {
-        if (_batches.Count <= MostBatches)
+        if (HasRoom)
         {
             return default;
         }
@@ -229,6 +232,11 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
     {
         foreach (ChangeBatch batch in _batches)
         {
+            if (batch.Overtakings > 0)
+            {
+                // New ones would overtake those that are sent again, and so on for ever.
+                break;
+            }
             if (batch.IsUnderWay)
             {
                 continue;
@@ -299,7 +307,7 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
         {
             signal.Set();
         }
-        while (_batches.Count <= MostBatches && _waitingForRoom.TryDequeue(out Signal? room))
+        while (HasRoom && _waitingForRoom.TryDequeue(out Signal? room))
         {
             room.Set();
         }

@@ -88,7 +88,7 @@ public sealed class ChangeQueueTests
         Assert.All(waiting, w => Assert.True(w.Done.IsCompleted));
         Assert.Equal(Enumerable.Range(0, _made), _replicas.Executed);
         Assert.Empty(_settled);
-        Assert.InRange(_replicas.MostOutstanding, inCall ? 1 : 4, 4);
+        Assert.InRange(_replicas.MostOutstanding, inCall ? 1 : 8, 8);
     }
 
     [Fact]
@@ -125,6 +125,35 @@ public sealed class ChangeQueueTests
         }
         Assert.Equal((true, 0), (_queue.IsEmpty, _late));
         Assert.Equal(Enumerable.Range(0, _made), _replicas.Executed);
+    }
+
+    [Fact]
+    public void Nothing_new_is_sent_while_some_go_again()
+    {
+        for (int i = 0; i < 3; i++)
+        {
+            Add(s_largest);
+        }
+        _replicas.Complete(Errno.Ok, index: 1);
+        Pass(5);
+        Assert.Equal(2, _replicas.Outstanding);
+        while (_replicas.Complete(Errno.Ok))
+        {
+        }
+        Assert.Equal([0, 1, 2], _replicas.Executed);
+    }
+
+    [Theory]
+    [InlineData(100, 512)]
+    [InlineData(FileLimits.MaxTransferBytes, 16)]
+    public void So_much_is_answered_before_the_replicas_have_any(int bytes, int changes)
+    {
+        do
+        {
+            Add(bytes);
+        }
+        while (_queue.WhenRoomAsync().AsTask().IsCompleted);
+        Assert.Equal(changes, _made - 1);
     }
 
     [Fact]
