@@ -1,42 +1,55 @@
+using System.Numerics;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.FileSystem;
+
+/// <summary>The blocks that writes of this mount have left out of a file, a bit for each.</summary>
+/// <param name="CtimeNanos">The file's change time then: with another one they are not known.</param>
+internal sealed record KnownHoles(long CtimeNanos, BigInteger Blocks);
 
 /// <summary>What writing does to the size of a file and the space that it takes, where that can be foreseen.</summary>
 internal static class Foresight
 {
     /// <summary>
-    /// Longer files are written by several operations at a time, which have no order that could be foreseen.
+    /// Longer files are written faster by many operations at a time, which have no order that could be foreseen. And
+    /// they may need a second block of pointers.
     /// </summary>
-    public const ulong MostFileBytes = 256 * 1024;
+    private const ulong MostWrittenBytes = 2 << 20;
+
+    /// <summary>The blocks of longer files are freed by and by.</summary>
+    private const ulong MostShortenedBytes = 256 * 1024;
 
     private const int SectorsPerBlock = FileRules.BlockBytes / 512;
 
-    /// <summary>Writes data where it leaves no hole.</summary>
-    /// <returns>Whether it is known what that does.</returns>
-    public static bool TryWrite(ref FileAttributes file, ulong offset, int bytes, long timeNanos)
+    /// <returns>Whether it is known what writing does.</returns>
+    public static bool TryWrite(ref FileAttributes file, ref KnownHoles? known, ulong offset, int bytes, long timeNanos)
     {
+        BigInteger holes = known?.CtimeNanos == file.CtimeNanos ? known.Blocks : 0;
         ulong end = offset + (ulong)bytes;
-        if (bytes == 0 || offset > file.SizeBytes || end > MostFileBytes || !IsWithoutHoles(file))
+        if (bytes == 0 || Math.Max(file.SizeBytes, Math.Max(offset, end)) > MostWrittenBytes || !HasAllBut(holes, file))
         {
             return false;
         }
+        int first = (int)(offset / FileRules.BlockBytes);
+        holes |= Blocks(BlocksOf(file.SizeBytes), first);
+        holes = holes.IsZero ? holes : holes & ~Blocks(first, BlocksOf(end));
         bool stays = file.Blocks512 == 0 && end <= FileRules.InlineBytes;
         file.SizeBytes = Math.Max(file.SizeBytes, end);
-        file.Blocks512 = stays ? 0 : SectorsOf(file.SizeBytes);
+        file.Blocks512 = stays ? 0 : SectorsOf(file.SizeBytes, holes);
         file.MtimeNanos = file.CtimeNanos = timeNanos;
+        known = holes.IsZero ? null : new KnownHoles(timeNanos, holes);
         return true;
     }
 
     /// <summary>Makes a file shorter.</summary>
     public static bool TryShorten(ref FileAttributes file, ulong sizeBytes)
     {
-        if (sizeBytes > file.SizeBytes || file.SizeBytes > MostFileBytes || !IsWithoutHoles(file))
+        if (sizeBytes > file.SizeBytes || file.SizeBytes > MostShortenedBytes || !HasAllBut(holes: 0, file))
         {
             return false;
         }
         file.SizeBytes = sizeBytes;
-        file.Blocks512 = file.Blocks512 == 0 ? 0 : SectorsOf(sizeBytes);
+        file.Blocks512 = file.Blocks512 == 0 ? 0 : SectorsOf(sizeBytes, holes: 0);
         return true;
     }
 
@@ -44,13 +57,19 @@ internal static class Foresight
     public static long BlocksBetween(ulong sectorsBefore, ulong sectors) =>
         ((long)sectors - (long)sectorsBefore) / SectorsPerBlock;
 
-    private static bool IsWithoutHoles(in FileAttributes file) =>
-        file.Blocks512 == 0 ? file.SizeBytes <= FileRules.InlineBytes : file.Blocks512 == SectorsOf(file.SizeBytes);
+    private static bool HasAllBut(BigInteger holes, in FileAttributes file) => file.Blocks512 == 0
+        ? file.SizeBytes <= FileRules.InlineBytes : file.Blocks512 == SectorsOf(file.SizeBytes, holes);
 
-    /// <summary>Of a file in blocks, with the one that points to those which the inode does not.</summary>
-    private static ulong SectorsOf(ulong sizeBytes)
+    /// <summary>Of a file that has its last block; one more points to those which the inode does not.</summary>
+    private static ulong SectorsOf(ulong sizeBytes, BigInteger holes)
     {
-        ulong blocks = (sizeBytes + FileRules.BlockBytes - 1) / FileRules.BlockBytes;
-        return (blocks + (blocks > FileRules.DirectBlocks ? 1u : 0)) * SectorsPerBlock;
+        int blocks = BlocksOf(sizeBytes), pointing = blocks > FileRules.DirectBlocks ? 1 : 0;
+        return (ulong)(blocks - (int)BigInteger.PopCount(holes) + pointing) * SectorsPerBlock;
     }
+
+    private static int BlocksOf(ulong sizeBytes) =>
+        (int)((sizeBytes + FileRules.BlockBytes - 1) / FileRules.BlockBytes);
+
+    private static BigInteger Blocks(int first, int end) =>
+        first < end ? (BigInteger.One << end) - (BigInteger.One << first) : 0;
 }

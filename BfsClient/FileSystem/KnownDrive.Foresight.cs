@@ -7,6 +7,7 @@ internal sealed partial class KnownDrive
 {
     private const uint WriteContent = 2;
     private const uint ChangeNames = 3;
+    private const int MostBlocksBesideData = 3;
 
     /// <param name="Made">The inode that something is made of; zero if none.</param>
     private readonly record struct ForeseenChange(long TimeNanos, FileHandle Made);
@@ -320,15 +321,20 @@ internal sealed partial class KnownDrive
             return null;
         }
         ulong sectorsBefore = file.Blocks512;
+        KnownFile known = FileOf(change.File);
+        KnownHoles? holes = known.Holes;
         foreach (WritePiece piece in change.Bundle.Pieces)
         {
-            if (!Foresight.TryWrite(ref file, piece.Appends ? file.SizeBytes : piece.Offset, piece.DataBytes, time++))
+            ulong offset = piece.Appends ? file.SizeBytes : piece.Offset;
+            if (!Foresight.TryWrite(ref file, ref holes, offset, piece.DataBytes, time++))
             {
                 return null;
             }
         }
         long blocks = Foresight.BlocksBetween(sectorsBefore, file.Blocks512);
-        if (!TryTakeRoom(change.By, file.Uid, file.Tree, files: 0, blocks))
+        // The room that is kept for answered changes goes by their bytes; scattered ones would take far more.
+        if (blocks > (change.Bundle.DataBytes / FileRules.BlockBytes) + MostBlocksBesideData
+            || !TryTakeRoom(change.By, file.Uid, file.Tree, files: 0, blocks))
         {
             return null;
         }
@@ -336,6 +342,7 @@ internal sealed partial class KnownDrive
         {
             file.Mode = FileRules.ModeOnceWritten(file.Mode, change.By.Uid);
         }
+        known.Holes = holes;
         _delegation!.Saw(file.CtimeNanos);
         return new ChangeResult(default, default, IsOrphaned: false, file, default);
     }

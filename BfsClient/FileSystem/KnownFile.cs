@@ -52,6 +52,8 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// <summary>What it holds, if that is known.</summary>
     public KnownContent? Content { get; set; }
 
+    public KnownHoles? Holes { get; set; }
+
     /// <summary>Of a symbolic link; null if it is not known.</summary>
     public byte[]? Target { get; set; }
 

@@ -8,6 +8,8 @@ public sealed partial class RemoteFileSystem
     /// <summary>One call copies no more, so that signals are heeded in between.</summary>
     private const uint MostCopiedBytes = 64 << 20;
 
+    private const ulong ShortBytes = 256 * 1024;
+
     public async ValueTask<Outcome<uint>> CopyAsync(OpenFile source, ulong sourceOffset, OpenFile target,
         ulong targetOffset, ulong length, CallToken? call)
     {
@@ -41,7 +43,7 @@ public sealed partial class RemoteFileSystem
     /// </summary>
     private static bool IsWorthCopying(OpenFile source, ulong offset, ulong length) =>
         Math.Min(length, source.Node.Known.Last.SizeBytes - Math.Min(source.Node.Known.Last.SizeBytes, offset))
-            > Foresight.MostFileBytes;
+            > ShortBytes;
 
     /// <summary>An operation has one caller, who must be allowed both.</summary>
     private static bool HaveSameRights(OpenFile source, OpenFile target) => source.Opener.Equals(target.Opener);

@@ -49,8 +49,9 @@ public sealed partial class RemoteFileSystem
         // Programs that write a file out of order read it again, and write more: the replicas need it later.
         bool readsItsOwn = (file.Mode & (OpenMode.ReadWrite | OpenMode.WithContent))
             == (OpenMode.ReadWrite | OpenMode.WithContent);
+        bool wasReadAsOwn = file.Node.Known.Content?.Length > KnownContents.MostBytesOfFile;
         _drive.Write(file.Node.Known, offset, data, appends,
-            readsItsOwn ? KnownContents.MostBytesOfOwn : KnownContents.MostBytesOfFile);
+            readsItsOwn || wasReadAsOwn ? KnownContents.MostBytesOfOwn : KnownContents.MostBytesOfFile);
         bool mayWait = readsItsOwn && file.Node.Known.Content is { IsWrittenOutOfOrder: true };
         _writes.Add(file, offset, flags, data, mayWait);
         // After an error that nobody was told yet, writers learn at once whether theirs fails too. And who writes to a

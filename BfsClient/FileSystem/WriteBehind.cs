@@ -48,8 +48,9 @@ internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<
             OutstandingBytes += queue.Add(file, offset, flags, data[..count], mayWait, _pool);
             data = data[count..];
             offset += (ulong)count;
-            Send(file.Node);
         }
+        // Not before all is queued: a piece that is answered at once would seem to be the last.
+        Send(file.Node);
         if (mayWait)
         {
             HoldLong(file.Node);

@@ -20,8 +20,8 @@ public sealed partial class FileService
     private const int MostFreedBefore = 64;
 
     /// <summary>
-    /// Blocks that an operation frees itself. Files of which clients foresee how many blocks they have are done with at
-    /// once: those of up to 256 KB.
+    /// Blocks that an operation frees itself. Files whose shortening clients foresee are done with at once: those of up
+    /// to 256 KB.
     /// </summary>
     private const int MostFreedAtOnce = 128;
 

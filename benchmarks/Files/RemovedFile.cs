@@ -56,7 +56,7 @@ internal sealed class RemovedFile(int bytes) : IFileWorkload
     {
         string path = Path.Combine(directory, syncs ? "synced" : "written");
         // A mount answers no change of a file of this size by itself.
-        File.WriteAllBytes(path, new byte[1 << 20]);
+        File.WriteAllBytes(path, new byte[4 << 20]);
         double longest = 0;
         for (var all = Stopwatch.StartNew(); all.Elapsed.TotalSeconds < seconds; Thread.Sleep(2))
         {

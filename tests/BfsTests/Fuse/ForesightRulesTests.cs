@@ -17,7 +17,7 @@ public sealed class ForesightRulesTests : IDisposable
     private static readonly (uint Uid, uint Gid, uint[] Groups)[] s_users =
         [(0, 0, []), (1000, 100, []), (1001, 100, [2000, 3000]), (1002, 102, [3000])];
     private static readonly ulong[] s_sizes = [0, 1, 100, 415, 416, 417, 1000, 4095, 4096, 4097, 12 * 4096,
-        (12 * 4096) + 1, 14 * 4096, 60_000, 256 * 1024];
+        (12 * 4096) + 1, 14 * 4096, 60_000, 256 * 1024, 1_000_000];
 
     private readonly LeasingService _service = new() { StepNanos = 50_000 };
     private readonly ManualTimers _timers;
