@@ -14,6 +14,7 @@ internal sealed partial class KnownDrive
     /// <summary>The same for directories.</summary>
     private const int DirectoriesAhead = 16;
     private const int FewEntered = 2;
+    private const int ParentsAhead = 3;
 
     /// <summary>Contents and listings that were asked for and have not come yet.</summary>
     private readonly Dictionary<ulong, Arrival> _coming = new(HandleComparer.Instance);
@@ -63,8 +64,33 @@ internal sealed partial class KnownDrive
     /// </summary>
     private void LookAround(in Asker by, FileHandle entered)
     {
-        if (!_files.TryGetValue(entered.Packed, out KnownFile? file) || file.Directory?.Names is not { } names
-            || ++names.Entered < FewEntered || names.EnteredAhead >= names.Entered + DirectoriesAhead)
+        if (_files.TryGetValue(entered.Packed, out KnownFile? file) && file.Directory?.Names is { } names
+            && ++names.Entered >= FewEntered)
+        {
+            ListAhead(by, names, except: entered);
+        }
+    }
+
+    /// <summary>
+    /// A program lists a directory that was asked for ahead of it, so it does walk through the tree: it will need what
+    /// is in this one and in the next ones.
+    /// </summary>
+    private void WalkOn(in Asker by, KnownFile entered)
+    {
+        LookAround(by, entered.Handle);
+        KnownNames[] next = [.. (entered.Directory?.Names?.From(entered.Key) ?? []).Take(KnownNames.FewNames)
+            .Select(entry => _files.GetValueOrDefault(entry.Handle.Packed)?.Names).OfType<KnownNames>()
+            .Take(ParentsAhead)];
+        foreach (KnownNames names in next)
+        {
+            ListAhead(by, names, except: default);
+        }
+    }
+
+    /// <summary>Asks for the next directories among some names, several at a time.</summary>
+    private void ListAhead(in Asker by, KnownNames names, FileHandle except)
+    {
+        if (names.EnteredAhead > names.Entered + (DirectoriesAhead / 2))
         {
             return;
         }
@@ -72,7 +98,7 @@ internal sealed partial class KnownDrive
         foreach (KnownNames.Entry entry in names.From(names.AheadBelow).Take(KnownNames.FewNames))
         {
             names.AheadBelow = entry.Key + 1;
-            if (entry.Handle != entered && IsWorthListing(by, entry.Handle))
+            if (entry.Handle != except && IsWorthListing(by, entry.Handle))
             {
                 wanted.Add(entry.Handle);
                 if (++names.EnteredAhead == names.Entered + DirectoriesAhead)
@@ -114,6 +140,7 @@ internal sealed partial class KnownDrive
         if (isDirectory)
         {
             await FetchListingAsync(by, next, 0, FileLimits.MaxTransferBytes, new DirectoryPage(), CallToken.Nobody);
+            _files.GetValueOrDefault(next.Packed)?.Names?.CameAhead = true;
         }
         else
         {

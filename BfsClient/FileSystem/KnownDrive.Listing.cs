@@ -50,6 +50,11 @@ internal sealed partial class KnownDrive
             page.EndDirectory();
         }
         Answered++;
+        if (names.CameAhead)
+        {
+            names.CameAhead = false;
+            WalkOn(by, file);
+        }
         return true;
     }
 

@@ -56,6 +56,9 @@ internal sealed class KnownNames
     public int EnteredAhead { get; set; }
     public ulong AheadBelow { get; set; }
 
+    /// <summary>They were asked for before anybody went here, and nobody has listed them since.</summary>
+    public bool CameAhead { get; set; }
+
     /// <summary>A file was opened that has this place.</summary>
     /// <returns>How many were opened lately in the order of the listing, but for a few between them.</returns>
     public int NoteOpened(ulong key)

@@ -120,10 +120,17 @@ public sealed class ContentsAheadTests : IDisposable
 
     private FileHandle[] MakeDirectories(int count)
     {
+        FileHandle[] directories = MakeDirectories(FileHandle.Root, count);
+        List(FileHandle.Root);
+        return directories;
+    }
+
+    private FileHandle[] MakeDirectories(FileHandle parent, int count)
+    {
         FileHandle[] directories = [.. Enumerable.Range(0, count).Select(i =>
             new WireReader(_service.Execute(TestVolume.Operation(FileOp.Mkdir, (ref WireWriter w) =>
             {
-                w.Handle(FileHandle.Root);
+                w.Handle(parent);
                 w.Name(TestVolume.Bytes($"directory {i}"));
                 w.U32(0x1ed);
             }), own: false).AsSpan(sizeof(int))).Handle())];
@@ -134,7 +141,6 @@ public sealed class ContentsAheadTests : IDisposable
                 MakeElsewhere(directory, i);
             }
         }
-        List(FileHandle.Root);
         return directories;
     }
 
@@ -175,6 +181,30 @@ public sealed class ContentsAheadTests : IDisposable
         // Each is asked for once, and the root was listed again.
         Assert.Equal(directories.Length + 1, _asked);
         Assert.InRange(waited, 0, 30);
+    }
+
+    [Fact]
+    public void Who_walks_in_the_order_of_listings_waits_at_the_beginning_only()
+    {
+        foreach (FileHandle directory in MakeDirectories(FileHandle.Root, 40))
+        {
+            MakeDirectories(directory, 3);
+        }
+        _service.Holds = true;
+        Assert.InRange(WaitsOfWalk(FileHandle.Root), 1, 8);
+        Assert.Equal(1 + 40 + (40 * 3), _asked);
+    }
+
+    private int WaitsOfWalk(FileHandle directory)
+    {
+        (Asker root, DirectoryPage page) = (new Asker(0, 0, []), new DirectoryPage());
+        bool isKnown = _invoker.Drive.TryList(root, directory, 0, FileLimits.MaxTransferBytes, page);
+        Task listed = isKnown ? Task.CompletedTask
+            : _invoker.Drive.AskForListingAsync(root, directory, 0, FileLimits.MaxTransferBytes, page, null).AsTask();
+        _service.CompleteInAnyOrder(new BfsSim.SimRandom(1));
+        Assert.True(listed.IsCompletedSuccessfully);
+        return (isKnown ? 0 : 1) + page.Entries.ToArray().Where(entry => entry.Name.AsSpan().StartsWith("directory"u8))
+            .Sum(entry => WaitsOfWalk(entry.Attributes.Handle));
     }
 
     [Fact]
