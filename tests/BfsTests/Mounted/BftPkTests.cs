@@ -2,7 +2,7 @@ namespace BfsTests.Mounted;
 
 /// <summary>A drive over replicas that sign everything (BFT-PK, §2.3), through the same commands.</summary>
 [Trait("Category", "Mounted")]
-[Collection("Recovering")]
+[Collection("Mounted")]
 public sealed class BftPkTests : IDisposable
 {
     private readonly ClusterFixture _cluster = new();

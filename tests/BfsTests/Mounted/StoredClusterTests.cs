@@ -8,7 +8,7 @@ namespace BfsTests.Mounted;
 /// first build of a format made, without programs and logs; they are never made anew.
 /// </summary>
 [Trait("Category", "Mounted")]
-[Collection("Recovering")]
+[Collection("Mounted")]
 public sealed class StoredClusterTests : IDisposable
 {
     private readonly ClusterFixture _cluster = new();
