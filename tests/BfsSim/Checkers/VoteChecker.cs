@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.InteropServices;
 using BfsCore;
 using BfsCore.Messages;
 
@@ -15,6 +16,7 @@ public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFa
     private readonly MessageFormat _format = config.Format;
     private readonly Dictionary<(int Replica, MessageTag Tag, View View, SeqNum Seq), Digest> _votes = [];
     private readonly Dictionary<(MessageTag Tag, View View, SeqNum Seq, Digest Batch), ulong> _voters = [];
+    private readonly Dictionary<SeqNum, HashSet<View>> _viewsWithVotes = [];
     private readonly Dictionary<int, View> _left = [];
 
     /// <summary>What a quorum voted for, its own commits not counted that may not have left a replica yet.</summary>
@@ -64,10 +66,10 @@ public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFa
     public void Committed(ReplicaId replica, SeqNum seq, Digest batch)
     {
         bool found = !_committed.Add((seq, batch));
-        foreach (((MessageTag tag, _, SeqNum number, Digest digest), ulong voters) in _voters)
+        foreach (View view in ViewsWithVotes(seq))
         {
             // Its own may not have left it yet.
-            found |= tag == MessageTag.Commit && number == seq && digest == batch
+            found |= _voters.TryGetValue((MessageTag.Commit, view, seq, batch), out ulong voters)
                 && BitOperations.PopCount(voters | Bit(replica)) >= config.Quorum - FaultyBut(null);
         }
         SimulationException.Require(found || !_countsVoters,
@@ -84,6 +86,7 @@ public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFa
         SimulationException.Require(
             _votes.TryAdd((id.Value, tag, view, seq), batch) || _votes[(id.Value, tag, view, seq)] == batch,
             $"{id} votes for two batches {seq} in {view}");
+        ViewsWithVotes(seq).Add(view);
         ulong voters = _voters.GetValueOrDefault((tag, view, seq, batch)) | Bit(id);
         _voters[(tag, view, seq, batch)] = voters;
         if (tag == MessageTag.Commit && _countsVoters)
@@ -120,8 +123,11 @@ public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFa
     }
 
     private View? LastVote(ReplicaId id, MessageTag tag, SeqNum seq, View before) =>
-        _votes.Keys.Where(v => v.Replica == id.Value && v.Tag == tag && v.Seq == seq && v.View < before)
-            .Select(v => (View?)v.View).Max();
+        ViewsWithVotes(seq).Where(view => view < before && _votes.ContainsKey((id.Value, tag, view, seq)))
+            .Select(view => (View?)view).Max();
+
+    private HashSet<View> ViewsWithVotes(SeqNum seq) =>
+        CollectionsMarshal.GetValueRefOrAddDefault(_viewsWithVotes, seq, out _) ??= [];
 
     private static bool HasPrepared(in ViewChange message, SeqNum seq, View view)
     {

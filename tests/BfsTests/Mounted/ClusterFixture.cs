@@ -171,6 +171,8 @@ internal sealed class ClusterFixture : IDisposable
             start.ArgumentList.Add(argument);
         }
         start.Environment["BFS_HOME"] = Home;
+        // Most clusters live for seconds, a quarter of which went into optimising methods that are seldom called.
+        start.Environment["DOTNET_TC_CallCountThreshold"] = "0x800";
         foreach ((string name, string value) in Variables)
         {
             start.Environment[name] = value;

@@ -126,7 +126,8 @@ public sealed class QuotaTests : IDisposable
             ! ln outside projects/one/link 2> /dev/null
             mv outside projects/one/inside; [ "$(md5sum < projects/one/inside)" = "$sum" ]; echo moved
             """));
-        Assert.Contains("Disk quota exceeded", Work("! tar -C /usr -cf - share/doc | tar -C projects/one -xf -"),
+        Work("mkdir -p share/doc; seq 200 | split -l 1 - share/doc/");
+        Assert.Contains("Disk quota exceeded", Work("! tar -cf - share/doc | tar -C projects/one -xf -"),
             StringComparison.Ordinal);
 
         long files = Taken().Files;

@@ -86,10 +86,10 @@ public sealed class NewViewDecisionTests
         }
         bool wanted = NewViewDecision.TryFindWanted(s, f, seq, out Digest missing);
         Check(!wanted || byA.Contains(missing) || missing == byB, s, $"wants {missing}");
-        Check(wanted || byA.Count == 0 || byA.Contains(Null), s, "wants nothing");
+        Check(wanted || byA.Count == 0 || byA.Contains(Null), s, $"wants none of {byA.Count}");
     }
 
-    private static void Check(bool holds, IReadOnlyList<ViewChangeFacts> s, string what)
+    private static void Check(bool holds, IReadOnlyList<ViewChangeFacts> s, FormattableString what)
     {
         if (!holds)
         {
