@@ -122,7 +122,7 @@ public sealed class Relay : IDisposable
         }
         else
         {
-            _front = OperatingSystem.IsLinux() ? new FuseFrontEnd(_loop, _files, _options)
+            _front = OperatingSystem.IsLinux() ? new FuseFrontEnd(_loop, _files, _options, Warn ?? (_ => { }))
                 : throw new PlatformNotSupportedException("drives are mounted on Linux and Windows");
         }
         error = _front.Start();

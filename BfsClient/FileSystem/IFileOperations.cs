@@ -74,6 +74,9 @@ public interface IFileOperations
     /// </summary>
     Action<FileHandle>? AttributesOutdated { get; set; }
 
+    /// <summary>Told of each change that is made here, before its caller is.</summary>
+    Action? Changed { get; set; }
+
     ValueTask<Outcome<FileAttributes>> LookupAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name);
 
     /// <summary>Attributes that cover every write acknowledged here.</summary>
@@ -169,10 +172,10 @@ public interface IFileOperations
     /// <param name="lockOwner">Whose locks on parts of the file are gone then, whichever descriptor took them.</param>
     ValueTask<Errno> FlushAsync(OpenFile file, ulong lockOwner = 0);
 
-    /// <summary>Like flush, and the replicas make it durable.</summary>
+    /// <summary>Like flush, and the replicas' disks have all that was done through this mount.</summary>
     ValueTask<Errno> FsyncAsync(OpenFile file);
 
-    /// <summary>The same for all that was changed through this mount.</summary>
+    /// <summary>The same without a file: the error may be that of any write that it has waited for.</summary>
     ValueTask<Errno> SyncAllAsync();
 
     /// <summary>

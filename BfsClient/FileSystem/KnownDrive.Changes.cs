@@ -6,6 +6,9 @@ namespace BfsClient.FileSystem;
 // Changes of this mount: on their way to the replicas, and what they do to what is known.
 internal sealed partial class KnownDrive
 {
+    /// <summary>Told of each change and each write, before their callers are.</summary>
+    public Action? Changed { get; set; }
+
     /// <summary>
     /// Has a change made. When it is done, its result says what came of it: at once where that is known before the
     /// replicas know of the change.
@@ -28,6 +31,7 @@ internal sealed partial class KnownDrive
     public void Write(KnownFile file, ulong offset, ReadOnlySpan<byte> data, bool appends, int mostBytesOfFile)
     {
         file.Touch(++_changes);
+        Changed?.Invoke();
         if (file.Content is not { } content)
         {
             return;
@@ -134,6 +138,7 @@ internal sealed partial class KnownDrive
     private void End(in UnderWay underWay, Change change, Errno status, bool isPromised)
     {
         _changes++;
+        Changed?.Invoke();
         (KnownFile first, KnownFile? second) = (underWay.First, underWay.Second);
         first.Reshaping -= change.Reshapes ? 1 : 0;
         if (status != Errno.Ok && change.Op is FileOp.Write or FileOp.WriteParts)

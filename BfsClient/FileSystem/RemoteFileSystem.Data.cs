@@ -16,9 +16,6 @@ public sealed partial class RemoteFileSystem
     // What the count of changes was after the last that was lost.
     private long _lostAfter = -1;
 
-    // And when all was last brought to the disks.
-    private long _syncedAfter;
-
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
     {
         // Who reads past the kernel's pages wants to know what is there now.
@@ -84,31 +81,6 @@ public sealed partial class RemoteFileSystem
             : _options.SyncsOnClose ? FsyncAsync(file)
             : file.Node.Writes.IsEmpty ? new(TakeError(file))
             : DrainThenTakeErrorAsync(file);
-
-    public async ValueTask<Errno> FsyncAsync(OpenFile file)
-    {
-        await _writes.DrainAsync(file.Node);
-        Errno status = await _drive.SyncAsync(file.Opener, file.Handle);
-        Errno writeError = TakeError(file);
-        return writeError != Errno.Ok ? writeError : status;
-    }
-
-    public async ValueTask<Errno> SyncAllAsync()
-    {
-        (Node Node, int Errors)[] written =
-            [.. _nodes.Values.Where(node => !node.Writes.IsEmpty).Select(node => (node, node.Writes.ErrorCount))];
-        Errno writeError = Errno.Ok;
-        foreach ((Node node, int errors) in written)
-        {
-            await _writes.DrainAsync(node);
-            writeError = node.Writes.ErrorCount == errors ? writeError : node.Writes.LastError;
-        }
-        // sync(2) asks all drives: one that has nothing new does not make it wait for replicas that are away.
-        long last = _drive.LastChange;
-        Errno status = last == _syncedAfter ? Errno.Ok : await _drive.SyncAsync(Housekeeping, FileHandle.Root);
-        _syncedAfter = status == Errno.Ok ? last : _syncedAfter;
-        return writeError != Errno.Ok ? writeError : status;
-    }
 
     public async ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
         CallToken? call)

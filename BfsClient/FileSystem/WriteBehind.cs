@@ -26,13 +26,22 @@ internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<
     /// <summary>Most bytes acknowledged and not yet executed, over all files.</summary>
     public const int MaxOutstandingBytes = 16 << 20;
 
+    /// <summary>The same for a while after a sync has waited for others' files, as the next one will.</summary>
+    private const int MaxOutstandingBesideSyncs = 1 << 20;
+
+    private static readonly TimeSpan SyncsTime = TimeSpan.FromSeconds(1);
+
     private readonly Stack<WritePiece> _pool = new();
     private readonly Stack<WriteBundle> _bundles = new();
     private readonly Queue<Signal> _waitingForRoom = new();
     private readonly HashSet<Node> _held = [];
     private readonly HashSet<Node> _heldLong = [];
+    private readonly HashSet<Node> _written = [];
+    private int _recentSyncs;
 
     public long OutstandingBytes { get; private set; }
+
+    private bool HasRoom => OutstandingBytes <= (_recentSyncs > 0 ? MaxOutstandingBesideSyncs : MaxOutstandingBytes);
 
     /// <summary>Takes a copy of the data and sends what can be sent.</summary>
     /// <param name="mayWait">Nothing needs the data at the replicas soon.</param>
@@ -45,6 +54,7 @@ internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<
             ulong within = (flags & WriteQueue.AppendFlag) != 0 ? 0 : offset % FileLimits.MaxTransferBytes;
             int toFrameEnd = FileLimits.MaxTransferBytes - (int)within;
             int count = Math.Min(data.Length, toFrameEnd);
+            _written.Add(file.Node);
             OutstandingBytes += queue.Add(file, offset, flags, data[..count], mayWait, _pool);
             data = data[count..];
             offset += (ulong)count;
@@ -90,7 +100,7 @@ internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<
     /// <summary>Waits until the outstanding data is within its bound.</summary>
     public ValueTask WhenRoomAsync()
     {
-        if (OutstandingBytes <= MaxOutstandingBytes && _waitingForRoom.Count == 0)
+        if (HasRoom && _waitingForRoom.Count == 0)
         {
             return default;
         }
@@ -112,6 +122,27 @@ internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<
         ValueTask done = signal.Task;
         Urge(node);
         return done;
+    }
+
+    /// <summary>The same for all nodes, before a sync.</summary>
+    /// <param name="own">What is synced, if that is one file.</param>
+    /// <returns>The error of a write that has failed meanwhile.</returns>
+    public async ValueTask<Errno> DrainAllAsync(Node? own)
+    {
+        (Node Node, int Errors, Task Drained)[] waits =
+            [.. _written.ToArray().Select(node => (node, node.Writes.ErrorCount, DrainAsync(node).AsTask()))];
+        if (waits.Any(wait => wait.Node != own && !wait.Drained.IsCompleted))
+        {
+            _recentSyncs++;
+            after(SyncsTime, () => _recentSyncs--);
+        }
+        Errno error = Errno.Ok;
+        foreach ((Node node, int errors, Task drained) in waits)
+        {
+            await drained;
+            error = node.Writes.ErrorCount == errors ? error : node.Writes.LastError;
+        }
+        return error;
     }
 
     private void SendHeld()
@@ -147,6 +178,7 @@ internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<
         uint setId = node.SetId;
         Errno error = await drive.ChangeAsync(new DataWriting(bundle), call: null);
         node.Writes.Remove(bundle, error);
+        _ = node.Writes.IsEmpty && _written.Remove(node);
         OutstandingBytes -= bundle.DataBytes;
         bundle.Recycle(_pool);
         _bundles.Push(bundle);
@@ -157,7 +189,7 @@ internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<
         {
             due.Set();
         }
-        while (OutstandingBytes <= MaxOutstandingBytes && _waitingForRoom.TryDequeue(out Signal? room))
+        while (HasRoom && _waitingForRoom.TryDequeue(out Signal? room))
         {
             room.Set();
         }

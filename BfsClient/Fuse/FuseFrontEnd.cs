@@ -6,13 +6,15 @@ namespace BfsClient.Fuse;
 
 /// <summary>The drive as a FUSE file system of Linux.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayOptions options) : IFrontEnd
+internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayOptions options, Action<string> warn)
+    : IFrontEnd
 {
     /// <summary>Most requests taken from the kernel before other descriptors get their turn.</summary>
     private const int MaxRequestsPerTurn = 32;
 
     private FuseDevice? _device;
     private FuseSession? _session;
+    private SyncListener? _syncs;
     private volatile bool _isServing;
 
     public bool IsUsable { get; private set; }
@@ -42,6 +44,8 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
     /// <summary>Gives the device back; calls that the drive still has get ENOTCONN.</summary>
     public void Dispose()
     {
+        _syncs?.Dispose();
+        _syncs = null;
         if (_device is not null)
         {
             loop.RemoveReader(_device.Descriptor);
@@ -62,6 +66,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
     private void OnStarted()
     {
         IsUsable = true;
+        ListenForSyncs();
         MountTable.TrySetReadahead(options.MountPoint, options.Mount.ReadaheadKib);
         UnmountWatch.Start(options.MountPoint, () =>
         {
@@ -70,6 +75,18 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
                 loop.Post(EndWhenUnused);
             }
         });
+    }
+
+    private void ListenForSyncs()
+    {
+        try
+        {
+            _syncs = !_session!.HearsOfSync && SyncListener.IsPossible ? new SyncListener(loop, files, warn) : null;
+        }
+        catch (IOException e)
+        {
+            warn(SyncListener.Unheard(e));
+        }
     }
 
     /// <summary>

@@ -107,13 +107,7 @@ internal static unsafe class FuseHelper
         byte data = 0;
         Native.RightsControl control = default;
         Native.IoVector vector = new() { Base = &data, Length = 1 };
-        Native.MessageHeader message = new()
-        {
-            Vectors = &vector,
-            VectorCount = 1,
-            Control = (byte*)&control,
-            ControlLength = sizeof(Native.RightsControl),
-        };
+        Native.MessageHeader message = Native.MessageHeader.Of(&vector, &control);
         nint received;
         do
         {

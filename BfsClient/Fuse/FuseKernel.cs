@@ -83,6 +83,9 @@ internal enum FuseInitFlags : ulong
     HasExpireOnly = 1UL << 35,
     DirectIoAllowMmap = 1UL << 36,
 
+    /// <summary>The kernel ends the connection when a request has no reply for too long.</summary>
+    RequestTimeout = 1UL << 42,
+
     /// <summary>Since 7.47 the kernel passes on sync(2) and syncfs(2), if root has mounted.</summary>
     HasSyncAll = 1UL << 44,
 }
@@ -558,8 +561,9 @@ internal struct FuseInitOut
     public ushort MaxPages;
     public ushort MapAlignment;
     public uint Flags2;
-    public uint Unused0;
-    public uint Unused1;
+    public uint MaxStackDepth;
+    public ushort RequestTimeoutSeconds;
+    public ushort Unused1;
     public uint Unused2;
     public uint Unused3;
     public uint Unused4;

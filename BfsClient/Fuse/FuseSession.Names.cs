@@ -51,6 +51,7 @@ internal sealed partial class FuseSession
             return Refuse(request, Errno.EPROTO);
         }
         ulong agreed = offered & (ulong)(Wanted | (_options.ExtendedAttributes ? WantedForAccessLists : 0));
+        HearsOfSync = (agreed & (ulong)FuseInitFlags.HasSyncAll) != 0;
         FuseInitOut reply = new()
         {
             Major = FuseConstants.Major,

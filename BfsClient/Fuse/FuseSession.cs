@@ -64,6 +64,9 @@ internal sealed partial class FuseSession
     /// <summary>Called when the kernel's INIT was answered: the drive is usable.</summary>
     public Action? Started { get; set; }
 
+    /// <summary>Whether the kernel has offered to tell of sync(2).</summary>
+    public bool HearsOfSync { get; private set; }
+
     /// <summary>Files and directories that programs have open.</summary>
     public int OpenFiles => _handles.Count;
 

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Microsoft.Win32.SafeHandles;
 
 namespace BfsClient.Fuse;
 
@@ -12,6 +13,7 @@ internal static unsafe partial class Native
     public const int OpenReadWrite = 0x2;
     public const int OpenNonBlocking = 0x800;
     public const int OpenCloseOnExec = 0x80000;
+    public const uint MemoryFileCloseOnExec = 1;
 
     public const int SetDescriptorFlags = 2;
     public const int DescriptorCloseOnExec = 1;
@@ -121,6 +123,37 @@ internal static unsafe partial class Native
     [LibraryImport("libc", EntryPoint = "recvmsg", SetLastError = true)]
     public static partial nint ReceiveMessage(int socket, MessageHeader* message, int flags);
 
+    [LibraryImport("libc", EntryPoint = "sendmsg", SetLastError = true)]
+    public static partial nint SendMessage(int socket, MessageHeader* message, int flags);
+
+    [LibraryImport("libc", EntryPoint = "memfd_create", SetLastError = true,
+        StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int NewMemoryFile(string name, uint flags);
+
+    /// <summary>fsopen, by its number, as the C library has it only since 2022.</summary>
+    public static int OpenFileSystem(string type, uint flags) => (int)Call(430, type, flags);
+
+    /// <summary>fsconfig.</summary>
+    public static int ConfigureFileSystem(int context, uint command, string? key, string? value) =>
+        (int)Call(431, context, command, key, value, 0);
+
+    [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial nint Call(nint number, string a, nuint b);
+
+    [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial nint Call(nint number, nint a, nuint b, string? c, string? d, nint e);
+
+    /// <summary>What a call has returned, unless that means failure.</summary>
+    /// <exception cref="IOException">It has failed.</exception>
+    public static int Check(int result, string what) =>
+        result >= 0 ? result : throw new IOException($"{what}: {ErrorText(Marshal.GetLastPInvokeError())}");
+
+    /// <summary>The same of a descriptor, which is closed with the handle.</summary>
+    public static SafeHandle Own(int descriptor, string what) =>
+        new SafeFileHandle(Check(descriptor, what), ownsHandle: true);
+
+    public static int Number(this SafeHandle descriptor) => (int)descriptor.DangerousGetHandle();
+
     /// <summary>struct pollfd.</summary>
     [StructLayout(LayoutKind.Sequential)]
     private struct Waiting
@@ -158,6 +191,10 @@ internal static unsafe partial class Native
         public byte* Control;
         public nint ControlLength;
         public int Flags;
+
+        /// <summary>Data with one descriptor.</summary>
+        public static MessageHeader Of(IoVector* data, RightsControl* rights) =>
+            new() { Vectors = data, VectorCount = 1, Control = (byte*)rights, ControlLength = sizeof(RightsControl) };
     }
 
     /// <summary>struct cmsghdr of 64-bit Linux with one descriptor behind it.</summary>

@@ -38,7 +38,7 @@ internal static class UnmountWatch
         using FileStream changes = File.OpenRead(MountTable.Path);
         while (MountTable.Has(device))
         {
-            Native.WaitForUrgentData((int)changes.SafeFileHandle.DangerousGetHandle());
+            Native.WaitForUrgentData(changes.SafeFileHandle.Number());
         }
     }
 }

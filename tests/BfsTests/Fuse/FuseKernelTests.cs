@@ -72,6 +72,7 @@ public class FuseKernelTests
         Assert.Equal(20, Offset<FuseInitOut>(nameof(FuseInitOut.MaxWrite)));
         Assert.Equal(28, Offset<FuseInitOut>(nameof(FuseInitOut.MaxPages)));
         Assert.Equal(32, Offset<FuseInitOut>(nameof(FuseInitOut.Flags2)));
+        Assert.Equal(40, Offset<FuseInitOut>(nameof(FuseInitOut.RequestTimeoutSeconds)));
     }
 
     private static int Offset<T>(string field) => (int)Marshal.OffsetOf<T>(field);

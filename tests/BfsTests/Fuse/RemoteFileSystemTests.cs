@@ -260,6 +260,32 @@ public class RemoteFileSystemTests
     }
 
     [Fact]
+    public void SyncingOneFileBringsWhatWasWrittenToOthersToTheDisksFirst()
+    {
+        using FileSystemFixture fixture = new(timers: false);
+        (OpenFile synced, OpenFile other) = (fixture.Create("synced"), fixture.Create("other"));
+        fixture.Wait(fixture.Files.WriteAsync(other, 0, new byte[4096], true));
+        Assert.Empty(fixture.Drive.Writes);
+        Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.FsyncAsync(synced)));
+        int operations = fixture.Invoker.Submitted.Count;
+        Assert.Equal((1, operations), (fixture.Drive.Writes.Count, fixture.Invoker.Durable));
+        Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.SyncAllAsync()));
+        Assert.Equal(operations, fixture.Invoker.Submitted.Count);
+
+        // For a while the next one has little to wait for.
+        fixture.Invoker.Held = true;
+        int TakenMegabytes() => Enumerable.Range(0, 4)
+            .Count(i => fixture.Files.WriteAsync(other, (ulong)i << 20, Pattern(1 << 20), true).AsTask().IsCompleted);
+        Assert.Equal(1, TakenMegabytes());
+        while (fixture.Invoker.Pending.Count > 0)
+        {
+            fixture.Invoker.Execute(0);
+        }
+        fixture.Timers.ToList().ForEach(timer => timer.Action());
+        Assert.Equal(4, TakenMegabytes());
+    }
+
+    [Fact]
     public void AttributesAndDataCoverWritesUnderWay()
     {
         using FileSystemFixture fixture = new();

@@ -46,7 +46,7 @@ public sealed class BftPkTests : IDisposable
     public void A_cluster_keeps_its_mode()
     {
         string drive = _cluster.Start("--size", "64M", "--bft-pk").Mount();
-        _cluster.Work(drive, "echo kept > file; sync");
+        _cluster.Work(drive, "echo kept > file; sync .");
         _cluster.Bfs("unmount", drive).Succeeded();
         _cluster.Bfs("cluster", "stop").Succeeded();
         string file = Path.Combine(_cluster.Home, "cluster.json");

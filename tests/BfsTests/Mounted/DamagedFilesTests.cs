@@ -29,7 +29,7 @@ public sealed class DamagedFilesTests : IDisposable
         });
         _cluster.Bfs("cluster", "start").Succeeded();
         string drive = _cluster.Mount();
-        _cluster.Work(drive, "seq 400 | while read i; do head -c 100000 /dev/urandom > f$i; done; sync");
+        _cluster.Work(drive, "seq 400 | while read i; do head -c 100000 /dev/urandom > f$i; done; sync .");
         // Little is fetched that was not damaged: the image has all files.
         _cluster.PassCheckpoint(drive);
         _cluster.Bfs("replica", "stop", $"{Victim}").Succeeded();

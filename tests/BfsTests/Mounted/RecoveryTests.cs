@@ -70,7 +70,7 @@ public sealed class RecoveryTests : IDisposable
     {
         string drive = _cluster.Start("--size", "256M").Mount();
         // Pages have digests from the next checkpoint on.
-        _cluster.Work(drive, "head -c 20000000 /dev/urandom > large; sync");
+        _cluster.Work(drive, "head -c 20000000 /dev/urandom > large; sync .");
         _cluster.PassCheckpoint(drive);
         StartWork(drive);
         for (int id = 0; id < 4; id++)
@@ -98,7 +98,7 @@ public sealed class RecoveryTests : IDisposable
     }
 
     private const string FillDirectory =
-        "mkdir d; for i in $(seq 40); do head -c 100000 /dev/urandom > d/f$i; done; sync; cat d/* | sha256sum";
+        "mkdir d; for i in $(seq 40); do head -c 100000 /dev/urandom > d/f$i; done; sync .; cat d/* | sha256sum";
 
     /// <summary>
     /// §4.3.2: the state may be corrupt; reads stay right meanwhile, and the damage is named and repaired.
@@ -140,7 +140,7 @@ public sealed class RecoveryTests : IDisposable
         do
         {
             checkpoint = _cluster.LastStableCheckpoint();
-            before = _cluster.Work(drive, "head -c 4000000 /dev/urandom > f; sync; sha256sum < f");
+            before = _cluster.Work(drive, "head -c 4000000 /dev/urandom > f; sync .; sha256sum < f");
         }
         while (_cluster.LastStableCheckpoint() != checkpoint);
         DamageMemory(_cluster.PidOf(2)!.Value, 2000);
@@ -155,7 +155,7 @@ public sealed class RecoveryTests : IDisposable
     public void A_replica_that_cannot_start_with_its_state_gets_a_whole_one()
     {
         string drive = _cluster.Start("--size", "64M").Mount();
-        string before = _cluster.Work(drive, "head -c 3000000 /dev/urandom > file; sync; sha256sum < file");
+        string before = _cluster.Work(drive, "head -c 3000000 /dev/urandom > file; sync .; sha256sum < file");
         string image = Path.Combine(_cluster.Files.Replica(new ReplicaId(2)), "state.image");
         _cluster.Work(drive, $"truncate -s +4096 '{image}'");
         string output = _cluster.Bfs("recover", "2").Succeeded().Output;

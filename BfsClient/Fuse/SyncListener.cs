@@ -1,0 +1,184 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+using BfsCore.Hosting;
+
+namespace BfsClient.Fuse;
+
+/// <summary>
+/// Has sync(2) wait for the replicas' disks where the kernel does not tell the drive of it. Since Linux 6.18 it tells
+/// every file system of type fuseblk, so there is a <see cref="HiddenFileSystem"/> that only listens. All who sync on
+/// this machine wait for that one, suspending too: so it is there only while the disks may lack a change.
+/// </summary>
+[System.Runtime.Versioning.SupportedOSPlatform("linux")]
+internal sealed class SyncListener : IDisposable
+{
+    /// <summary>
+    /// After this the kernel gives up, within 15 s more. A relay that was frozen before the machine is suspended never
+    /// answers.
+    /// </summary>
+    private const ushort PatienceSeconds = 60;
+
+    /// <summary>When nothing has changed for so long, all is brought to the disks.</summary>
+    private static readonly TimeSpan s_quietTime = TimeSpan.FromSeconds(2);
+
+    private readonly EventLoop _loop;
+    private readonly IFileOperations _files;
+    private readonly Action<string> _warn;
+    private readonly LoopDevice _blockDevice;
+    private readonly BackgroundWork _work = new();
+    private HiddenFileSystem? _hidden;
+    private long _changes;
+    private bool _isUnsynced;
+    private string _failure = "";
+
+    /// <exception cref="IOException">The system has no loop device for this process.</exception>
+    public SyncListener(EventLoop loop, IFileOperations files, Action<string> warn)
+    {
+        (_loop, _files, _warn) = (loop, files, warn);
+        _blockDevice = LoopDevice.Make("bfs-sync");
+        files.Changed = OnChanged;
+    }
+
+    public static bool IsPossible => Native.EffectiveUser() == 0 && Environment.OSVersion.Version >= new Version(6, 18);
+
+    public static string Unheard(IOException why) => $"sync without a file does not wait for this drive: {why.Message}";
+
+    public void Dispose()
+    {
+        (_files.Changed, _isUnsynced) = (null, false);
+        StopListening();
+        _blockDevice.Dispose();
+    }
+
+    private void OnChanged()
+    {
+        _changes++;
+        if (!_isUnsynced)
+        {
+            _isUnsynced = true;
+            Listen();
+            SyncWhenQuiet();
+        }
+    }
+
+    private void Listen()
+    {
+        try
+        {
+            HiddenFileSystem hidden = _hidden = new HiddenFileSystem(_blockDevice.Path);
+            _loop.AddReader(hidden.Device.Descriptor, () => OnReadable(hidden));
+        }
+        catch (IOException e)
+        {
+            if (_failure != e.Message)
+            {
+                _warn(Unheard(e));
+            }
+            _failure = e.Message;
+        }
+    }
+
+    private void StopListening()
+    {
+        if (_hidden is { } hidden)
+        {
+            _hidden = null;
+            _loop.RemoveReader(hidden.Device.Descriptor);
+            hidden.Dispose();
+        }
+    }
+
+    private void SyncWhenQuiet()
+    {
+        long seen = _changes;
+        _loop.AddTimer(s_quietTime, () =>
+        {
+            if (_isUnsynced)
+            {
+                _work.Start(EndIfQuietAsync(seen));
+            }
+        });
+    }
+
+    private async ValueTask EndIfQuietAsync(long seen)
+    {
+        bool isSynced = _changes == seen && await _files.SyncAllAsync() == Errno.Ok;
+        _loop.Defer(() =>
+        {
+            if (isSynced && _changes == seen)
+            {
+                _isUnsynced = false;
+                StopListening();
+            }
+            else
+            {
+                SyncWhenQuiet();
+            }
+        });
+    }
+
+    private void OnReadable(HiddenFileSystem hidden)
+    {
+        FuseReadResult result = hidden.Device.TryRead(out ReadOnlySpan<byte> message);
+        if (result == FuseReadResult.Message)
+        {
+            Receive(hidden, new FuseReader(message).Take<FuseInHeader>());
+        }
+        else if (result != FuseReadResult.Empty)
+        {
+            _loop.Defer(() => ListenAnew(hidden));
+        }
+    }
+
+    private void ListenAnew(HiddenFileSystem ended)
+    {
+        if (_hidden == ended)
+        {
+            _warn($"sync has returned after {PatienceSeconds} s, though the replicas' disks may lack the last changes");
+            StopListening();
+            Listen();
+        }
+    }
+
+    private void Receive(HiddenFileSystem hidden, in FuseInHeader request)
+    {
+        // No name leads here, so nothing else is asked.
+        if (request.Opcode == FuseOpcode.SyncAll)
+        {
+            _work.Start(SyncAsync(hidden, request.Unique));
+        }
+        else if (request.Opcode == FuseOpcode.Init)
+        {
+            Reply(hidden, request.Unique, new FuseInitOut
+            {
+                Major = FuseConstants.Major,
+                Minor = FuseConstants.Minor,
+                Flags = (uint)FuseInitFlags.InitExt,
+                Flags2 = (uint)((ulong)FuseInitFlags.RequestTimeout >> 32),
+                RequestTimeoutSeconds = PatienceSeconds,
+            });
+        }
+    }
+
+    private async ValueTask SyncAsync(HiddenFileSystem hidden, ulong unique)
+    {
+        // sync(2) has no errors.
+        _ = await _files.SyncAllAsync();
+        if (_hidden == hidden)
+        {
+            Reply(hidden, unique, init: null);
+        }
+    }
+
+    private static void Reply(HiddenFileSystem hidden, ulong unique, FuseInitOut? init)
+    {
+        int length = init is null ? Unsafe.SizeOf<FuseOutHeader>() : Unsafe.SizeOf<Message>();
+        Message message = new(new FuseOutHeader { Length = (uint)length, Unique = unique }, init ?? default);
+        hidden.Device.Send(MemoryMarshal.AsBytes(new ReadOnlySpan<Message>(in message))[..length]);
+    }
+
+    [StructLayout(LayoutKind.Sequential)]
+    private readonly record struct Message(FuseOutHeader Header, FuseInitOut Init);
+}
