@@ -23,8 +23,6 @@ internal enum FuseReadResult
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed unsafe class FuseDevice : IFuseReplies, IDisposable
 {
-    private const int EndingMillis = 10;
-
     private readonly byte* _buffer;
 
     /// <param name="descriptor">An open /dev/fuse; taken over, and made non-blocking.</param>
@@ -43,7 +41,6 @@ internal sealed unsafe class FuseDevice : IFuseReplies, IDisposable
     public FuseReadResult TryRead(out ReadOnlySpan<byte> message)
     {
         message = default;
-        bool hasFailed = false;
         while (true)
         {
             nint length = Native.Read(Descriptor, _buffer, FuseConstants.ReadBufferBytes);
@@ -62,12 +59,6 @@ internal sealed unsafe class FuseDevice : IFuseReplies, IDisposable
                     return FuseReadResult.Empty;
                 case Native.ENODEV:
                     return FuseReadResult.Unmounted;
-                case Native.ECONNABORTED when !hasFailed:
-                    // Also said of a request that an unmounting overtakes (fuse_dev_do_read). Once the kernel has
-                    // ended the connection, it says why.
-                    hasFailed = true;
-                    Thread.Sleep(EndingMillis);
-                    continue;
                 default:
                     return FuseReadResult.Aborted;
             }

@@ -119,7 +119,9 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
                     StopServing("");
                     return;
                 default:
-                    StopServing("the kernel aborted the connection to the drive");
+                    // It says the same of a request that an unmounting has overtaken (fuse_dev_do_read).
+                    bool isMounted = MountTable.Find(options.MountPoint) is not null;
+                    StopServing(isMounted ? "the kernel aborted the connection to the drive" : "");
                     return;
             }
         }

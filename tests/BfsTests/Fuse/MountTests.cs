@@ -107,7 +107,7 @@ public class MountTests
             control=$(mktemp -d); mount -t fusectl none $control; trap 'umount $control; rmdir $control' EXIT
             echo 1 > $control/{connection}/abort
             """);
-        Assert.Contains("aborted", drive.Unmount(), StringComparison.Ordinal);
+        Assert.Contains("aborted", drive.AwaitEnd(), StringComparison.Ordinal);
     }
 
     [Fact]

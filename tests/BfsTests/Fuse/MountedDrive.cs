@@ -90,7 +90,13 @@ internal sealed class MountedDrive : IDisposable
     public string Unmount()
     {
         _relay!.RequestUnmount(lazy: false);
-        Assert.True(_thread.Join(10_000), "the relay did not end after the unmount");
+        return AwaitEnd();
+    }
+
+    /// <returns>How the relay ended.</returns>
+    public string AwaitEnd()
+    {
+        Assert.True(_thread.Join(10_000), "the relay did not end");
         return _end.Error;
     }
 
@@ -112,7 +118,7 @@ internal sealed class MountedDrive : IDisposable
             _relay!.RequestUnmount(lazy: true);
             _thread.Join(10_000);
         }
-        else if (_abandoned)
+        else if (_abandoned || (_result.Succeeded && !_end.Succeeded))
         {
             BfsClient.Fuse.FuseMount.Unmount(Directory, lazy: true, out _);
         }
