@@ -18,8 +18,8 @@ internal sealed record RelayPlan(ClusterDirectory Directory, ClientId? Client, s
 /// <summary>A process's life as a relay: mounts, serves until it is unmounted, says how it went.</summary>
 internal static class RelayProcess
 {
-    /// <summary>Most programs make their next system call within this.</summary>
-    private const long LingerMicros = 30;
+    /// <summary>Most programs are woken and make their next system call within this, on virtual machines too.</summary>
+    private const long LingerMicros = 100;
 
     /// <param name="mounted">Called when the drive is usable, with the client identifier in use.</param>
     /// <param name="warn">Told what the person who ends it should know.</param>

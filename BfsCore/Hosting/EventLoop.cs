@@ -153,7 +153,9 @@ public sealed class EventLoop : IDisposable
 
     private int Wait()
     {
-        long patience = !_hadInput ? 0 : ExpectsInput() ? PatienceMicros : LingerMicros;
+        long patience = !_hadInput ? 0
+            : !ExpectsInput() ? LingerMicros
+            : Micros - _goingOnSince < WarmUpMicros ? 0 : PatienceMicros;
         int count = patience > 0 ? WaitAwake(patience) : 0;
         if (count == 0)
         {
@@ -169,10 +171,6 @@ public sealed class EventLoop : IDisposable
     private int WaitAwake(long patienceMicros)
     {
         long now = Micros;
-        if (now - _goingOnSince < WarmUpMicros)
-        {
-            return 0;
-        }
         long until = Math.Min(now + patienceMicros, DeadlineMicros(now));
         int count;
         do
