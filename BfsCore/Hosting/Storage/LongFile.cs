@@ -165,6 +165,14 @@ internal sealed unsafe class LongFile : IDisposable
         }
     }
 
+    /// <summary>Whether a range within one piece is known to have no blocks.</summary>
+    public bool IsHole(long offset, long length)
+    {
+        (SafeFileHandle piece, long at, _) = Find(offset);
+        long data = LibC.Seek(piece, at, LibC.SeekData);
+        return data >= at + length || (data < 0 && Marshal.GetLastPInvokeError() == LibC.Enxio);
+    }
+
     /// <summary>The next range from an offset on that may hold something else than zeros.</summary>
     public bool TryNextData(long from, out long start, out long end)
     {

@@ -225,7 +225,12 @@ internal sealed unsafe class MappedImage : IPageMemory
     private bool TryCopyChunk(long chunk, PageSet modified, PageSet saving, out Span<byte> copy)
     {
         copy = Copies(ChunkBytes);
-        if (!TryRead(chunk * _chunkPages, copy))
+        if (_file.IsHole(chunk * ChunkBytes, ChunkBytes))
+        {
+            // Where files were removed. To read it, the system would make pages of zeros.
+            copy.Clear();
+        }
+        else if (!TryRead(chunk * _chunkPages, copy))
         {
             return false;
         }
