@@ -36,6 +36,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
         { Started = OnStarted };
         _isServing = true;
         loop.AddReader(descriptor, OnReadable);
+        loop.MayLinger = _session.ExpectsCall;
         return "";
     }
 

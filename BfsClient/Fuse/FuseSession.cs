@@ -50,6 +50,7 @@ internal sealed partial class FuseSession
     private readonly HandleTable _handles = new();
     private readonly ReadBuffers _readBuffers = new();
     private bool _lookingAgain;
+    private bool _hasReplied;
 
     /// <param name="isKilled">Whether a thread, by its number, is about to die of a signal.</param>
     /// <param name="later">Runs an action after about a second.</param>
@@ -72,6 +73,16 @@ internal sealed partial class FuseSession
 
     /// <summary>Requests without a reply yet.</summary>
     public int ActiveRequests => _active.Count;
+
+    /// <summary>
+    /// Whether a program may be about to call: none waits, or one has got its reply since this was last asked.
+    /// </summary>
+    public bool ExpectsCall()
+    {
+        bool expects = _hasReplied || _active.Count == 0;
+        _hasReplied = false;
+        return expects;
+    }
 
     /// <summary>One message from the device. Data that is too short or contradicts itself is refused.</summary>
     public void Receive(ReadOnlySpan<byte> message)
@@ -292,6 +303,7 @@ internal sealed partial class FuseSession
             FuseOutHeader header = HeaderOf(request, message.Length, error);
             MemoryMarshal.Write(message, in header);
             _replies.Send(message);
+            _hasReplied = true;
         }
         _pool.Push(request);
     }

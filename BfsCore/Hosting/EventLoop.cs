@@ -60,6 +60,9 @@ public sealed class EventLoop : IDisposable
     /// </summary>
     public long LingerMicros { get; init; }
 
+    /// <summary>Asked before each time that it would: not if the callers still wait for their answers.</summary>
+    public Func<bool> MayLinger { get; set; } = () => true;
+
     /// <summary>The time now.</summary>
     public Instant Now => new(Micros, (DateTime.UtcNow - DateTime.UnixEpoch).Ticks * 100);
 
@@ -154,8 +157,8 @@ public sealed class EventLoop : IDisposable
     private int Wait()
     {
         long patience = !_hadInput ? 0
-            : !ExpectsInput() ? LingerMicros
-            : Micros - _goingOnSince < WarmUpMicros ? 0 : PatienceMicros;
+            : ExpectsInput() ? (Micros - _goingOnSince < WarmUpMicros ? 0 : PatienceMicros)
+            : MayLinger() ? LingerMicros : 0;
         int count = patience > 0 ? WaitAwake(patience) : 0;
         if (count == 0)
         {
