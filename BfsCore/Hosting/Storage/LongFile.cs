@@ -165,12 +165,13 @@ internal sealed unsafe class LongFile : IDisposable
         }
     }
 
-    /// <summary>Whether a range within one piece is known to have no blocks.</summary>
+    /// <summary>Whether a range is known to be within the file, and to have no blocks.</summary>
     public bool IsHole(long offset, long length)
     {
         (SafeFileHandle piece, long at, _) = Find(offset);
         long data = LibC.Seek(piece, at, LibC.SeekData);
-        return data >= at + length || (data < 0 && Marshal.GetLastPInvokeError() == LibC.Enxio);
+        long end = data >= 0 ? data : Marshal.GetLastPInvokeError() == LibC.Enxio ? RandomAccess.GetLength(piece) : 0;
+        return end >= at + length;
     }
 
     /// <summary>The next range from an offset on that may hold something else than zeros.</summary>

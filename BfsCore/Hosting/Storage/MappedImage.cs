@@ -136,7 +136,15 @@ internal sealed unsafe class MappedImage : IPageMemory
     {
         try
         {
-            _file.Read(firstPage * PageBytes, content);
+            if (_file.IsHole(firstPage * PageBytes, content.Length))
+            {
+                // As most of the reply table, and where files were. To read it, the system would make pages of zeros.
+                content.Clear();
+            }
+            else
+            {
+                _file.Read(firstPage * PageBytes, content);
+            }
             return true;
         }
         catch (IOException)
@@ -225,12 +233,7 @@ internal sealed unsafe class MappedImage : IPageMemory
     private bool TryCopyChunk(long chunk, PageSet modified, PageSet saving, out Span<byte> copy)
     {
         copy = Copies(ChunkBytes);
-        if (_file.IsHole(chunk * ChunkBytes, ChunkBytes))
-        {
-            // Where files were removed. To read it, the system would make pages of zeros.
-            copy.Clear();
-        }
-        else if (!TryRead(chunk * _chunkPages, copy))
+        if (!TryRead(chunk * _chunkPages, copy))
         {
             return false;
         }

@@ -192,6 +192,16 @@ public sealed class StoredDigestsTests : IDisposable
     }
 
     [Fact]
+    public void A_hole_has_no_data_and_what_was_cut_off_is_none()
+    {
+        using var file = new LongFile(Path.Combine(_directory, "long"));
+        file.Resize(3 << 20);
+        file.Write(1 << 20, [1]);
+        Assert.Equal([true, false, true, false], new[] { 0, 1, 2 << 20, (2 << 20) + 1 }
+            .Select(offset => file.IsHole(offset, 1 << 20)));
+    }
+
+    [Fact]
     public void A_set_of_pages_finds_the_next_one()
     {
         var random = new Random(1);
