@@ -52,6 +52,9 @@ internal sealed class ChangeBatch(byte[] head)
     /// <summary>Who waits for its result.</summary>
     public List<Signal> Waiting { get; } = [];
 
+    /// <summary>How many batches before it have left it to this one to ask for the disks.</summary>
+    public int Followed { get; private set; }
+
     /// <summary>What came back; null while it is under way, or waits.</summary>
     public InvokeResult? Result { get; set; }
 
@@ -98,6 +101,14 @@ internal sealed class ChangeBatch(byte[] head)
         return true;
     }
 
+    /// <summary>It asks for the disks in place of the one before, which was not sent yet.</summary>
+    public void TakeOverWaiting(ChangeBatch before)
+    {
+        Waiting.AddRange(before.Waiting);
+        before.Waiting.Clear();
+        (IsDurable, IsDue, Followed, before.IsDurable) = (true, true, before.Followed + 1, false);
+    }
+
     /// <summary>Tells of what is not as it was foreseen, or may not be kept.</summary>
     /// <returns>Free blocks of the drive; null if the result does not tell.</returns>
     public ulong? Settle(ChangeSettled settled)
@@ -132,7 +143,7 @@ internal sealed class ChangeBatch(byte[] head)
     {
         Life++;
         (IsDue, IsLate, IsDurable, IsUnderWay, Overtakings, Result) = (false, false, false, false, 0, null);
-        WaitsForOthers = false;
+        (WaitsForOthers, Followed) = (false, 0);
         Waiting.Clear();
         _changes.Clear();
         _operationBytes = _start;

@@ -31,6 +31,9 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
     /// <summary>How often a batch is sent again before it waits for all that come before it.</summary>
     private const int MostOvertakings = 3;
 
+    /// <summary>Who asks for the disks waits for so many later batches at most.</summary>
+    private const int MostFollowed = 4;
+
     private readonly byte[] _head = caller.Encode(FileOp.Changes);
     private readonly Queue<ChangeBatch> _batches = new();
     private readonly Stack<ChangeBatch> _pool = new();
@@ -103,6 +106,11 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
         if (!_pool.TryPop(out ChangeBatch? batch))
         {
             batch = new ChangeBatch(_head);
+        }
+        if (_gathers && _last is { IsDurable: true, IsLate: false, Followed: < MostFollowed })
+        {
+            // It has no room for all who sync together, and one write to the disks has.
+            batch.TakeOverWaiting(_last);
         }
         _batches.Enqueue(batch);
         (_last, _gathers) = (batch, true);

@@ -193,10 +193,10 @@ public sealed class ChangeQueueTests
         Assert.False(await failed);
     }
 
-    private Task<bool> Sync()
+    private Task<bool> Sync(int bytes = 10)
     {
         LeasingService.RunContinuationsHere();
-        Add(10);
+        Add(bytes);
         return _queue.SyncAsync().AsTask();
     }
 
@@ -239,6 +239,25 @@ public sealed class ChangeQueueTests
         first = Sync();
         _replicas.Complete(Errno.Ok);
         Assert.True(first.IsCompletedSuccessfully);
+    }
+
+    [Theory]
+    [InlineData(3, 2)]
+    [InlineData(7, 3)]
+    public void What_needs_several_operations_shares_a_write_too_but_not_without_end(int operations, int writes)
+    {
+        Task<bool> first = Sync();
+        Task<bool>[] others = [.. Enumerable.Range(0, operations).Select(_ => Sync(FileLimits.MaxTransferBytes / 2))];
+        _replicas.Complete(Errno.Ok);
+        _replicas.Complete(Errno.Ok);
+        Assert.Equal((true, false), (first.IsCompleted, others[0].IsCompleted));
+        Pass(5);
+        while (_replicas.Complete(Errno.Ok))
+        {
+        }
+        Assert.All(others, s => Assert.True(s.IsCompletedSuccessfully && s.Result));
+        Assert.Equal((1 + operations, writes),
+            (_replicas.Calls.Count, _replicas.Calls.Count(call => call == CallToken.Durable)));
     }
 
     /// <summary>Answers every change with success and nothing else, when the test wants, if it is its turn.</summary>
