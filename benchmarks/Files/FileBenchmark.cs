@@ -40,13 +40,15 @@ internal static class FileBenchmark
     /// <summary>Which systems have their turn, in which run; those of one turn run at the same time.</summary>
     public static IEnumerable<(int Run, T[] Systems)> Turns<T>(IReadOnlyList<T> systems, Func<T, string> name, int runs)
     {
-        T[][] turns = [.. systems.GroupBy(s => name(s) is SystemNames.NoRep or SystemNames.PassThrough
-            ? SystemNames.Bfs : name(s))
+        T[][] turns = [.. systems.GroupBy(s => RunsBesideBfs(name(s)) ? SystemNames.Bfs : name(s))
             .Select(g => g.ToArray())];
         return Enumerable.Range(0, runs).SelectMany(run => run % 2 == 0
             ? turns.Select(turn => (run, turn))
             : turns.Reverse().Select(turn => (run, turn.Reverse().ToArray())));
     }
+
+    private static bool RunsBesideBfs(string system) =>
+        system is SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local;
 
     /// <summary>
     /// These are nearly as fast as each other. The others are not, and in quick runs one turn of them is enough.

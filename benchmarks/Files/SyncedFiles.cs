@@ -12,6 +12,11 @@ internal sealed class SyncedFiles(int files) : IFileWorkload
     private const int Programs = 20;
     private const int FileBytes = 4096;
 
+    /// <summary>
+    /// Kept until the program ends: an ext4 without a journal takes twice as long where files were removed lately.
+    /// </summary>
+    private readonly Lazy<Scratch> _disk = new(() => new Scratch("disk"));
+
     public string Name => "synced";
 
     public string Description => $"synced: {files} new files of 4 KB, each with fsync, by one program (median, "
@@ -27,18 +32,8 @@ internal sealed class SyncedFiles(int files) : IFileWorkload
         Make(directory, "alone", files);
     }
 
-    public void Run(Place place, Results results)
-    {
-        if (place.System == SystemNames.Local)
-        {
-            using var disk = new Scratch("disk");
-            Measure(place with { Directory = disk.Path }, results);
-        }
-        else
-        {
-            Measure(place, results);
-        }
-    }
+    public void Run(Place place, Results results) =>
+        Measure(place.System == SystemNames.Local ? place with { Directory = _disk.Value.Path } : place, results);
 
     private void Measure(Place place, Results results)
     {

@@ -52,6 +52,9 @@ internal static class BenchmarkCatalog
             BenchmarkOptions.Systems | BenchmarkOptions.Copies | BenchmarkOptions.Scale | BenchmarkOptions.NoQuick
                 | BenchmarkOptions.Thesis,
             [.. Together(settings => settings, fileSystemRuns: 1)]),
+        new("fsync", "Only the files with fsync, on the disk that has $TMPDIR", BenchmarkOptions.None,
+            [(settings, results) => OnFileSystems("fsync", [Synced(settings)],
+                settings with { Systems = [SystemNames.Bfs, SystemNames.NoRep, SystemNames.Local] }, results)]),
         new("removal", "How long others wait while a large file is removed; needs 20 GB of disk, with --quick 5",
             BenchmarkOptions.None,
             [(settings, results) => OnFileSystems("removal", [new RemovedFile(settings.Quick ? 200_000 : 1_000_000)],
@@ -103,11 +106,14 @@ internal static class BenchmarkCatalog
         [
             new TreeOfFiles(settings.Quick ? QuickTreeCopies : TreeCopies, cold: true),
             new TreeOfFiles(settings.Quick ? QuickTreeCopies : TreeCopies, cold: false),
-            new SyncedFiles(settings.Quick ? QuickSyncedFiles : MostSyncedFiles),
+            Synced(settings),
             new SequentialFiles(once),
             new DbenchProgram(settings.Quick ? QuickDbenchSeconds : DbenchSeconds, once),
         ];
     }
+
+    private static SyncedFiles Synced(BenchmarkSettings settings) =>
+        new(settings.Quick ? QuickSyncedFiles : MostSyncedFiles);
 
     /// <summary>What takes long is measured only where it is compared. Who names systems wants them all.</summary>
     private static bool IsBrief(BenchmarkSettings settings) => settings is { Quick: true, Systems: null };

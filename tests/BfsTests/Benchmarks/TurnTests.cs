@@ -6,8 +6,8 @@ public sealed class TurnTests
 {
     [Fact]
     public void Every_second_run_goes_the_other_way_and_BFS_runs_beside_what_a_part_of_it_costs() => Assert.Equal(
-        ["0: BFS, NO-REP, pass-through", "0: local", "0: GlusterFS", "1: GlusterFS", "1: local",
-            "1: pass-through, NO-REP, BFS", "2: BFS, NO-REP, pass-through", "2: local", "2: GlusterFS"],
+        ["0: BFS, NO-REP, local, pass-through", "0: GlusterFS", "1: GlusterFS", "1: pass-through, local, NO-REP, BFS",
+            "2: BFS, NO-REP, local, pass-through", "2: GlusterFS"],
         FileBenchmark.Turns(["BFS", "NO-REP", "local", "pass-through", "GlusterFS"], name => name, 3)
             .Select(t => $"{t.Run}: {string.Join(", ", t.Systems)}"));
 
