@@ -78,11 +78,7 @@ internal static class ReplicaCommands
                 : $"Copy cluster.json and members/ there, move {directory.ReplicaKey(replica)} there, and run: ")
                 + $"bfs replica start {replica.Value}");
             // The one before counts no more, and would be in the way of one that is started in its place.
-            var processes = new ReplicaProcesses(directory, config);
-            if (processes.PidOf(replica) is not null || processes.MonitorOf(replica) is not null)
-            {
-                processes.Stop([replica], Cli.Say);
-            }
+            new ReplicaProcesses(directory, config).Remove(replica);
             return 0;
         });
         return command;

@@ -158,6 +158,19 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     }
 
     /// <summary>
+    /// Ends a replica whose state nobody needs. It may not save it: it ends by itself when it hears that it was
+    /// replaced, and a broken disk is a reason to replace it.
+    /// </summary>
+    /// <exception cref="CommandException">It still runs.</exception>
+    public void Remove(ReplicaId id)
+    {
+        if (EndAsync(id).GetAwaiter().GetResult() is { } problem && (PidOf(id) ?? MonitorOf(id)) is not null)
+        {
+            throw new CommandException(problem);
+        }
+    }
+
+    /// <summary>
     /// Two that start the same replicas would each take the other's for ones that failed, and stop them.
     /// </summary>
     private ProcessLock AwaitTurn()
@@ -275,16 +288,16 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             {
                 MonitorLine? answer = await SendAsync(id, new MonitorCommand { Command = MonitorCommand.Stop }, _ =>
                     { }, StopPatience).ConfigureAwait(false);
-                if (answer is { Error: { } error })
-                {
-                    return $"{error}:\n{log.LastLines(LogLines)}";
-                }
                 if (answer is null)
                 {
                     Signals.Terminate(monitor);
                 }
-                await WaitForEndAsync(() => MonitorOf(id) == monitor).ConfigureAwait(false);
-                return null;
+                // It stays only with a replica that has not stopped.
+                if (answer?.Error is null || PidOf(id) is null)
+                {
+                    await WaitForEndAsync(() => MonitorOf(id) == monitor).ConfigureAwait(false);
+                }
+                return answer?.Error is { } error ? $"{error}:\n{log.LastLines(LogLines)}" : null;
             }
             // Its monitor was killed: the replica went on without.
             if (PidOf(id) is { } pid)

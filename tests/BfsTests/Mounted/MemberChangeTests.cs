@@ -71,6 +71,24 @@ public sealed class MemberChangeTests : IDisposable
             + $"cat {elsewhere}/greeting; echo new > {elsewhere}/of-user/file'; stat -c %u of-user/file"));
     }
 
+    /// <summary>As when it hears that it was replaced just before it is told to stop.</summary>
+    [Fact]
+    public void A_replica_that_ends_without_saving_is_replaced_all_the_same()
+    {
+        _cluster.Start("--size", "64M");
+        int port = ClusterFile.Read(_cluster.Files.ClusterFile).Replicas[2].Port;
+        _cluster.Work("/", $$"""
+            replica={{_cluster.PidOf(2)}} bfs='dotnet {{ClusterFixture.Program}}'
+            kill -STOP $replica
+            $bfs replica replace 2 --host localhost --port {{port + 50}} &
+            until grep -q '^ShdPnd:.*4000$' /proc/$replica/status; do sleep 0.05; done # SIGTERM
+            kill -KILL $replica
+            wait $!
+            $bfs replica start 2
+            $bfs status --wait 120
+            """);
+    }
+
     /// <summary>The replica's directory is lost with its key, and another one takes its place.</summary>
     private void Replace(int replica)
     {
