@@ -74,6 +74,9 @@ public interface IFileOperations
     /// </summary>
     Action<FileHandle>? AttributesOutdated { get; set; }
 
+    /// <summary>For front ends whose calls overtake each other: waits for all that programs have made so far.</summary>
+    Func<ValueTask> EarlierCallsArrived { get; set; }
+
     /// <summary>Told of each change that is made here, before its caller is.</summary>
     Action? Changed { get; set; }
 

@@ -5,6 +5,10 @@ internal sealed class LockedFile
 {
     private readonly Queue<Signal> _turns = new();
     private readonly List<Waiter> _waiters = [];
+
+    /// <summary>Openings whose locks end with them, and of which a descriptor was closed: the last, perhaps.</summary>
+    private readonly HashSet<OpenFile> _closed = [];
+
     private bool _isTaken;
 
     public ProgramLocks Locks { get; set; } = ProgramLocks.None;
@@ -22,6 +26,37 @@ internal sealed class LockedFile
 
     /// <summary>Nobody holds a lock, or is about to.</summary>
     public bool IsIdle => !_isTaken && !IsAhead && Locks.Held.Count == 0;
+
+    /// <summary>
+    /// The owner's locks end with this opening, and with no earlier one: the kernel gives the number of an opening to
+    /// the next before it has told of the end.
+    /// </summary>
+    public void NoteOwner(OpenFile file, ulong owner)
+    {
+        foreach (OpenFile earlier in _closed)
+        {
+            earlier.LockOwners.Remove(owner);
+        }
+        file.LockOwners.Add(owner);
+    }
+
+    /// <summary>
+    /// A process closes a descriptor, which ends its locks. What it locks later outlasts this opening, which a child or
+    /// a map may keep for long.
+    /// </summary>
+    public void NoteClosing(OpenFile file, ulong process)
+    {
+        if (file.HasLocks)
+        {
+            file.LockOwners.Remove(process);
+            _ = file.LockOwners.Count > 0 ? _closed.Add(file) : _closed.Remove(file);
+        }
+    }
+
+    public void NoteRelease(OpenFile file) => _closed.Remove(file);
+
+    /// <summary>Whether another opening may have ended with its locks, of which the kernel has yet to tell.</summary>
+    public bool MayBeReleasedBeside(OpenFile file) => _closed.Count > (_closed.Contains(file) ? 1 : 0);
 
     /// <summary>
     /// Waits for one's turn to change the locks: the replicas are told of all locks on a file at a time.

@@ -18,6 +18,8 @@ public sealed partial class RemoteFileSystem
     /// </summary>
     public Action<FileHandle>? LocksLost { get; set; }
 
+    public Func<ValueTask> EarlierCallsArrived { get; set; } = () => default;
+
     public async ValueTask<Errno> SetLockAsync(OpenFile file, FileLock wanted, bool waits, CallToken? call)
     {
         // Nobody else can have locked what was made here since this mount has the drive to itself.
@@ -26,7 +28,11 @@ public sealed partial class RemoteFileSystem
             IsOurs = file.Node.MadeAlone is { } made && SharingsIfAlone() == made,
         };
         locked.User = file;
-        file.LockOwners.Add(wanted.Owner);
+        if (wanted.Kind != LockKind.None)
+        {
+            await AwaitReleasesAsync(file);
+            locked.NoteOwner(file, wanted.Owner);
+        }
         bool hadSome = locked.Locks.Held.Any(l => l.Owner == wanted.Owner);
         for (TimeSpan pause = s_shortestWait; ; pause = pause < s_longestWait ? 2 * pause : pause)
         {
@@ -48,6 +54,7 @@ public sealed partial class RemoteFileSystem
     /// <summary>A lock that would keep a program from having the wanted one; null if there is none.</summary>
     public async ValueTask<Outcome<FileLock?>> FindLockAsync(OpenFile file, FileLock wanted)
     {
+        await AwaitReleasesAsync(file);
         LockedFile? locked = file.Node.Locked;
         if (locked?.Locks.WhatExcludes(wanted) is { } own)
         {
@@ -79,10 +86,22 @@ public sealed partial class RemoteFileSystem
         return null;
     }
 
+    /// <summary>Programs do not wait until the last closing of a file has arrived, which frees its locks.</summary>
+    private async ValueTask AwaitReleasesAsync(OpenFile file)
+    {
+        if (file.Node.Locked is { } locked && locked.MayBeReleasedBeside(file))
+        {
+            await EarlierCallsArrived();
+            await locked.TakeTurnAsync();
+            locked.EndTurn();
+        }
+    }
+
     private async ValueTask<Errno> FlushThenUnlockAsync(OpenFile file, ulong owner)
     {
+        file.Node.Locked!.NoteClosing(file, owner);
         Errno status = await FlushDataAsync(file);
-        if (file.Node.Locked!.Locks.Held.Any(l => l.Owner == owner && !l.OfWhole))
+        if (file.Node.Locked.Locks.Held.Any(l => l.Owner == owner && !l.OfWhole))
         {
             await TrySetLockAsync(file.Node, new FileLock(LockKind.None, OfWhole: false, owner, 0, ulong.MaxValue));
         }
@@ -92,6 +111,7 @@ public sealed partial class RemoteFileSystem
     /// <summary>The last descriptor of an opening is gone, and with it all locks that were taken through it.</summary>
     private async ValueTask ReleaseAllLocksAsync(OpenFile file)
     {
+        file.Node.Locked!.NoteRelease(file);
         foreach (ulong owner in file.LockOwners)
         {
             foreach (bool ofWhole in (ReadOnlySpan<bool>)[false, true])

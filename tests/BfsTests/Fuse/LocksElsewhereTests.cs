@@ -32,8 +32,8 @@ public sealed class LocksElsewhereTests : IDisposable
 
     private int Told => _fixture.Invoker.Submitted.Count(o => o.Op == FileOp.SetLocks);
 
-    private static Errno Lock(FileSystemFixture fixture, OpenFile file) =>
-        fixture.Wait(fixture.Files.SetLockAsync(file, s_whole, waits: false, call: null));
+    private static Errno Lock(FileSystemFixture fixture, OpenFile file, FileLock? wanted = null) =>
+        fixture.Wait(fixture.Files.SetLockAsync(file, wanted ?? s_whole, waits: false, call: null));
 
     private static OpenFile Open(FileSystemFixture fixture, FileHandle file) =>
         fixture.Wait(fixture.Files.OpenAsync(FileSystemFixture.Root, file, OpenMode.Read)).Value;
@@ -58,6 +58,38 @@ public sealed class LocksElsewhereTests : IDisposable
         Share();
         Assert.Equal(1, Told);
         Assert.Equal(Errno.EAGAIN, Lock(_other, Open(_other, file.Handle)));
+    }
+
+    /// <summary>A child or a map keeps an opening after its process has closed it.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_lock_outlasts_an_earlier_opening_of_the_same_owner(bool ofWhole)
+    {
+        const ulong process = 8;
+        FileLock wanted = s_whole with { OfWhole = ofWhole, Owner = ofWhole ? s_whole.Owner : process };
+        OpenFile first = _fixture.Create("f"), second = Open(_fixture, first.Handle);
+        Share();
+        Assert.Equal(Errno.Ok, Lock(_fixture, first, wanted));
+        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.FlushAsync(first, process)));
+        Assert.Equal(Errno.Ok, Lock(_fixture, second, wanted));
+        _fixture.Files.Release(first);
+        Assert.Equal(Errno.EAGAIN, Lock(_fixture, Open(_fixture, first.Handle), wanted with { Owner = 9 }));
+        Assert.Equal(Errno.EAGAIN, Lock(_other, Open(_other, first.Handle), wanted));
+    }
+
+    [Fact]
+    public void A_request_for_a_lock_that_has_overtaken_the_last_closing_waits_for_it()
+    {
+        OpenFile first = _fixture.Create("f"), second = Open(_fixture, first.Handle);
+        Assert.Equal(Errno.Ok, Lock(_fixture, first));
+        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.FlushAsync(first, lockOwner: 8)));
+        _fixture.Files.EarlierCallsArrived = () =>
+        {
+            _fixture.Files.Release(first);
+            return default;
+        };
+        Assert.Equal(Errno.Ok, Lock(_fixture, second, s_whole with { Owner = 9 }));
     }
 
     [Fact]
