@@ -56,6 +56,7 @@ clean_up() {
     fi
   done
   rm -rf -- "$scratch"
+  [ "$rings_were" != N ] || [ "$(cat "$rings")" = N ] || echo N >"$rings"
 }
 
 # failures: what was printed for each failed test; the end of a long output shows what to look at.
@@ -100,6 +101,8 @@ touch "$BFS_STAMP" "$BENCH_STAMP"
 # realpath: the tests compare paths with those in the mount table.
 scratch=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/bfs-test-XXXXXX")")
 chmod 711 "$scratch" # The drives in it are used by other users too.
+rings=/sys/module/fuse/parameters/enable_uring # Some tests switch it on for their time.
+rings_were=$(cat "$rings" 2>/dev/null || true)
 trap clean_up EXIT
 trap 'exit 130' INT TERM
 arguments=(--no-build -c Release --nologo --results-directory "$scratch/results" --logger trx --logger "console;verbosity=normal")

@@ -26,6 +26,9 @@ public sealed record MountOptions
     /// <summary>A call that changes something returns when the replicas have executed it.</summary>
     public bool Synchronous { get; init; }
 
+    /// <summary>Calls come over io_uring if the kernel offers that.</summary>
+    public bool OverIoUring { get; init; } = true;
+
     /// <summary>After this a call ends with EIO, milliseconds; 0: calls wait for ever.</summary>
     public long SoftTimeoutMillis { get; init; }
 
@@ -125,6 +128,9 @@ public sealed record MountOptions
                 break;
             case "xattr":
                 options = options with { ExtendedAttributes = true };
+                break;
+            case "uring" or "nouring":
+                options = options with { OverIoUring = name == "uring" };
                 break;
             case "sync" or "async":
                 options = options with { Synchronous = name == "sync" };

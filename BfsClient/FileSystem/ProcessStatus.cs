@@ -20,6 +20,12 @@ internal static class ProcessStatus
     /// </summary>
     public static bool IsKilled(uint pid) => pid != 0 && ParseKilled(Read(pid));
 
+    /// <summary>
+    /// Whether a thread that waits for the reply to a FUSE request has got a signal: after the first one it waits on
+    /// as for a disk (request_wait_answer).
+    /// </summary>
+    public static bool IsSignalled(uint pid) => pid != 0 && Field(Read(pid), "State:").StartsWith('D');
+
     internal static uint[] ParseGroups(string status)
     {
         List<uint> groups = [];

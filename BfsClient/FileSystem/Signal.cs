@@ -5,6 +5,9 @@ namespace BfsClient.FileSystem;
 /// <summary>Something to wait for on the loop's thread. Pooled; who waits continues inside <see cref="Set"/>.</summary>
 internal sealed class Signal : IValueTaskSource
 {
+    /// <summary>A loop's visitors may rent what its own thread gives back.</summary>
+    private const int MostKept = 1024;
+
     [ThreadStatic]
     private static Stack<Signal>? s_pool;
 
@@ -21,7 +24,10 @@ internal sealed class Signal : IValueTaskSource
     {
         _source.GetResult(token);
         _source.Reset();
-        (s_pool ??= new Stack<Signal>()).Push(this);
+        if ((s_pool ??= new Stack<Signal>()).Count < MostKept)
+        {
+            s_pool.Push(this);
+        }
     }
 
     public ValueTaskSourceStatus GetStatus(short token) => _source.GetStatus(token);

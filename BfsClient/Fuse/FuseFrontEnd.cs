@@ -13,6 +13,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
     private const int MaxRequestsPerTurn = 32;
 
     private FuseDevice? _device;
+    private FuseRings? _rings;
     private FuseSession? _session;
     private SyncListener? _syncs;
     private volatile bool _isServing;
@@ -31,9 +32,14 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
             return error;
         }
         _device = new FuseDevice(descriptor);
-        _session = new FuseSession(files, _device, SessionOptions(), ProcessStatus.IsKilled,
+        _rings = new FuseRings(loop, _device, options.MountPoint)
+        {
+            Received = message => _session!.Receive(message),
+            Failed = OnRingFailed,
+        };
+        _session = new FuseSession(files, _rings, SessionOptions(), ProcessStatus.IsKilled,
             action => loop.AddTimer(TimeSpan.FromSeconds(1), action))
-        { Started = OnStarted };
+        { Started = OnStarted, TakesRings = OpenRings, IsSignalled = ProcessStatus.IsSignalled };
         _isServing = true;
         loop.AddReader(descriptor, OnReadable);
         loop.MayLinger = _session.ExpectsCall;
@@ -47,6 +53,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
     {
         _syncs?.Dispose();
         _syncs = null;
+        _rings?.Dispose();
         if (_device is not null)
         {
             loop.RemoveReader(_device.Descriptor);
@@ -64,9 +71,43 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
         ReadaheadBytes = options.Mount.ReadaheadKib * 1024,
     };
 
+    private bool OpenRings()
+    {
+        if (options.Mount.OverIoUring)
+        {
+            string problem = _rings!.Open();
+            warn(problem.Length == 0 ? "calls come over io_uring" : $"calls do not come over io_uring: {problem}");
+        }
+        return _rings!.AreOpen;
+    }
+
+    private async void StartRings()
+    {
+        loop.MayLinger = () => false;
+        files.EarlierCallsArrived = _rings!.EarlierCallsArrivedAsync;
+        _rings.Start();
+        // Then the kernel has accepted each of them.
+        await _rings.EarlierCallsArrivedAsync();
+        loop.Post(() => IsUsable = true);
+    }
+
+    private void OnRingFailed(string problem)
+    {
+        // An unmounting may be the reason.
+        OnReadable();
+        if (IsServing)
+        {
+            StopServing($"io_uring failed ({problem}); mount with -o nouring");
+        }
+    }
+
     private void OnStarted()
     {
-        IsUsable = true;
+        IsUsable = !_rings!.AreOpen;
+        if (_rings.AreOpen)
+        {
+            StartRings();
+        }
         ListenForSyncs();
         MountTable.TrySetReadahead(options.MountPoint, options.Mount.ReadaheadKib);
         UnmountWatch.Start(options.MountPoint, () =>
@@ -132,6 +173,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
     {
         _isServing = false;
         Failure = failure;
+        _rings!.Dispose();
         loop.Post(() => loop.RemoveReader(_device!.Descriptor));
     }
 }

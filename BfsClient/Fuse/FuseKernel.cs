@@ -83,6 +83,9 @@ internal enum FuseInitFlags : ulong
     HasExpireOnly = 1UL << 35,
     DirectIoAllowMmap = 1UL << 36,
 
+    /// <summary>Offered since Linux 6.14, if the module's parameter enable_uring is set.</summary>
+    OverIoUring = 1UL << 41,
+
     /// <summary>The kernel ends the connection when a request has no reply for too long.</summary>
     RequestTimeout = 1UL << 42,
 
@@ -137,6 +140,8 @@ internal static class FuseConstants
 
     /// <summary>A page of the kernel, bytes; FUSE_MAX_PAGES counts them.</summary>
     public const int PageBytes = 4096;
+
+    public const int MaxPages = MaxTransferBytes / PageBytes;
 
     /// <summary>What a read of the device must have room for: the largest WRITE with its headers, bytes.</summary>
     public const int ReadBufferBytes = MaxTransferBytes + PageBytes;

@@ -18,6 +18,9 @@ internal sealed class FuseRequest : CallToken
     /// <summary>Its caller got a signal.</summary>
     public bool Signalled { get; set; }
 
+    /// <summary>The kernel may have failed to say so.</summary>
+    public bool MayBeSignalled { get; set; }
+
     /// <summary>Any signal ends it, not only one that kills its caller.</summary>
     public bool EndsWithSignal { get; set; }
 

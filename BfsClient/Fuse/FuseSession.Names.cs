@@ -51,6 +51,9 @@ internal sealed partial class FuseSession
             return Refuse(request, Errno.EPROTO);
         }
         ulong agreed = offered & (ulong)(Wanted | (_options.ExtendedAttributes ? WantedForAccessLists : 0));
+        _missesSignals = (offered & (ulong)FuseInitFlags.OverIoUring) != 0 && init.Major == FuseConstants.Major
+            && TakesRings();
+        agreed |= _missesSignals ? (ulong)FuseInitFlags.OverIoUring : 0;
         HearsOfSync = (agreed & (ulong)FuseInitFlags.HasSyncAll) != 0;
         FuseInitOut reply = new()
         {
@@ -62,7 +65,7 @@ internal sealed partial class FuseSession
             MaxBackground = 64,
             CongestionThreshold = 48,
             MaxWrite = FuseConstants.MaxTransferBytes,
-            MaxPages = FuseConstants.MaxTransferBytes / FuseConstants.PageBytes,
+            MaxPages = FuseConstants.MaxPages,
             TimeGranularity = 1,
         };
         ReplyStruct(request, reply);

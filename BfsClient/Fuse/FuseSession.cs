@@ -33,8 +33,8 @@ internal interface IFuseReplies
 
 /// <summary>
 /// Translates between the kernel's requests and file operations: parses a request, starts the operation, and replies
-/// when it is done. One thread; many requests are under way at a time. The parts: this file receives and replies;
-/// .Names handles what works on names and attributes; .Files on open files; .Directories on listings.
+/// when it is done. All in the event loop; many requests are under way at a time. The parts: this file receives and
+/// replies; .Names handles what works on names and attributes; .Files on open files; .Directories on listings.
 /// </summary>
 internal sealed partial class FuseSession
 {
@@ -49,7 +49,6 @@ internal sealed partial class FuseSession
     private readonly Stack<FuseRequest> _pool = new();
     private readonly HandleTable _handles = new();
     private readonly ReadBuffers _readBuffers = new();
-    private bool _lookingAgain;
     private bool _hasReplied;
 
     /// <param name="isKilled">Whether a thread, by its number, is about to die of a signal.</param>
@@ -64,6 +63,9 @@ internal sealed partial class FuseSession
 
     /// <summary>Called when the kernel's INIT was answered: the drive is usable.</summary>
     public Action? Started { get; set; }
+
+    /// <summary>Asked when the kernel offers to send its requests over io_uring.</summary>
+    public Func<bool> TakesRings { get; init; } = () => false;
 
     /// <summary>Whether the kernel has offered to tell of sync(2).</summary>
     public bool HearsOfSync { get; private set; }
@@ -173,6 +175,11 @@ internal sealed partial class FuseSession
         }
         request.Begin(header, _repeated.HasFound(header.Pid, header.NodeId));
         _active.Add(header.Unique, request);
+        request.MayBeSignalled = _missesSignals;
+        if (_missesSignals)
+        {
+            LookAgainLater();
+        }
         return request;
     }
 
@@ -193,51 +200,6 @@ internal sealed partial class FuseSession
             FuseForgetOne one = reader.Take<FuseForgetOne>();
             _kernel.Forget(one.NodeId, one.Lookups);
         }
-    }
-
-    /// <summary>
-    /// A signal for somebody who waits. Programs do not expect calls on files to end for a timer or a child's end, so
-    /// only one that is being killed is heeded: then nobody is left to be told the result. The kernel tells of signals
-    /// once only, so these requests are looked at from time to time.
-    /// </summary>
-    private void Interrupt(ref FuseReader reader)
-    {
-        FuseInterruptIn interrupt = reader.Take<FuseInterruptIn>();
-        if (!reader.Ok || !_active.TryGetValue(interrupt.Unique, out FuseRequest? request))
-        {
-            return;
-        }
-        request.Signalled = true;
-        AbandonKilled();
-    }
-
-    private void AbandonKilled()
-    {
-        bool waiting = false;
-        FuseRequest[] signalled = [.. _active.Values.Where(r => r is { Signalled: true, Abandoned: false })];
-        foreach (FuseRequest request in signalled)
-        {
-            if (!request.EndsWithSignal && !_isKilled(request.Caller.Pid))
-            {
-                waiting = true;
-                continue;
-            }
-            request.Abandoned = true;
-            SendHeader(request, Errno.EINTR);
-            // What was not sent to the replicas yet ends now.
-            _files.Interrupt(request);
-        }
-        if (waiting && !_lookingAgain)
-        {
-            _lookingAgain = true;
-            _later(LookAgain);
-        }
-    }
-
-    private void LookAgain()
-    {
-        _lookingAgain = false;
-        AbandonKilled();
     }
 
     private ValueTask Refuse(FuseRequest request, Errno error)

@@ -41,6 +41,7 @@ internal static unsafe partial class Native
     public const int EINVAL = 22;
     public const int ENXIO = 6;
     public const int EPERM = 1;
+    public const int ETIME = 62;
     public const int ECONNABORTED = 103;
     public const int ENOTCONN = 107;
 
@@ -129,6 +130,28 @@ internal static unsafe partial class Native
     [LibraryImport("libc", EntryPoint = "memfd_create", SetLastError = true,
         StringMarshalling = StringMarshalling.Utf8)]
     public static partial int NewMemoryFile(string name, uint flags);
+
+    [LibraryImport("libc", EntryPoint = "eventfd", SetLastError = true)]
+    public static partial int NewEvent(uint count, int flags);
+
+    [LibraryImport("libc", EntryPoint = "mmap", SetLastError = true)]
+    public static partial nint Map(nint address, nint bytes, int protection, int flags, int descriptor, nint offset);
+
+    [LibraryImport("libc", EntryPoint = "munmap")]
+    public static partial int Unmap(nint address, nint bytes);
+
+    [LibraryImport("libc", EntryPoint = "madvise")]
+    public static partial int Advise(nint address, nint bytes, int advice);
+
+    [LibraryImport("libc", EntryPoint = "sched_getaffinity", SetLastError = true)]
+    public static partial int GetAffinity(int thread, nint bytes, ulong* processors);
+
+    [LibraryImport("libc", EntryPoint = "sched_setaffinity")]
+    public static partial int SetAffinity(int thread, nint bytes, ulong* processors);
+
+    /// <summary>A system call that the C library has no function for.</summary>
+    [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true)]
+    public static partial nint Call(nint number, nint a, nint b, nint c = 0, nint d = 0, nint e = 0, nint f = 0);
 
     /// <summary>fsopen, by its number, as the C library has it only since 2022.</summary>
     public static int OpenFileSystem(string type, uint flags) => (int)Call(430, type, flags);

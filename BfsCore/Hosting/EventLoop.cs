@@ -18,7 +18,8 @@ public interface ILoopClient
 
 /// <summary>
 /// One thread that waits for descriptors, timers and posted work, and runs everything to completion in turn. In each
-/// wake-up: time, all inputs that are there, time again (which ends the batch of inputs, §5.1.4), output.
+/// wake-up: time, all inputs that are there, time again (which ends the batch of inputs, §5.1.4), output. While it
+/// waits, other threads may take its place for an input of theirs (<see cref="Visit"/>).
 /// </summary>
 public sealed class EventLoop : IDisposable
 {
@@ -48,6 +49,12 @@ public sealed class EventLoop : IDisposable
     private List<Action> _posted = [];
     private List<Action> _running = [];
     private readonly Queue<Action> _deferred = new();
+
+    /// <summary>Held by whoever acts as the loop, while it admits visitors.</summary>
+    private readonly Lock _turn = new();
+
+    private bool _admitsVisitors;
+    private long _waitsUntil;
     private bool _hadInput;
     private long _goingOnSince;
     private volatile bool _stopped;
@@ -119,6 +126,53 @@ public sealed class EventLoop : IDisposable
         _waits.Wake();
     }
 
+    /// <summary>Allows <see cref="Visit"/>; from the loop's own thread.</summary>
+    public void AdmitVisitors()
+    {
+        if (!_admitsVisitors)
+        {
+            _turn.Enter();
+            _admitsVisitors = true;
+        }
+    }
+
+    /// <summary>Turns them away, also those that wait; from the loop's own thread.</summary>
+    public void DismissVisitors()
+    {
+        if (_admitsVisitors)
+        {
+            _admitsVisitors = false;
+            _turn.Exit();
+        }
+    }
+
+    /// <summary>
+    /// A wake-up on the calling thread, with this as its only input, as soon as the loop's own thread waits. The input
+    /// may do what those of the loop do, but not add or remove readers. It spares waking the loop.
+    /// </summary>
+    /// <returns>Whether visitors are admitted; otherwise nothing was done.</returns>
+    public bool Visit(Action input)
+    {
+        lock (_turn)
+        {
+            if (!_admitsVisitors)
+            {
+                return false;
+            }
+            TickAll();
+            input();
+            EndInputs();
+            long deadline = DeadlineMicros(_waitsUntil);
+            if (deadline == _waitsUntil)
+            {
+                return true;
+            }
+            _waitsUntil = deadline;
+        }
+        _waits.Wake();
+        return true;
+    }
+
     /// <summary>Runs until <see cref="Stop"/>.</summary>
     public void Run()
     {
@@ -143,6 +197,11 @@ public sealed class EventLoop : IDisposable
         }
         RunPosted();
         RunTimers();
+        EndInputs();
+    }
+
+    private void EndInputs()
+    {
         while (_deferred.TryDequeue(out Action? action))
         {
             action();
@@ -159,22 +218,30 @@ public sealed class EventLoop : IDisposable
         long patience = !_hadInput ? 0
             : ExpectsInput() ? (Micros - _goingOnSince < WarmUpMicros ? 0 : PatienceMicros)
             : MayLinger() ? LingerMicros : 0;
-        int count = patience > 0 ? WaitAwake(patience) : 0;
+        long now = Micros;
+        long deadline = _waitsUntil = DeadlineMicros(now + LongestWaitMicros);
+        if (_admitsVisitors)
+        {
+            _turn.Exit();
+        }
+        int count = patience > 0 ? WaitAwake(Math.Min(now + patience, deadline)) : 0;
         if (count == 0)
         {
             long asleep = Micros;
-            count = _waits.Wait(Math.Max(0, DeadlineMicros(asleep) - asleep));
+            count = _waits.Wait(Math.Max(0, deadline - asleep));
             long awake = Micros;
             _goingOnSince = awake - asleep >= RestMicros ? awake : _goingOnSince;
+        }
+        if (_admitsVisitors)
+        {
+            _turn.Enter();
         }
         _hadInput = count > 0;
         return count;
     }
 
-    private int WaitAwake(long patienceMicros)
+    private int WaitAwake(long until)
     {
-        long now = Micros;
-        long until = Math.Min(now + patienceMicros, DeadlineMicros(now));
         int count;
         do
         {
@@ -206,9 +273,9 @@ public sealed class EventLoop : IDisposable
         }
     }
 
-    private long DeadlineMicros(long now)
+    private long DeadlineMicros(long latest)
     {
-        long deadline = now + LongestWaitMicros;
+        long deadline = latest;
         foreach (ILoopClient client in _clients)
         {
             deadline = Math.Min(deadline, client.NextDeadlineMicros);

@@ -101,7 +101,7 @@ public sealed class SharingTests : IDisposable
             trap 'kill $copy' EXIT
             until [ "$(readlink /proc/$copy/ns/mnt)" != "$(readlink /proc/self/ns/mnt)" ]; do sleep 0.01; done
             echo kept > {{drive}}/file
-            {{ClusterFixture.Project}}/bfs unmount {{drive}} > /dev/null
+            dotnet {{ClusterFixture.Program}} unmount {{drive}} > /dev/null
             echo ended
             """);
         Assert.Equal("ended\n", output);

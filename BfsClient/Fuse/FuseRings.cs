@@ -1,0 +1,111 @@
+using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+using BfsClient.FileSystem;
+using BfsCore.Hosting;
+
+namespace BfsClient.Fuse;
+
+/// <summary>
+/// FUSE over io_uring (Documentation/filesystems/fuse/fuse-io-uring.rst): once started, requests that want a reply come
+/// through a <see cref="RingQueue"/> for each processor. All else stays with the device.
+/// </summary>
+[SupportedOSPlatform("linux")]
+internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountPoint) : IFuseReplies, IDisposable
+{
+    private readonly List<RingQueue> _queues = [];
+    private readonly Dictionary<ulong, RingEntry> _unanswered = [];
+    private readonly Queue<(long Round, Signal Signal)> _waiting = new();
+    private long _round;
+
+    public required Action<ReadOnlySpan<byte>> Received { get; init; }
+
+    /// <summary>Told why calls cannot come any more.</summary>
+    public required Action<string> Failed { get; init; }
+
+    public int Descriptor => device.Descriptor;
+
+    public bool AreOpen => _queues.Count > 0;
+
+    /// <summary>How often <see cref="EarlierCallsArrivedAsync"/> was asked; from any thread.</summary>
+    public long Round => Interlocked.Read(ref _round);
+
+    /// <summary>Before the kernel is told of them: from then on it holds all calls until they are started.</summary>
+    /// <returns>Why there are none; empty if there are.</returns>
+    public string Open()
+    {
+        try
+        {
+            if (!Processors.AllAreAllowed)
+            {
+                return "this process may not run on all processors";
+            }
+            for (int processor = 0, count = Processors.Possible; processor < count; processor++)
+            {
+                _queues.Add(new RingQueue(this, loop, processor, mountPoint));
+            }
+            return "";
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            Dispose();
+            return e.Message;
+        }
+    }
+
+    public void Start()
+    {
+        loop.AdmitVisitors();
+        _queues.ForEach(queue => queue.Start());
+    }
+
+    /// <summary>Waits until each queue has been found empty: those of several processors keep no order.</summary>
+    public ValueTask EarlierCallsArrivedAsync()
+    {
+        if (!AreOpen)
+        {
+            return default;
+        }
+        var signal = Signal.Rent();
+        _waiting.Enqueue((Interlocked.Increment(ref _round), signal));
+        _queues.ForEach(queue => queue.Wake());
+        return signal.Task;
+    }
+
+    public void OnRoundEnded()
+    {
+        long ended = _queues.Min(queue => queue.Round);
+        while (_waiting.TryPeek(out (long Round, Signal Signal) first) && first.Round <= ended)
+        {
+            _waiting.Dequeue().Signal.Set();
+        }
+    }
+
+    public void Receive(RingEntry entry)
+    {
+        _unanswered.Add(entry.Unique, entry);
+        Received(entry.Request());
+    }
+
+    /// <summary>A reply goes the way that its request came.</summary>
+    public void Send(ReadOnlySpan<byte> message)
+    {
+        if (_unanswered.Remove(MemoryMarshal.Read<FuseOutHeader>(message).Unique, out RingEntry? entry))
+        {
+            entry.PutReply(message);
+            entry.Queue.Answer(entry);
+        }
+        else
+        {
+            device.Send(message);
+        }
+    }
+
+    /// <summary>On the loop's own thread, unless it was called there before.</summary>
+    public void Dispose()
+    {
+        loop.DismissVisitors();
+        _unanswered.Clear();
+        _queues.ForEach(queue => queue.Dispose());
+        _queues.Clear();
+    }
+}

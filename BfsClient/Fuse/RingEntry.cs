@@ -1,0 +1,79 @@
+using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+
+namespace BfsClient.Fuse;
+
+/// <summary>
+/// The place of one request in a <see cref="RingQueue"/>, and then of its reply: a page that begins with a struct
+/// fuse_uring_req_header, and behind it room for the largest payload.
+/// </summary>
+[SupportedOSPlatform("linux")]
+internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposable
+{
+    private const uint Register = 1, CommitAndFetch = 2;
+
+    private const int ArgumentsAt = 128, UniqueAt = 264, PayloadLengthAt = 272, HeadersBytes = 288;
+    private const int PayloadAt = FuseConstants.PageBytes;
+
+    /// <summary>The kernel counts in its own pages, which may be larger.</summary>
+    private static readonly int s_mostPayloadBytes = FuseConstants.MaxPages * Environment.SystemPageSize;
+
+    private readonly MappedMemory _memory = MappedMemory.Sparse(PayloadAt + s_mostPayloadBytes);
+
+    public RingQueue Queue => queue;
+
+    /// <summary>It has a request, whose reply the kernel has not taken yet.</summary>
+    public bool IsHeld { get; set; }
+
+    /// <summary>The kernel's number for the request.</summary>
+    public ulong Unique => *(ulong*)(_memory.Start + UniqueAt);
+
+    /// <summary>Of the request, or of the reply once that is there.</summary>
+    public ref int PayloadBytes => ref *(int*)(_memory.Start + PayloadLengthAt);
+
+    /// <summary>The request in one piece, as the device gives it. Valid until the reply is put here.</summary>
+    public ReadOnlySpan<byte> Request()
+    {
+        byte* start = _memory.Start;
+        int length = (int)((FuseInHeader*)start)->Length;
+        int arguments = length - sizeof(FuseInHeader) - PayloadBytes;
+        var message = new Span<byte>(start + PayloadAt - arguments - sizeof(FuseInHeader), length);
+        MemoryMarshal.Write(message, in *(FuseInHeader*)start);
+        new Span<byte>(start + ArgumentsAt, arguments).CopyTo(message[sizeof(FuseInHeader)..]);
+        return message;
+    }
+
+    /// <param name="message">As the device would take it.</param>
+    public void PutReply(ReadOnlySpan<byte> message)
+    {
+        *(FuseOutHeader*)_memory.Start = MemoryMarshal.Read<FuseOutHeader>(message);
+        message[sizeof(FuseOutHeader)..].CopyTo(new Span<byte>(_memory.Start + PayloadAt, s_mostPayloadBytes));
+        PayloadBytes = message.Length - sizeof(FuseOutHeader);
+    }
+
+    /// <summary>What tells the kernel of it, and asks for a first request.</summary>
+    public IoRing.Submission Registration(int device)
+    {
+        var parts = (Native.IoVector*)(_memory.Start + HeadersBytes);
+        parts[0] = new Native.IoVector { Base = _memory.Start, Length = HeadersBytes };
+        parts[1] = new Native.IoVector { Base = _memory.Start + PayloadAt, Length = s_mostPayloadBytes };
+        return Command(device, Register) with { Address = parts, Length = 2 };
+    }
+
+    /// <summary>What hands over the reply, and asks for the next request.</summary>
+    public IoRing.Submission Commit(int device) => Command(device, CommitAndFetch) with { Unique = Unique };
+
+    /// <summary>Gives back the memory that data has taken; not while it is held.</summary>
+    public void Trim() => _memory.GiveBack();
+
+    public void Dispose() => _memory.Dispose();
+
+    private IoRing.Submission Command(int device, uint command) => new()
+    {
+        Operation = IoRing.Submission.DeviceCommand,
+        Descriptor = device,
+        Command = command,
+        Tag = number,
+        Queue = (ushort)queue.Processor,
+    };
+}
