@@ -48,7 +48,7 @@ internal static class FileBenchmark
     }
 
     private static bool RunsBesideBfs(string system) =>
-        system is SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local;
+        system is SystemNames.BfsNoRings or SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local;
 
     /// <summary>
     /// These are nearly as fast as each other. The others are not, and in quick runs one turn of them is enough.

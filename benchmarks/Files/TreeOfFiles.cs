@@ -34,10 +34,10 @@ internal sealed class TreeOfFiles(int copies, bool cold) : IFileWorkload
 
     /// <summary>The pass-through shows what FUSE itself costs.</summary>
     public bool TakesPart(string system, int run) =>
-        system is SystemNames.PassThrough or SystemNames.Bfs or SystemNames.NoRep
+        system is SystemNames.PassThrough or SystemNames.Bfs or SystemNames.BfsNoRings or SystemNames.NoRep
         || (!cold && (system is SystemNames.MooseFs || SystemNames.Compared.Contains(system)));
 
-    public int Rounds => cold ? 2 : 5;
+    public int Rounds => 5;
 
     public void WarmUp(string directory) => Do(new Place("", directory), Math.Min(copies, WarmCopies), (_, _) => { });
 

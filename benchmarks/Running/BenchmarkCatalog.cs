@@ -52,6 +52,11 @@ internal static class BenchmarkCatalog
             BenchmarkOptions.Systems | BenchmarkOptions.Copies | BenchmarkOptions.Scale | BenchmarkOptions.NoQuick
                 | BenchmarkOptions.Thesis,
             [.. Together(settings => settings, fileSystemRuns: 1)]),
+        new("tree", "Only the tree of small files, beside NO-REP and the pass-through", BenchmarkOptions.None,
+            [(settings, results) => OnFileSystems("tree", Trees(settings), settings with
+            {
+                Systems = [SystemNames.Bfs, SystemNames.BfsNoRings, SystemNames.NoRep, SystemNames.PassThrough],
+            }, results)]),
         new("fsync", "Only the files with fsync, on the disk that has $TMPDIR", BenchmarkOptions.None,
             [(settings, results) => OnFileSystems("fsync", [Synced(settings)],
                 settings with { Systems = [SystemNames.Bfs, SystemNames.NoRep, SystemNames.Local] }, results)]),
@@ -104,12 +109,17 @@ internal static class BenchmarkCatalog
         bool once = IsBrief(settings);
         return
         [
-            new TreeOfFiles(settings.Quick ? QuickTreeCopies : TreeCopies, cold: true),
-            new TreeOfFiles(settings.Quick ? QuickTreeCopies : TreeCopies, cold: false),
+            .. Trees(settings),
             Synced(settings),
             new SequentialFiles(once),
             new DbenchProgram(settings.Quick ? QuickDbenchSeconds : DbenchSeconds, once),
         ];
+    }
+
+    private static TreeOfFiles[] Trees(BenchmarkSettings settings)
+    {
+        int copies = settings.Quick ? QuickTreeCopies : TreeCopies;
+        return [new TreeOfFiles(copies, cold: true), new TreeOfFiles(copies, cold: false)];
     }
 
     private static SyncedFiles Synced(BenchmarkSettings settings) =>

@@ -9,11 +9,16 @@ internal static class SystemCatalog
     /// <summary>So that a short turn sees recoveries too.</summary>
     private const int QuickWatchdogSeconds = 20;
 
+    private const string RingSwitch = "/sys/module/fuse/parameters/enable_uring";
+
+    private static bool KernelOffersRings => File.Exists(RingSwitch) && File.ReadAllText(RingSwitch).StartsWith('Y');
+
     /// <summary>In the order in which they are measured: BFS beside what it is compared with most.</summary>
     public static IReadOnlyList<IFileSystemUnderTest> All(bool quick) =>
     [
         new BfsDrive(SystemNames.Bfs, [], config => config with { WatchdogSeconds = 0 }),
         new BfsDrive(SystemNames.NoRep, ["--no-rep"], config => config),
+        new BfsDrive(SystemNames.BfsNoRings, [], config => config with { WatchdogSeconds = 0 }, "nouring"),
         new BfsDrive(SystemNames.BfsSync, [], config => config with { WatchdogSeconds = 0 }, mountOptions: "sync"),
         new BfsDrive(SystemNames.BfsPr, [], config => config with { WatchdogSeconds = quick
             ? QuickWatchdogSeconds : WatchdogSeconds }),
@@ -28,7 +33,8 @@ internal static class SystemCatalog
     public static IReadOnlyList<IFileSystemUnderTest> Usable(BenchmarkSettings settings, Results results)
     {
         var usable = new List<IFileSystemUnderTest>();
-        foreach (IFileSystemUnderTest system in All(settings.Quick).Where(s => settings.Selects(s.Name)))
+        foreach (IFileSystemUnderTest system in All(settings.Quick).Where(s => settings.Selects(s.Name)
+            && (s.Name != SystemNames.BfsNoRings || KernelOffersRings)))
         {
             if (system.WhyNot() is not { } reason)
             {

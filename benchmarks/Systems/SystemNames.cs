@@ -7,6 +7,9 @@ internal static class SystemNames
 
     /// <summary>BFS where each call waits for the replicas, as with other replicated file systems.</summary>
     public const string BfsSync = "BFS-sync";
+
+    /// <summary>BFS that does without io_uring where the kernel offers it.</summary>
+    public const string BfsNoRings = "BFS-nouring";
     public const string BfsPr = "BFS-PR";
     public const string BfsPk = "BFS-PK";
     public const string NoRep = "NO-REP";
@@ -19,7 +22,7 @@ internal static class SystemNames
     public static readonly string[] Compared = [Bfs, NoRep, GlusterFs];
 
     private static readonly string[] Order =
-        [Bfs, BfsSync, BfsPr, BfsPk, NoRep, Local, PassThrough, GlusterFs, MooseFs];
+        [Bfs, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep, Local, PassThrough, GlusterFs, MooseFs];
 
     /// <summary>The place of a system among others in tables and plots.</summary>
     public static int Rank(string system) => Array.IndexOf(Order, system) is var rank && rank < 0 ? Order.Length : rank;

@@ -16,6 +16,7 @@ internal static class PlotFrame
     public static string Color(string name, int place) => name.Split(' ')[0] switch
     {
         SystemNames.Bfs => "#1f77b4",
+        SystemNames.BfsNoRings => "#08306b",
         SystemNames.BfsSync => "#9ecae1",
         SystemNames.BfsPr => "#17becf",
         SystemNames.BfsPk => "#9467bd",

@@ -33,7 +33,8 @@ public sealed class FourMountsTests : IDisposable
             [0123]) what=read; if result=$(cat $name 2>&1); then result==$result; else refused 'No such file'; fi; value=-;;
             4) what=replace; mv -T .$mount $name; result=yes;;
             5) what=make; if result=$(ln -T .$mount $name 2>&1); then result=yes; else refused 'File exists'; fi;;
-            6) what=append; if result=$(printf $value | dd of=$name conv=nocreat,notrunc oflag=append status=none 2>&1)
+            6) what=append; if result=$(dd of=$name conv=nocreat,notrunc oflag=append status=none 2>&1 \
+                 < <(printf $value 2> /dev/null)) # dd may have ended before.
                then result=yes; else refused 'No such file'; fi;;
             8) what=empty; if result=$( (set -C; > $name) 2>&1); then result=yes; else refused 'cannot overwrite'; fi
                value=-;;
