@@ -81,6 +81,10 @@ internal ref struct Caller
     public readonly bool MayRemove(in Inode directory, in Inode victim) =>
         FileRules.MayRemove(Uid, directory.Mode, directory.Uid, victim.Uid);
 
+    /// <summary>A whiteout is the character device 0:0, which leads nowhere: Linux lets everybody make one.</summary>
+    public readonly bool MayMakeDevice(uint type, uint number) =>
+        IsRoot || (Volume.Version >= 6 && type == ModeBits.CharDevice && number == 0);
+
     /// <summary>The mode of a file that the caller has written.</summary>
     public readonly uint ModeOnceWritten(in Inode inode) => Volume.Version < 4
         ? FileRules.ModeOnceWritten(inode.Mode, Uid)

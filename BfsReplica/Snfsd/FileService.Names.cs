@@ -82,7 +82,7 @@ public sealed partial class FileService
         bool device = type is ModeBits.CharDevice or ModeBits.BlockDevice;
         return status != Errno.Ok ? status
             : !device && type is not (ModeBits.Regular or ModeBits.Fifo or ModeBits.Socket) ? Errno.EINVAL
-            : device && !caller.IsRoot ? Errno.EPERM
+            : device && !caller.MayMakeDevice(type, rdev) ? Errno.EPERM
             : MakeNode(parent, name, type | (mode & NewMode), device ? rdev : 0, caller, ref body);
     }
 

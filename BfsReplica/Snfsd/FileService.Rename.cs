@@ -104,7 +104,7 @@ public sealed partial class FileService
         {
             return Errno.EOUTDATED;
         }
-        if ((a.Flags & RenameFlags.Whiteout) != 0 && !caller.IsRoot)
+        if ((a.Flags & RenameFlags.Whiteout) != 0 && !caller.MayMakeDevice(ModeBits.CharDevice, 0))
         {
             return Errno.EPERM;
         }

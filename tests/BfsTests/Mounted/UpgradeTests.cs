@@ -15,9 +15,9 @@ public sealed class UpgradeTests : IDisposable
 {
     /// <summary>
     /// A build of the version before the present one. Whoever makes <see cref="ProtocolVersion.Latest"/> one
-    /// more names here a commit before that, and in <see cref="LimitOnceSet"/> something that has changed.
+    /// more names here a commit before that, and in <see cref="UserMakesWhiteout"/> something that has changed.
     /// </summary>
-    private const string Before = "48f2282";
+    private const string Before = "e6b8dc7";
 
     /// <summary>What no build speaks yet.</summary>
     private static readonly int Later = ProtocolVersion.Latest + 1;
@@ -46,15 +46,16 @@ public sealed class UpgradeTests : IDisposable
             if (replica == 1)
             {
                 // Two of each, and mounts of both: all have the same state.
-                _cluster.Bfs("mount", elsewhere).Succeeded();
-                Assert.Equal("16T", LimitOnceSet(elsewhere));
+                _cluster.Bfs("mount", elsewhere, "-o", Environment.IsPrivilegedProcess ? "allow_other" : "rw")
+                    .Succeeded();
+                Assert.False(UserMakesWhiteout(elsewhere));
                 _cluster.PassCheckpoint(elsewhere);
             }
         }
         ClusterFixture.WaitFor(() => Version() == ProtocolVersion.Latest);
         Assert.All(_cluster.Status().GetProperty("replicas").EnumerateArray(),
             r => Assert.Equal(ProtocolVersion.Latest, r.GetProperty("speaksVersion").GetInt32()));
-        Assert.Equal("20T", LimitOnceSet(elsewhere));
+        Assert.True(UserMakesWhiteout(elsewhere));
         _cluster.PassCheckpoint(elsewhere);
 
         _cluster.Work(drive, "touch enough");
@@ -101,11 +102,10 @@ public sealed class UpgradeTests : IDisposable
     }
 
     /// <summary>Something that the present version does otherwise than the one before.</summary>
-    private string LimitOnceSet(string drive)
+    private bool UserMakesWhiteout(string drive)
     {
-        string limited = Directory.CreateDirectory(Path.Combine(drive, "limited")).FullName;
-        _cluster.Bfs("quota", "set", limited, "--space", "20T").Succeeded();
-        return _cluster.Work(limited, "df -h --output=size . | tail -1").Trim();
+        string asUser = Environment.IsPrivilegedProcess ? "setpriv --reuid 1000" : "";
+        return _cluster.Work(drive, $"mkdir -p -m 777 all; cd all; {asUser} mknod whiteout c 0 0 || true").Length == 0;
     }
 
     /// <summary>What the replicas use; null while too few say so.</summary>

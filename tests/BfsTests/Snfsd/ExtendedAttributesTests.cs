@@ -167,6 +167,19 @@ public sealed class ExtendedAttributesTests : IDisposable
             (Set("trusted.a", "1", file: device), Set("system.posix_acl_access", "", file: device)));
     }
 
+    [Theory]
+    [InlineData(5, Errno.EPERM)]
+    [InlineData(6, Errno.Ok)]
+    public void Everybody_may_make_whiteouts_and_only_root_other_devices(int version, Errno expected)
+    {
+        _volume.SetAttr(Root, SetAttrMask.Mode, mode: 0x1ff);
+        (_volume.Version, _volume.Uid) = (version, 1000);
+        Assert.Equal((expected, expected), (_volume.Mknod(Root, "made", ModeBits.CharDevice).Status,
+            _volume.Rename(Root, "file", Root, "moved", RenameFlags.Whiteout).Status));
+        Assert.Equal((Errno.EPERM, Errno.EPERM), (_volume.Mknod(Root, "null", ModeBits.CharDevice, 0x103).Status,
+            _volume.Mknod(Root, "disk", ModeBits.BlockDevice).Status));
+    }
+
     [Fact]
     public void A_rename_can_leave_a_whiteout()
     {
