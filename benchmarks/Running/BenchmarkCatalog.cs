@@ -44,7 +44,7 @@ internal static class BenchmarkCatalog
             [(settings, results) => OnFileSystems("postmark", PostMark(settings), settings, results)]),
         new("files", "A tree of small files, files with fsync, one large file, and dbench", BenchmarkOptions.Systems,
             [(settings, results) => OnFileSystems("files", Files(settings), settings, results)]),
-        new("quick", "All of these in small form, in about 20 minutes",
+        new("quick", "All of these in small form, in about 25 minutes",
             BenchmarkOptions.Systems | BenchmarkOptions.NoQuick,
             [.. Together(settings => settings with { Size = BenchmarkSize.Quick })]),
         new("all", "All of these, each file system once unless --runs says how often; takes about an hour, with "
