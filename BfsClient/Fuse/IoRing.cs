@@ -58,7 +58,7 @@ internal sealed unsafe class IoRing : IDisposable
     }
 
     /// <summary>Submits, and waits for a completion.</summary>
-    /// <param name="patience">Zero: not at all; null: for as long as it takes.</param>
+    /// <param name="patience">Zero: takes all that has come; null: waits for as long as it takes.</param>
     public void Enter(TimeSpan? patience)
     {
         // Otherwise a processor counts as waiting for a disk whenever the drive is idle.
@@ -66,8 +66,10 @@ internal sealed unsafe class IoRing : IDisposable
         (long seconds, long ticks) = Math.DivRem(patience.GetValueOrDefault().Ticks, TimeSpan.TicksPerSecond);
         long* timeout = stackalloc long[] { seconds, ticks * TimeSpan.NanosecondsPerTick };
         long* waiting = stackalloc long[] { 0, 0, patience is null ? 0 : (long)timeout };
-        int result = (int)Native.Call(EnterCall, _descriptor.Number(), Depth - Room, patience == TimeSpan.Zero ? 0 : 1,
-            (nint)flags, (nint)waiting, 3 * sizeof(long));
+        // A request takes the kernel several steps, and it goes on only while more is wanted (__io_run_local_work).
+        uint wanted = patience == TimeSpan.Zero ? _layout.CompletionCount : 1;
+        int result = (int)Native.Call(EnterCall, _descriptor.Number(), Depth - Room, (nint)wanted, (nint)flags,
+            (nint)waiting, 3 * sizeof(long));
         if (result < 0
             && Marshal.GetLastPInvokeError() is not (Native.EINTR or Native.ETIME or Native.EAGAIN or Native.EBUSY))
         {

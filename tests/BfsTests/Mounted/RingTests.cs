@@ -87,7 +87,7 @@ public sealed class RingTests : IDisposable
     public void A_lock_is_free_on_another_processor_as_soon_as_its_file_is_closed()
     {
         string output = _cluster.Work(Mount(), Python("""
-            for turn in range(50):
+            for turn in range(2000):
                 holder, waiter = open('lock', 'w'), open('lock', 'w')
                 fcntl.flock(holder, fcntl.LOCK_EX)
                 # A socket lets go of it without a call that would wait for the relay.
@@ -143,7 +143,10 @@ public sealed class RingTests : IDisposable
             while not condition(): time.sleep(0.001)
         def halt():
             os.kill(relay, signal.SIGSTOP)
-            wait_for(lambda: all('State:\tT' in open(s).read() for s in glob.glob(f'/proc/{relay}/task/*/status')))
+            wait_for(lambda: all(map(is_still, glob.glob(f'/proc/{relay}/task/*/status'))))
+        def is_still(status):
+            try: return 'State:\tT' in open(status).read()
+            except OSError: return True # The thread has ended.
         def call(function, *arguments):
             "Returns when the call waits for the drive."
             thread = threading.Thread(target=function, args=arguments)
