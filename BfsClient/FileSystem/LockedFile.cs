@@ -46,10 +46,18 @@ internal sealed class LockedFile
     /// </summary>
     public void NoteClosing(OpenFile file, ulong process)
     {
-        if (file.HasLocks)
+        if (!file.HasLocks)
         {
-            file.LockOwners.Remove(process);
-            _ = file.LockOwners.Count > 0 ? _closed.Add(file) : _closed.Remove(file);
+            return;
+        }
+        file.LockOwners.Remove(process);
+        if (file.LockOwners.Count > 0)
+        {
+            _closed.Add(file);
+        }
+        else
+        {
+            _closed.Remove(file);
         }
     }
 

@@ -148,16 +148,16 @@ public sealed class EventLoop : IDisposable
 
     /// <summary>
     /// A wake-up on the calling thread, with this as its only input, as soon as the loop's own thread waits. The input
-    /// may do what those of the loop do, but not add or remove readers. It spares waking the loop.
+    /// may do what those of the loop do, but not add or remove readers. It spares waking the loop. Nothing is done
+    /// unless visitors are admitted.
     /// </summary>
-    /// <returns>Whether visitors are admitted; otherwise nothing was done.</returns>
-    public bool Visit(Action input)
+    public void Visit(Action input)
     {
         lock (_turn)
         {
             if (!_admitsVisitors)
             {
-                return false;
+                return;
             }
             TickAll();
             input();
@@ -165,12 +165,11 @@ public sealed class EventLoop : IDisposable
             long deadline = DeadlineMicros(_waitsUntil);
             if (deadline == _waitsUntil)
             {
-                return true;
+                return;
             }
             _waitsUntil = deadline;
         }
         _waits.Wake();
-        return true;
     }
 
     /// <summary>Runs until <see cref="Stop"/>.</summary>
