@@ -52,10 +52,12 @@ internal static class BenchmarkCatalog
             BenchmarkOptions.Systems | BenchmarkOptions.Copies | BenchmarkOptions.Scale | BenchmarkOptions.NoQuick
                 | BenchmarkOptions.Thesis,
             [.. Together(settings => settings, fileSystemRuns: 1)]),
-        new("tree", "Only the tree of small files, beside NO-REP and the pass-through", BenchmarkOptions.None,
+        new("tree", "Only the tree of small files: beside NO-REP and the pass-through, unless --systems names others",
+            BenchmarkOptions.Systems,
             [(settings, results) => OnFileSystems("tree", Trees(settings), settings with
             {
-                Systems = [SystemNames.Bfs, SystemNames.BfsNoRings, SystemNames.NoRep, SystemNames.PassThrough],
+                Systems = settings.Systems
+                    ?? [SystemNames.Bfs, SystemNames.BfsNoRings, SystemNames.NoRep, SystemNames.PassThrough],
             }, results)]),
         new("fsync", "Only the files with fsync, on the disk that has $TMPDIR", BenchmarkOptions.None,
             [(settings, results) => OnFileSystems("fsync", [Synced(settings)],
