@@ -18,6 +18,7 @@ internal static class MountCommand
 
     private static readonly TimeSpan UsablePatience = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan MonitorPatience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan VersionPatience = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan BetweenQuestions = TimeSpan.FromMilliseconds(500);
 
     public static Command Create()
@@ -160,5 +161,32 @@ internal static class MountCommand
                     ? "see on their machines whether they run (bfs status), and whether a firewall stops UDP between"
                     : $"start them: bfs cluster start --cluster {plan.Directory.Path}"));
         }
+        if (answering == config.N && config.CanRecover && IsAboutToChangeVersion(config))
+        {
+            Progress.While("waiting for the replicas to agree on their version", () => AwaitVersion(config));
+        }
+    }
+
+    /// <summary>
+    /// As in a cluster that has just been started for the first time. Its drive would at first refuse ACLs, say.
+    /// </summary>
+    private static bool IsAboutToChangeVersion(ClusterConfig config)
+    {
+        BuildReport?[] builds = MonitorClient.AskBuildsAsync(config, StatusSample.Interval).GetAwaiter().GetResult();
+        int spoken = builds.Min(b => b?.Speaks ?? 0);
+        return builds.Count(b => b?.InForce < spoken) > config.F;
+    }
+
+    /// <returns>False if they did not agree in time: a liar can prevent that, and the drive works anyway.</returns>
+    private static bool AwaitVersion(ClusterConfig config)
+    {
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < VersionPatience; Thread.Sleep(BetweenQuestions / 10))
+        {
+            if (!IsAboutToChangeVersion(config))
+            {
+                return true;
+            }
+        }
+        return false;
     }
 }

@@ -174,6 +174,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         _transport.Join(_loop);
         _loop.AddTimer(Second, OnSecond);
         _engine.Start(_loop.Now);
+        TellFirstVersion(times: 30);
         _logger.LogInformation("replica {Id} of {N} runs on {Address} as process {Pid}", _id.Value, _config.N,
             _transport.LocalEndPoint, Environment.ProcessId);
         _channel?.Send(new ControlLine { Kind = ControlLine.Running, PagesChecked = _storage.PagesChecked });
@@ -242,6 +243,16 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         _ownSigner?.Dispose();
         _loop.Dispose();
         _lock.Dispose();
+    }
+
+    /// <summary>A new cluster is about to be used, and lacks much until all have said what they speak.</summary>
+    private void TellFirstVersion(int times)
+    {
+        if (times > 0 && _replica is { VersionInForce: 0 })
+        {
+            _replica.TellVersion();
+            _loop.AddTimer(Second / 10, () => TellFirstVersion(times - 1));
+        }
     }
 
     private void OnSecond()

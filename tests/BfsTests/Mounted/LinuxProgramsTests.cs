@@ -1,5 +1,3 @@
-using BfsCore;
-
 namespace BfsTests.Mounted;
 
 /// <summary>Calls that only some programs make, by the programs that do.</summary>
@@ -11,7 +9,7 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
 
     public LinuxProgramsTests(Drive drive) => _drive = drive;
 
-    /// <summary>One cluster for all of them, whose replicas use the latest version.</summary>
+    /// <summary>One cluster for all of them.</summary>
     public sealed class Drive : IDisposable
     {
         private readonly ClusterFixture _cluster = new();
@@ -22,8 +20,6 @@ public sealed class LinuxProgramsTests : IClassFixture<LinuxProgramsTests.Drive>
             try
             {
                 _mountPoint = _cluster.Start("--size", "1G").Mount("drive", "-o", "xattr,allow_other");
-                ClusterFixture.WaitFor(() => _cluster.Status().GetProperty("version").ToString()
-                    == $"{ProtocolVersion.Latest}");
             }
             catch
             {
