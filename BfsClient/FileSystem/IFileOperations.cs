@@ -17,7 +17,11 @@ public readonly record struct Outcome<T>(Errno Error, T Value)
 /// <summary>Who asks, as the replicas check it.</summary>
 /// <param name="Pid">The calling thread, whose supplementary groups count; 0 if unknown.</param>
 /// <param name="Call">Identifies the call for interruption; null if it cannot be interrupted.</param>
-public readonly record struct Caller(uint Uid, uint Gid, uint Pid = 0, CallToken? Call = null);
+public readonly record struct Caller(uint Uid, uint Gid, uint Pid = 0, CallToken? Call = null)
+{
+    /// <summary>The kernel has let it do what its user may not: see <see cref="FileLimits.CapableGroup"/>.</summary>
+    public bool IsCapable { get; init; }
+}
 
 /// <summary>What SetAttr changes: fields whose bit is set in the mask.</summary>
 public readonly record struct AttributeChange(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong SizeBytes,
@@ -84,6 +88,9 @@ public interface IFileOperations
 
     /// <summary>Attributes that cover every write acknowledged here.</summary>
     ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Caller caller, FileHandle file);
+
+    /// <summary>Mode and owner as they are now, also of a file that is open or was changed here.</summary>
+    ValueTask<Outcome<FileAttributes>> GetCurrentAttrAsync(in Caller caller, FileHandle file);
 
     /// <summary>
     /// The size of a file that is open, where all that was written through this opening is known here and not all of it
@@ -226,6 +233,9 @@ public interface IFileOperations
 
     /// <param name="mask">Read 4, write 2, execute 1.</param>
     ValueTask<Errno> AccessAsync(in Caller caller, FileHandle file, uint mask);
+
+    /// <summary>As the replicas are told.</summary>
+    bool IsInGroup(in Caller caller, uint group);
 
     /// <summary>Ends the operations of an interrupted call that were not sent yet.</summary>
     void Interrupt(CallToken call);

@@ -175,9 +175,9 @@ public sealed partial class RemoteFileSystem
     /// </summary>
     private async ValueTask<Outcome<OpenFile>> OpenExistingAsync(Caller caller, OpenFile open)
     {
-        if ((open.Attributes.Mode & ModeBits.TypeMask) != ModeBits.Regular)
+        if ((open.Attributes.Mode & ModeBits.TypeMask) != ModeBits.Regular || caller.IsCapable)
         {
-            // The kernel looks the name up again, and opens what is there.
+            // The kernel looks the name up again, and opens what is there: only it knows how far capabilities go.
             Release(open);
             return Errno.ESTALE;
         }

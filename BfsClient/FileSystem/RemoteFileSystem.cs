@@ -55,7 +55,14 @@ public sealed partial class RemoteFileSystem : IFileOperations
 
     private Asker Housekeeping => AskerOf(_options.Housekeeping);
 
-    private Asker AskerOf(in Caller caller) => new(caller.Uid, caller.Gid, _groups.Of(caller, _nowMicros()));
+    private Asker AskerOf(in Caller caller)
+    {
+        uint[] groups = _groups.Of(caller, _nowMicros());
+        return new(caller.Uid, caller.Gid,
+            caller.IsCapable ? [FileLimits.CapableGroup, .. groups.Take(FileLimits.MaxGroups - 1)] : groups);
+    }
+
+    public bool IsInGroup(in Caller caller, uint group) => group == caller.Gid || AskerOf(caller).IsIn(group);
 
     public void Interrupt(CallToken call)
     {
@@ -123,6 +130,9 @@ public sealed partial class RemoteFileSystem : IFileOperations
             ? AttributesWithListingAsync(directory, call)
             : GiveOutAsync(by, _drive.AskForAttributesAsync(by, file, call), call);
     }
+
+    public ValueTask<Outcome<FileAttributes>> GetCurrentAttrAsync(in Caller caller, FileHandle file) =>
+        _drive.OpenAsync(AskerOf(caller), file, withContent: false, caller.Call);
 
     public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Caller caller, FileHandle file, in AttributeChange change,
         OpenFile? through = null)

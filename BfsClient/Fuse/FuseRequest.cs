@@ -6,14 +6,28 @@ namespace BfsClient.Fuse;
 /// <summary>A request of the kernel that has no reply yet. Pooled.</summary>
 internal sealed class FuseRequest : CallToken
 {
+    private byte[] _arguments = [];
+    private int _argumentBytes;
+
     /// <summary>Room for a header and the largest reply that is not data: all attributes.</summary>
     public byte[] Small { get; } = new byte[320];
 
     public ulong Unique { get; private set; }
 
+    public FuseOpcode Opcode { get; private set; }
+
     public FileHandle Node { get; private set; }
 
     public Caller Caller { get; private set; }
+
+    /// <summary>If it is refused, its caller may turn out to have capabilities.</summary>
+    public bool MayBeRepeated { get; private set; }
+
+    /// <summary>Of one that may be repeated: what follows the header.</summary>
+    public ReadOnlySpan<byte> Arguments => _arguments.AsSpan(0, _argumentBytes);
+
+    /// <summary>Of one that may be repeated: <see cref="KernelView.Now"/> when it came.</summary>
+    public long Arrival { get; private set; }
 
     /// <summary>Its caller got a signal.</summary>
     public bool Signalled { get; set; }
@@ -30,10 +44,22 @@ internal sealed class FuseRequest : CallToken
     /// <param name="takesRemoved">See <see cref="CallToken.TakesRemoved"/>.</param>
     public void Begin(in FuseInHeader header, bool takesRemoved)
     {
-        Unique = header.Unique;
+        (Unique, Opcode) = (header.Unique, header.Opcode);
         Node = FileHandle.Unpack(header.NodeId);
         Caller = new Caller(header.Uid, header.Gid, header.Pid, this);
         TakesRemoved = takesRemoved;
-        Interrupted = Signalled = Abandoned = EndsWithSignal = false;
+        Interrupted = Signalled = Abandoned = EndsWithSignal = MayBeRepeated = false;
     }
+
+    public void KeepToRepeat(ReadOnlySpan<byte> arguments, long now)
+    {
+        if (_arguments.Length < arguments.Length)
+        {
+            _arguments = new byte[arguments.Length];
+        }
+        arguments.CopyTo(_arguments);
+        (_argumentBytes, Arrival, MayBeRepeated) = (arguments.Length, now, true);
+    }
+
+    public void BecomeCapable() => (Caller, MayBeRepeated) = (Caller with { IsCapable = true }, false);
 }

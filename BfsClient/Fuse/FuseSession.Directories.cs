@@ -11,8 +11,10 @@ internal sealed partial class FuseSession
     private ValueTask OpenDir(FuseRequest request, ref FuseReader reader)
     {
         reader.Take<FuseOpenIn>();
-        return reader.Ok ? ReplyOpenDirAsync(request, _files.OpenDirectoryAsync(request.Caller, request.Node))
-            : default;
+        return !reader.Ok ? default
+            : ReplyOpenDirAsync(request, IsOpeningDoubtful(request, MayRead)
+                ? CheckThenOpenAsync(request, MayRead, mode: null)
+                : _files.OpenDirectoryAsync(request.Caller, request.Node));
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]

@@ -11,6 +11,9 @@ internal sealed partial class FuseSession
     private const uint AccessModeMask = 3;
     private const uint OpenWriteOnly = 1;
     private const uint OpenReadWrite = 2;
+
+    /// <summary>The kernel's own __FMODE_EXEC.</summary>
+    private const uint OpenToExecute = 0x20;
     private const uint OpenExclusive = 0x80;
     private const uint OpenTruncate = 0x200;
     private const uint OpenAppend = 0x400;
@@ -31,7 +34,11 @@ internal sealed partial class FuseSession
         OpenMode mode = ModeOf(open.Flags);
         bool hasPages = (mode & OpenMode.Truncate) == 0 && _kernel.MayHavePages(request.Node.Packed);
         mode |= (open.Flags & OpenDirect) == 0 && !hasPages ? OpenMode.WithContent : 0;
-        return ReplyOpenAsync(request, _files.OpenAsync(request.Caller, request.Node, mode));
+        uint wanted = (open.Flags & OpenToExecute) != 0 ? MayExecute
+            : (mode & OpenMode.ReadWrite) != 0 ? MayRead | MayWrite
+            : (mode & OpenMode.Write) != 0 ? MayWrite : MayRead;
+        return ReplyOpenAsync(request, IsOpeningDoubtful(request, wanted)
+            ? CheckThenOpenAsync(request, wanted, mode) : _files.OpenAsync(request.Caller, request.Node, mode));
     }
 
     private ValueTask Create(FuseRequest request, ref FuseReader reader)
@@ -105,6 +112,11 @@ internal sealed partial class FuseSession
         {
             Abandon(request, outcome.Value);
             return;
+        }
+        // Without extended attributes there is no overlay, and the kernel does not ask for capabilities.
+        if (request.Opcode == FuseOpcode.CreateUnnamed && _options.ExtendedAttributes)
+        {
+            _copiesUp.MadeUnnamed(outcome.Value.Handle);
         }
         ReplyStruct(request, new CreateReply
         {
@@ -355,6 +367,10 @@ internal sealed partial class FuseSession
         }
         if (_handles.Remove(release.FileHandle) is { } file)
         {
+            if (file.IsOnlyOpening)
+            {
+                _copiesUp.Closed(file.Handle);
+            }
             _files.Release(file);
         }
         return Done(request);

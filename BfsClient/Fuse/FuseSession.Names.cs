@@ -111,9 +111,20 @@ internal sealed partial class FuseSession
         // Truncating through a descriptor needs no permission but what it was opened with.
         OpenFile? open = (set.Valid & FuseAttrValid.FileHandle) != 0 ? _handles.Find(set.FileHandle) : null;
         open = (set.Valid & FuseAttrValid.Size) != 0 ? open : null;
-        AttributeChange change = new(MaskOf(set.Valid), set.Mode & PermissionBits, set.Uid, set.Gid, set.Size,
+        SetAttrMask mask = MaskOf(set.Valid);
+        if ((mask & SetAttrMask.Mode) != 0)
+        {
+            _copiesUp.Endowed(request.Node);
+        }
+        else if (open is null && mask is SetAttrMask.Size or (SetAttrMask.Uid | SetAttrMask.Gid)
+            && _copiesUp.IsUnderWay(request.Node))
+        {
+            mask |= SetAttrMask.KeepPrivileges;
+        }
+        AttributeChange change = new(mask, set.Mode & PermissionBits, set.Uid, set.Gid, set.Size,
             Nanos(set.Atime, set.AtimeNanos), Nanos(set.Mtime, set.MtimeNanos));
-        return ReplyAttributesAsync(request, _files.SetAttrAsync(request.Caller, request.Node, change, open));
+        return WouldLosePrivileges(request, change) ? Refuse(request, Errno.EPERM)
+            : ReplyAttributesAsync(request, _files.SetAttrAsync(request.Caller, request.Node, change, open));
     }
 
     private static SetAttrMask MaskOf(FuseAttrValid valid)

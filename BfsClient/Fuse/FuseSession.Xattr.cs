@@ -7,13 +7,20 @@ namespace BfsClient.Fuse;
 // Extended attributes (xattr(7)).
 internal sealed partial class FuseSession
 {
+    private static ReadOnlySpan<byte> AccessListName => "system.posix_acl_access"u8;
+
+    private static ReadOnlySpan<byte> CapabilitiesName => "security.capability"u8;
+
     private ValueTask SetXattr(FuseRequest request, ref FuseReader reader)
     {
         FuseSetXattrIn set = reader.Take<FuseSetXattrIn>();
         ReadOnlySpan<byte> name = reader.Name();
         ReadOnlySpan<byte> value = reader.Bytes(set.Size);
+        _copiesUp.Endowed(request.Node);
         return !reader.Ok ? default
             : set.Flags > (uint)ExtendedChange.Replace ? Refuse(request, Errno.EINVAL)
+            // Older kernels pass this on from anybody, unchecked: its sender would be taken for capable.
+            : value.IsEmpty && name.SequenceEqual(CapabilitiesName) ? Refuse(request, Errno.EINVAL)
             : value.Length > FileLimits.MaxExtendedBytes ? Refuse(request, Errno.ENOSPC)
             : ReplyStatusAsync(request, _files.SetExtendedAsync(request.Caller, request.Node, name,
                 (ExtendedChange)set.Flags, value));
@@ -35,11 +42,28 @@ internal sealed partial class FuseSession
         {
             return default;
         }
+        if (name.SequenceEqual(CapabilitiesName))
+        {
+            _copiesUp.AskedForCapabilities(request.Node);
+        }
         byte[] buffer = _readBuffers.Rent(FileLimits.MaxExtendedBytes);
         Memory<byte> room = buffer.AsMemory(Unsafe.SizeOf<FuseOutHeader>(), FileLimits.MaxExtendedBytes);
-        return ReplyXattrAsync(request, (int)Math.Min(get.Size, FileLimits.MaxExtendedBytes), buffer, lists
-            ? _files.ListExtendedAsync(request.Caller, request.Node, room)
+        return ReplyXattrAsync(request, (int)Math.Min(get.Size, FileLimits.MaxExtendedBytes), buffer,
+            lists ? _files.ListExtendedAsync(request.Caller, request.Node, room)
+            : name.SequenceEqual(AccessListName) ? GetAccessListAsync(request, room)
             : _files.GetExtendedAsync(request.Caller, request.Node, name, room));
+    }
+
+    /// <summary>The kernel keeps it, and lets callers in by it.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<int>> GetAccessListAsync(FuseRequest request, Memory<byte> room)
+    {
+        Outcome<int> length = await _files.GetExtendedAsync(request.Caller, request.Node, AccessListName, room);
+        if (length.Error is Errno.Ok or Errno.ENODATA)
+        {
+            _kernel.ToldList(request.Node.Packed, room.Span[..(length.Failed ? 0 : length.Value)]);
+        }
+        return length;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]

@@ -44,6 +44,7 @@ internal sealed partial class FuseSession
     private readonly Func<uint, bool> _isKilled;
     private readonly Action<Action> _later;
     private readonly KernelView _kernel = new();
+    private readonly CopiesUp _copiesUp = new();
     private readonly BackgroundWork _work = new();
     private readonly Dictionary<ulong, FuseRequest> _active = [];
     private readonly Stack<FuseRequest> _pool = new();
@@ -108,6 +109,10 @@ internal sealed partial class FuseSession
                 return;
         }
         FuseRequest request = Begin(header);
+        if (header.Uid != 0 && IsCheckedByKernel(header.Opcode))
+        {
+            request.KeepToRepeat(message[Unsafe.SizeOf<FuseInHeader>()..], _kernel.Now);
+        }
         ValueTask handled = Dispatch(request, header.Opcode, ref reader);
         if (reader.Ok)
         {
@@ -241,6 +246,11 @@ internal sealed partial class FuseSession
 
     private void ReplyError(FuseRequest request, Errno error)
     {
+        if (error is Errno.EACCES or Errno.EPERM && request.MayBeRepeated)
+        {
+            _work.Start(RepeatIfCapableAsync(request, error));
+            return;
+        }
         if (error == Errno.ESTALE)
         {
             _repeated.Fails(request.Caller.Pid);

@@ -11,13 +11,19 @@ namespace BfsClient.Fuse;
 /// </summary>
 internal sealed class KernelView
 {
-    /// <summary>Beyond so many nodes, at some 80 bytes each, all are forgotten.</summary>
+    /// <summary>Beyond so many nodes, at some 100 bytes each, the older half is forgotten.</summary>
     public const int MaxNodes = 1 << 18;
 
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
 
+    // Access control lists that it was given, of the nodes above.
+    private readonly Dictionary<ulong, byte[]> _lists = new(HandleComparer.Instance);
+
     // Whether the kernel has nothing of the nodes that are not here.
     private bool _isComplete = true;
+
+    /// <summary>Grows with all that the kernel is told.</summary>
+    public long Now { get; private set; }
 
     /// <summary>The kernel gets these attributes.</summary>
     /// <param name="lookups">How many more times it has to forget the node.</param>
@@ -29,6 +35,7 @@ internal sealed class KernelView
         {
             entry.Attributes = ctime;
         }
+        FileRights rights = FileRights.Of(attributes);
         // Older ones that are on their way as well may be the ones that it takes.
         Keep(node, entry with
         {
@@ -36,8 +43,33 @@ internal sealed class KernelView
             Attributes = ctime < entry.Attributes ? 0 : entry.Attributes,
             Size = attributes.SizeBytes,
             Lookups = entry.Lookups + lookups,
+            Rights = rights,
+            RightsSince = rights == entry.Rights ? entry.RightsSince : Now,
         });
     }
+
+    /// <param name="list">A node's access control list; empty if it has none.</param>
+    public void ToldList(ulong node, ReadOnlySpan<byte> list)
+    {
+        if (list.SequenceEqual(ListOf(node)) || !_entries.TryGetValue(node, out Entry entry))
+        {
+            return;
+        }
+        _lists[node] = list.ToArray();
+        Keep(node, entry with { RightsSince = Now });
+    }
+
+    /// <summary>The one that the kernel was given last; empty if none.</summary>
+    public ReadOnlySpan<byte> ListOf(ulong node) => _lists.GetValueOrDefault(node);
+
+    /// <summary>Those that the kernel was given last; null if they are not known.</summary>
+    public FileRights? RightsOf(ulong node) =>
+        _entries.TryGetValue(node, out Entry entry) && entry.Rights != default ? entry.Rights : null;
+
+    /// <summary>Whether it was given these rights before a time, and no others nor another list since.</summary>
+    /// <param name="since">An earlier <see cref="Now"/>.</param>
+    public bool HasHad(ulong node, FileRights rights, long since) =>
+        _entries.TryGetValue(node, out Entry entry) && entry.Rights == rights && entry.RightsSince < since;
 
     /// <summary>A file is opened and these are its attributes now.</summary>
     /// <param name="attributesHold">Whether the kernel's attributes, if it still has any, are these. If not, it is to
@@ -112,7 +144,7 @@ internal sealed class KernelView
         {
             if (entry.Lookups <= lookups)
             {
-                _entries.Remove(node);
+                Remove(node);
             }
             else
             {
@@ -125,10 +157,23 @@ internal sealed class KernelView
     {
         if (_entries.Count >= MaxNodes && !_entries.ContainsKey(node))
         {
-            _entries.Clear();
+            // Calls that are under way are about the others.
+            foreach ((ulong old, Entry known) in _entries)
+            {
+                if (known.Kept < Now - (MaxNodes / 2))
+                {
+                    Remove(old);
+                }
+            }
             _isComplete = false;
         }
-        _entries[node] = entry;
+        _entries[node] = entry with { Kept = Now++ };
+    }
+
+    private void Remove(ulong node)
+    {
+        _entries.Remove(node);
+        _lists.Remove(node);
     }
 
     /// <param name="Told">Change time in the attributes last given to the kernel.</param>
@@ -137,5 +182,8 @@ internal sealed class KernelView
     /// <param name="Pages">The same of the pages that it has cached.</param>
     /// <param name="Size">It believes that the file has so many bytes or more.</param>
     /// <param name="Lookups">How many times it has to forget the node.</param>
-    private record struct Entry(long Told, long Attributes, long Pages, ulong Size, ulong Lookups);
+    /// <param name="RightsSince"><see cref="Now"/> when it was last given other rights, or another list.</param>
+    /// <param name="Kept">The same when it was last told of the node.</param>
+    private record struct Entry(long Told, long Attributes, long Pages, ulong Size, ulong Lookups, FileRights Rights,
+        long RightsSince, long Kept);
 }

@@ -283,6 +283,12 @@ public enum SetAttrMask : uint
 
     /// <summary>Modification time becomes the agreed time.</summary>
     MtimeNow = 128,
+
+    /// <summary>
+    /// Since version 7: a file that has had no name yet keeps setuid, setgid and capabilities with another owner or
+    /// size, if the caller could give them back.
+    /// </summary>
+    KeepPrivileges = 256,
 }
 
 /// <summary>Flags of Rename: the values of renameat2(2).</summary>
@@ -400,6 +406,12 @@ public static class FileLimits
 
     /// <summary>Most supplementary groups in a request.</summary>
     public const int MaxGroups = 64;
+
+    /// <summary>
+    /// No group of Linux. Among a caller's it says that its kernel lets it do what the operation does, by capabilities.
+    /// Before version 7 it means nothing.
+    /// </summary>
+    public const uint CapableGroup = uint.MaxValue;
 
     /// <summary>Most open handles named in an Unlink, Rmdir or Rename.</summary>
     public const int MaxHeldHandles = 64;

@@ -15,6 +15,9 @@ internal ref struct Caller
     /// <summary>The client's place in the cluster file.</summary>
     public int Client;
 
+    /// <summary>Says which users the client may act as.</summary>
+    private ClientInfo _client;
+
     /// <summary>The agreed time.</summary>
     public long TimeNanos;
 
@@ -47,7 +50,22 @@ internal ref struct Caller
 
     public readonly bool IsRoot => Uid == 0;
 
-    public readonly bool Owns(in Inode inode) => IsRoot || Uid == inode.Uid;
+    public readonly bool Owns(in Inode inode) => IsRoot || Uid == inode.Uid || Overrides(inode.Uid);
+
+    /// <summary>Whether it may do what takes root whoever owns the file.</summary>
+    public readonly bool IsPrivileged => IsRoot || Overrides(0);
+
+    /// <summary>
+    /// Whether capabilities let it do to a user's files what root may. They reach only users whom its client may act
+    /// as anyway.
+    /// </summary>
+    public readonly bool Overrides(uint owner) => InGroup(FileLimits.CapableGroup) && Volume.Version >= 7
+        && !(_client.RootSquash && owner == 0) && IsAllowed(owner);
+
+    private readonly bool IsAllowed(uint user) => _client.AllowedUids.Count == 0 || _client.AllowedUids.Contains(user);
+
+    /// <summary>Who it counts as where files of these users are concerned: root, if it overrides both.</summary>
+    public readonly uint UidFor(uint owner, uint newOwner) => Overrides(owner) && Overrides(newOwner) ? 0 : Uid;
 
     public readonly bool InGroup(uint gid)
     {
@@ -70,7 +88,7 @@ internal ref struct Caller
     /// </summary>
     public readonly bool May(in Inode inode, uint wanted) => inode.HasAccessList && !Owns(inode)
         ? FileService.AccessListOf(Volume, inode).Grants(this, inode.Gid, wanted)
-        : ModeBits.Grant(inode.Mode, inode.Uid, Uid, InGroup(inode.Gid), wanted);
+        : ModeBits.Grant(inode.Mode, inode.Uid, Overrides(inode.Uid) ? 0 : Uid, InGroup(inode.Gid), wanted);
 
     /// <summary>
     /// Reading and writing by handle: the kernel checked when the file was opened, so the owner may do what an open
@@ -79,11 +97,11 @@ internal ref struct Caller
     public readonly bool MayUseOpen(in Inode inode, uint wanted) => Uid == inode.Uid || May(inode, wanted);
 
     public readonly bool MayRemove(in Inode directory, in Inode victim) =>
-        FileRules.MayRemove(Uid, directory.Mode, directory.Uid, victim.Uid);
+        FileRules.MayRemove(Uid, directory.Mode, directory.Uid, victim.Uid) || Overrides(victim.Uid);
 
     /// <summary>A whiteout is the character device 0:0, which leads nowhere: Linux lets everybody make one.</summary>
     public readonly bool MayMakeDevice(uint type, uint number) =>
-        IsRoot || (Volume.Version >= 6 && type == ModeBits.CharDevice && number == 0);
+        IsPrivileged || (Volume.Version >= 6 && type == ModeBits.CharDevice && number == 0);
 
     /// <summary>The mode of a file that the caller has written.</summary>
     public readonly uint ModeOnceWritten(in Inode inode) => Volume.Version < 4
@@ -115,16 +133,12 @@ internal ref struct Caller
         {
             return Errno.EINVAL;
         }
-        ClientInfo rights = context.Rights ?? config.Clients[caller.Client];
-        if (rights.RootSquash && caller.Uid == 0)
+        caller._client = context.Rights ?? config.Clients[caller.Client];
+        if (caller._client.RootSquash && caller.Uid == 0)
         {
             caller.Uid = caller.Gid = FileLimits.Nobody;
             caller.Groups = default;
         }
-        if (rights.AllowedUids.Count > 0 && !rights.AllowedUids.Contains(caller.Uid))
-        {
-            return Errno.EACCES;
-        }
-        return Errno.Ok;
+        return caller.IsAllowed(caller.Uid) ? Errno.Ok : Errno.EACCES;
     }
 }

@@ -61,17 +61,23 @@ public sealed partial class FileService
         {
             ref Inode inode = ref _volume.ChangeInode(number);
             long now = ChangeTime(caller);
+            bool keeps = (mask & SetAttrMask.KeepPrivileges) != 0 && _volume.Version >= 7 && inode.IsUnnamed
+                && caller.Owns(inode);
             if ((mask & SetAttrMask.Size) != 0)
             {
                 uint before = inode.Blocks;
                 Resize(number, ref inode, size);
                 CountKept(inode, before);
                 inode.MtimeNanos = now;
-                inode.Mode = caller.ModeOnceWritten(inode);
+                inode.Mode = keeps ? inode.Mode : caller.ModeOnceWritten(inode);
             }
-            if ((mask & (SetAttrMask.Size | SetAttrMask.Uid | SetAttrMask.Gid)) != 0)
+            if ((mask & (SetAttrMask.Size | SetAttrMask.Uid | SetAttrMask.Gid)) != 0 && !(keeps && caller.IsPrivileged))
             {
                 LoseCapabilities(number, inode, caller);
+            }
+            if ((mask & (SetAttrMask.Uid | SetAttrMask.Gid)) != 0 && !keeps)
+            {
+                inode.Mode = caller.ModeOnceGiven(inode);
             }
             SetModeAndOwner(ref inode, mask, mode, uid, gid, caller);
             if ((mask & SetAttrMask.Mode) != 0)
@@ -93,7 +99,8 @@ public sealed partial class FileService
         {
             return Errno.EPERM;
         }
-        Errno status = FileRules.MaySet(caller.Uid, (mask, uid, gid), inode.Uid, inode.Gid, caller.InGroup(gid),
+        uint asker = caller.UidFor(inode.Uid, (mask & SetAttrMask.Uid) != 0 ? uid : inode.Uid);
+        Errno status = FileRules.MaySet(asker, (mask, uid, gid), inode.Uid, inode.Gid, caller.InGroup(gid),
             mayWrite: (mask & (SetAttrMask.AtimeNow | SetAttrMask.MtimeNow)) != 0 && caller.May(inode, 2));
         if (status != Errno.Ok)
         {
@@ -117,10 +124,6 @@ public sealed partial class FileService
     private static void SetModeAndOwner(ref Inode inode, SetAttrMask mask, uint mode, uint uid, uint gid,
         scoped in Caller caller)
     {
-        if ((mask & (SetAttrMask.Uid | SetAttrMask.Gid)) != 0)
-        {
-            inode.Mode = caller.ModeOnceGiven(inode);
-        }
         if ((mask & SetAttrMask.Uid) != 0)
         {
             inode.Uid = uid;
@@ -131,7 +134,8 @@ public sealed partial class FileService
         }
         if ((mask & SetAttrMask.Mode) != 0)
         {
-            inode.Mode = FileRules.ModeOnceSet(inode.Mode, mode, caller.Uid, caller.InGroup(inode.Gid));
+            inode.Mode = FileRules.ModeOnceSet(inode.Mode, mode, caller.Uid,
+                caller.InGroup(inode.Gid) || caller.Overrides(inode.Uid));
         }
     }
 

@@ -180,7 +180,7 @@ public sealed partial class FileService
                 : caller.Owns(inode) ? Errno.Ok : Errno.EPERM,
             Namespace.Capabilities when change == ExtendedChange.Remove =>
                 caller.MayUseOpen(inode, 2) ? Errno.Ok : Errno.EPERM,
-            _ => !MayHaveExtended(inode) ? Errno.EOPNOTSUPP : caller.IsRoot ? Errno.Ok : Errno.EPERM,
+            _ => !MayHaveExtended(inode) ? Errno.EOPNOTSUPP : caller.IsPrivileged ? Errno.Ok : Errno.EPERM,
         };
 
     /// <summary>Devices may since version 4.</summary>

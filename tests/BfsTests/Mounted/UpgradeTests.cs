@@ -15,9 +15,9 @@ public sealed class UpgradeTests : IDisposable
 {
     /// <summary>
     /// A build of the version before the present one. Whoever makes <see cref="ProtocolVersion.Latest"/> one
-    /// more names here a commit before that, and in <see cref="UserMakesWhiteout"/> something that has changed.
+    /// more names here a commit before that, and in <see cref="CapabilitiesCount"/> something that has changed.
     /// </summary>
-    private const string Before = "e6b8dc7";
+    private const string Before = "1a51a99";
 
     /// <summary>What no build speaks yet.</summary>
     private static readonly int Later = ProtocolVersion.Latest + 1;
@@ -48,14 +48,14 @@ public sealed class UpgradeTests : IDisposable
                 // Two of each, and mounts of both: all have the same state.
                 _cluster.Bfs("mount", elsewhere, "-o", Environment.IsPrivilegedProcess ? "allow_other" : "rw")
                     .Succeeded();
-                Assert.False(UserMakesWhiteout(elsewhere));
+                Assert.False(CapabilitiesCount(elsewhere));
                 _cluster.PassCheckpoint(elsewhere);
             }
         }
         ClusterFixture.WaitFor(() => Version() == ProtocolVersion.Latest);
         Assert.All(_cluster.Status().GetProperty("replicas").EnumerateArray(),
             r => Assert.Equal(ProtocolVersion.Latest, r.GetProperty("speaksVersion").GetInt32()));
-        Assert.True(UserMakesWhiteout(elsewhere));
+        Assert.True(CapabilitiesCount(elsewhere));
         _cluster.PassCheckpoint(elsewhere);
 
         _cluster.Work(drive, "touch enough");
@@ -102,10 +102,11 @@ public sealed class UpgradeTests : IDisposable
     }
 
     /// <summary>Something that the present version does otherwise than the one before.</summary>
-    private bool UserMakesWhiteout(string drive)
+    private bool CapabilitiesCount(string drive)
     {
-        string asUser = Environment.IsPrivilegedProcess ? "setpriv --reuid 1000" : "";
-        return _cluster.Work(drive, $"mkdir -p -m 777 all; cd all; {asUser} mknod whiteout c 0 0 || true").Length == 0;
+        string capable = Environment.IsPrivilegedProcess
+            ? "setpriv --reuid 1000 --inh-caps +dac_override --ambient-caps +dac_override" : "unshare -r";
+        return _cluster.Work(drive, $"mkdir -p -m 0 closed; {capable} touch closed/file || true").Length == 0;
     }
 
     /// <summary>What the replicas use; null while too few say so.</summary>

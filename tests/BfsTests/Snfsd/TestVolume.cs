@@ -66,6 +66,9 @@ internal sealed class TestVolume : IDisposable
     public uint[] Groups { get; set; } = [];
     public int Client { get; set; }
 
+    /// <summary>Those of the client, in place of what the cluster began with.</summary>
+    public ClientInfo? Rights { get; set; }
+
     /// <summary>The agreed time that the next ordered operation gets.</summary>
     public long NextTime
     {
@@ -116,6 +119,7 @@ internal sealed class TestVolume : IDisposable
             ? _time : ++_time, readOnly, readOnly ? ResultPages : null, Parts)
         {
             SpaceLimit = SpaceLimit,
+            Rights = Rights,
             Version = Version
         };
         Pages.ReadOnlyGuard = readOnly;
@@ -137,6 +141,7 @@ internal sealed class TestVolume : IDisposable
         var context = new ExecutionContext(default, ++_time, ReadOnly: false, Parts: Parts)
         {
             SpaceLimit = SpaceLimit,
+            Rights = Rights,
             Version = Version,
         };
         Service.Execute(context, default, _result);
