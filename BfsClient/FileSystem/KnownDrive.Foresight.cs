@@ -353,7 +353,8 @@ internal sealed partial class KnownDrive
         SetAttrMask mask = what.Mask;
         Asker by = change.By;
         if (mask == SetAttrMask.None || !TryGetUnprotected(change.File, out FileAttributes file)
-            || !AreRightsSure(file, by) || by.IsIn(FileLimits.CapableGroup) || (mask & SetAttrMask.KeepPrivileges) != 0
+            || !AreRightsSure(file, by) || by.IsIn(FileLimits.CapableGroup)
+            || (mask & (SetAttrMask.KeepPrivileges | SetAttrMask.LosePrivileges)) != 0
             || FileRules.MaySet(by.Uid, (mask, what.Uid, what.Gid), file.Uid, file.Gid, by.IsIn(what.Gid),
                 mayWrite: by.IsGranted(file, WriteContent)) != Errno.Ok)
         {

@@ -43,6 +43,16 @@ internal sealed partial class FuseSession
             : await _files.OpenAsync(request.Caller, request.Node, mode.Value);
     }
 
+    /// <summary>Where an overlay means something else for setuid than FUSE says.</summary>
+    private SetAttrMask PrivilegesFor(FuseRequest request, SetAttrMask mask, bool isOpen) => mask switch
+    {
+        SetAttrMask.Size or (SetAttrMask.Uid | SetAttrMask.Gid) when !isOpen && _copiesUp.IsUnderWay(request.Node) =>
+            SetAttrMask.KeepPrivileges,
+        // All that is left of the kernel's wish to take it, before a user writes with root's capabilities.
+        SetAttrMask.None when request.Caller.Uid == 0 => SetAttrMask.LosePrivileges,
+        _ => SetAttrMask.None,
+    };
+
     /// <summary>
     /// What the replicas would take from the file without an error, though only a capable caller gets so far: what an
     /// overlay copies up, and setgid for another group than the caller's.
@@ -70,8 +80,9 @@ internal sealed partial class FuseSession
     /// <summary>Of all files that the call is about. Another machine may have changed them a moment ago.</summary>
     private async ValueTask<bool> DidKernelKnowRightsAsync(FuseRequest request, Errno refusal)
     {
-        // EPERM is for who does not own a file: no list has a say in that.
-        bool listsCount = refusal == Errno.EACCES;
+        // EPERM is for who does not own a file: no list has a say in that. Nor does the kernel ask for one to let a
+        // capable caller set times to now.
+        bool listsCount = refusal == Errno.EACCES && !(_options.ExtendedAttributes && Touches(request));
         foreach ((FileHandle node, byte[]? name) in SubjectsOf(request))
         {
             Outcome<FileAttributes> file = name is null
@@ -101,6 +112,9 @@ internal sealed partial class FuseSession
         return length.Error is Errno.Ok or Errno.ENODATA
             && _kernel.ListOf(file.Packed).SequenceEqual(list.AsSpan(0, length.Failed ? 0 : length.Value));
     }
+
+    private static bool Touches(FuseRequest request) => request.Opcode == FuseOpcode.SetAttr
+        && (new FuseReader(request.Arguments).Take<FuseSetAttrIn>().Valid & FuseAttrValid.Size) == 0;
 
     /// <summary>Files, and names in directories.</summary>
     private static (FileHandle Node, byte[]? Name)[] SubjectsOf(FuseRequest request)

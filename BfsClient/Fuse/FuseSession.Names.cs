@@ -116,11 +116,7 @@ internal sealed partial class FuseSession
         {
             _copiesUp.Endowed(request.Node);
         }
-        else if (open is null && mask is SetAttrMask.Size or (SetAttrMask.Uid | SetAttrMask.Gid)
-            && _copiesUp.IsUnderWay(request.Node))
-        {
-            mask |= SetAttrMask.KeepPrivileges;
-        }
+        mask |= PrivilegesFor(request, mask, isOpen: open is not null);
         AttributeChange change = new(mask, set.Mode & PermissionBits, set.Uid, set.Gid, set.Size,
             Nanos(set.Atime, set.AtimeNanos), Nanos(set.Mtime, set.MtimeNanos));
         return WouldLosePrivileges(request, change) ? Refuse(request, Errno.EPERM)

@@ -17,6 +17,7 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         ReadOnlySpan<byte> value = reader.Bytes(set.Size);
         _copiesUp.Endowed(request.Node);
+        NoteChange(request.Node, name);
         return !reader.Ok ? default
             : set.Flags > (uint)ExtendedChange.Replace ? Refuse(request, Errno.EINVAL)
             // Older kernels pass this on from anybody, unchecked: its sender would be taken for capable.
@@ -29,9 +30,18 @@ internal sealed partial class FuseSession
     private ValueTask RemoveXattr(FuseRequest request, ref FuseReader reader)
     {
         ReadOnlySpan<byte> name = reader.Name();
+        NoteChange(request.Node, name);
         return !reader.Ok ? default
             : ReplyStatusAsync(request, _files.SetExtendedAsync(request.Caller, request.Node, name,
                 ExtendedChange.Remove, default));
+    }
+
+    private void NoteChange(FileHandle file, ReadOnlySpan<byte> name)
+    {
+        if (name.SequenceEqual(AccessListName))
+        {
+            _kernel.ListChanges(file.Packed);
+        }
     }
 
     private ValueTask GetXattr(FuseRequest request, bool lists, ref FuseReader reader)

@@ -44,7 +44,7 @@ internal sealed class KernelView
             Size = attributes.SizeBytes,
             Lookups = entry.Lookups + lookups,
             Rights = rights,
-            RightsSince = rights == entry.Rights ? entry.RightsSince : Now,
+            RightsSince = rights == entry.Rights ? entry.RightsSince : Now + 1,
         });
     }
 
@@ -56,7 +56,18 @@ internal sealed class KernelView
             return;
         }
         _lists[node] = list.ToArray();
-        Keep(node, entry with { RightsSince = Now });
+        Keep(node, entry with { RightsSince = Now + 1 });
+    }
+
+    /// <summary>
+    /// A node's list is set here, and with it the mode. The kernel asks for that before it goes by it again.
+    /// </summary>
+    public void ListChanges(ulong node)
+    {
+        if (_entries.TryGetValue(node, out Entry entry))
+        {
+            _entries[node] = entry with { Rights = entry.Rights.OfOwnerOnly };
+        }
     }
 
     /// <summary>The one that the kernel was given last; empty if none.</summary>
@@ -64,12 +75,13 @@ internal sealed class KernelView
 
     /// <summary>Those that the kernel was given last; null if they are not known.</summary>
     public FileRights? RightsOf(ulong node) =>
-        _entries.TryGetValue(node, out Entry entry) && entry.Rights != default ? entry.Rights : null;
+        _entries.TryGetValue(node, out Entry entry) && entry.Rights.Mode != 0 ? entry.Rights : null;
 
     /// <summary>Whether it was given these rights before a time, and no others nor another list since.</summary>
     /// <param name="since">An earlier <see cref="Now"/>.</param>
     public bool HasHad(ulong node, FileRights rights, long since) =>
-        _entries.TryGetValue(node, out Entry entry) && entry.Rights == rights && entry.RightsSince < since;
+        _entries.TryGetValue(node, out Entry entry) && entry.RightsSince != 0 && entry.RightsSince <= since
+        && (entry.Rights == rights || entry.Rights == rights.OfOwnerOnly);
 
     /// <summary>A file is opened and these are its attributes now.</summary>
     /// <param name="attributesHold">Whether the kernel's attributes, if it still has any, are these. If not, it is to
@@ -182,8 +194,8 @@ internal sealed class KernelView
     /// <param name="Pages">The same of the pages that it has cached.</param>
     /// <param name="Size">It believes that the file has so many bytes or more.</param>
     /// <param name="Lookups">How many times it has to forget the node.</param>
-    /// <param name="RightsSince"><see cref="Now"/> when it was last given other rights, or another list.</param>
-    /// <param name="Kept">The same when it was last told of the node.</param>
+    /// <param name="RightsSince"><see cref="Now"/> after it was last given other rights or another list; 0: never.</param>
+    /// <param name="Kept"><see cref="Now"/> when it was last told of the node.</param>
     private record struct Entry(long Told, long Attributes, long Pages, ulong Size, ulong Lookups, FileRights Rights,
         long RightsSince, long Kept);
 }

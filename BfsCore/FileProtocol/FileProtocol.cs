@@ -289,6 +289,9 @@ public enum SetAttrMask : uint
     /// size, if the caller could give them back.
     /// </summary>
     KeepPrivileges = 256,
+
+    /// <summary>Since version 7: a file of the caller's loses setuid and setgid as with another owner.</summary>
+    LosePrivileges = 512,
 }
 
 /// <summary>Flags of Rename: the values of renameat2(2).</summary>

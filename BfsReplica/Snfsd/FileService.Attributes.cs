@@ -75,7 +75,8 @@ public sealed partial class FileService
             {
                 LoseCapabilities(number, inode, caller);
             }
-            if ((mask & (SetAttrMask.Uid | SetAttrMask.Gid)) != 0 && !keeps)
+            if (((mask & (SetAttrMask.Uid | SetAttrMask.Gid)) != 0 && !keeps)
+                || ((mask & SetAttrMask.LosePrivileges) != 0 && _volume.Version >= 7 && caller.Owns(inode)))
             {
                 inode.Mode = caller.ModeOnceGiven(inode);
             }
@@ -94,8 +95,9 @@ public sealed partial class FileService
     private Errno CheckSetAttr(in Inode inode, SetAttrMask mask, uint uid, uint gid, ulong size,
         scoped in Caller caller)
     {
-        const SetAttrMask touch = SetAttrMask.AtimeNow | SetAttrMask.MtimeNow;
-        if (inode.IsImmutable || (inode.IsProtected && (mask & ~touch) != 0))
+        SetAttrMask ofAppending = SetAttrMask.AtimeNow | SetAttrMask.MtimeNow
+            | (_volume.Version >= 7 ? SetAttrMask.LosePrivileges : SetAttrMask.None);
+        if (inode.IsImmutable || (inode.IsProtected && (mask & ~ofAppending) != 0))
         {
             return Errno.EPERM;
         }

@@ -11,8 +11,8 @@ public sealed class CapabilityTests : IDisposable
     private const string MakeImage = """
         mkdir -p lower/etc lower/home/old lower/fixed upper work merged
         echo one | tee lower/etc/shadow lower/home/{kept,removed,old/file} lower/fixed/file lower/program > /dev/null
-        chown 0:1 lower/etc/shadow lower/program; chmod 0 lower/etc/shadow; chmod 6755 lower/program
-        setcap cap_net_raw=ep lower/program
+        chown 0:1 lower/etc/shadow lower/program; chmod 0 lower/etc/shadow
+        setfacl -m u:7:r lower/program; chmod 6755 lower/program; setcap cap_net_raw=ep lower/program
         chown -R 1:1 lower/home; chmod 700 lower/home; chmod 555 lower/fixed
 
         """;
@@ -21,10 +21,12 @@ public sealed class CapabilityTests : IDisposable
     private const string UseImage = """
         cd merged
         echo two | tee -a etc/shadow fixed/file > /dev/null; touch program; mv home/kept home/moved
-        mkdir made; chown 1:1 made; mkdir -m 555 made/locked; mv made/locked .
+        touch writable; chmod 4777 writable; mkdir made; chown 1:1 made; mkdir -m 555 made/locked; mv made/locked .
+        touch made/listed; chown 1 made/listed; setfacl -m u:7:r made/listed; touch made/listed
+        setfacl -m u:8:w made/listed; rm made/listed
         setpriv --reuid 1 --regid 1 --clear-groups bash -ec '
             cd home; echo two >> moved; rm removed; echo anew > removed; rm -r old; mkdir old; ln -s moved kept
-            cat ../etc/shadow || true'
+            echo two >> ../writable; cat ../etc/shadow || true'
         find . -mindepth 1 -printf '%p %m %U:%G\n' | LC_ALL=C sort; cat etc/shadow fixed/file home/{kept,removed}
         getcap program
         cd ..; umount merged
@@ -44,6 +46,7 @@ public sealed class CapabilityTests : IDisposable
         ./locked 555 0:0
         ./made 755 1:1
         ./program 6755 0:1
+        ./writable 777 0:0
         one
         two
         one
