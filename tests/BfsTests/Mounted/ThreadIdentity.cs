@@ -1,0 +1,63 @@
+using System.Runtime.InteropServices;
+
+namespace BfsTests.Mounted;
+
+/// <summary>Who a thread of root's is to file systems for a moment. Users 0 to 3; 2 and 3 are in group 1 too.</summary>
+/// <param name="Capabilities">Bits: 1 chown, 2 dac_override, 4 dac_read_search, 8 fowner.</param>
+internal readonly partial record struct ThreadIdentity(int User, uint Capabilities)
+{
+    private const uint AllCapabilities = 15;
+
+    /// <summary>_LINUX_CAPABILITY_VERSION_3, of the calling thread.</summary>
+    private static uint[] Header => [0x20080522, 0];
+
+    /// <summary>The C library's setgroups is for all threads.</summary>
+    private static nint SetGroupsCall => RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 116 : 159;
+
+    public static ThreadIdentity Choose(Random random)
+    {
+        int user = random.Next(4);
+        return new(user, user == 0 ? AllCapabilities : random.Next(2) == 0 ? 0 : (uint)random.Next(16));
+    }
+
+    /// <param name="call">Returns what the C library does.</param>
+    /// <returns>"done", or the error in words.</returns>
+    public string Do(Func<int> call)
+    {
+        // Effective, permitted and inheritable ones, twice.
+        uint[] own = new uint[6], groups = new uint[1024];
+        int groupCount = GetGroups(groups.Length, groups);
+        Assert.Equal(0, GetCapabilities(Header, own));
+        int error;
+        try
+        {
+            Assert.Equal(0, SystemCall(SetGroupsCall, User >= 2 ? 1 : 0, [1]));
+            _ = (SetGroup(User), SetUser(User));
+            Assert.Equal(0, SetCapabilities(Header, [Capabilities, own[1], own[2], 0, own[4], own[5]]));
+            error = call() < 0 ? Marshal.GetLastPInvokeError() : 0;
+        }
+        finally
+        {
+            _ = (SetUser(0), SetGroup(0), SetCapabilities(Header, own), SystemCall(SetGroupsCall, groupCount, groups));
+        }
+        return error == 0 ? "done" : Marshal.GetPInvokeErrorMessage(error);
+    }
+
+    [LibraryImport("libc", EntryPoint = "setfsuid")]
+    private static partial int SetUser(int user);
+
+    [LibraryImport("libc", EntryPoint = "setfsgid")]
+    private static partial int SetGroup(int group);
+
+    [LibraryImport("libc", EntryPoint = "getgroups")]
+    private static partial int GetGroups(int most, [Out] uint[] groups);
+
+    [LibraryImport("libc", EntryPoint = "syscall")]
+    private static partial nint SystemCall(nint number, nint count, uint[] groups);
+
+    [LibraryImport("libc", EntryPoint = "capget")]
+    private static partial int GetCapabilities(uint[] header, [Out] uint[] capabilities);
+
+    [LibraryImport("libc", EntryPoint = "capset")]
+    private static partial int SetCapabilities(uint[] header, uint[] capabilities);
+}
