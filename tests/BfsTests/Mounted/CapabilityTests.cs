@@ -162,7 +162,7 @@ public sealed class CapabilityTests : IDisposable
         Assert.Equal("secret\nsecret\ncat: file: Permission denied\n", _cluster.Work(drive, $$"""
             echo secret > file; chmod 600 file; setfacl -m u:1000:r,u:7:r file
             setpriv --reuid 8 --regid 8 --clear-groups --inh-caps +dac_override --ambient-caps +dac_override cat file
-            {{AsUser}} cat file
+            {{AsUser}} cat file; {{AsUser}} test -r file
             setfacl -x u:1000 {{other}}/file
             {{AsUser}} cat file || true
             """));
