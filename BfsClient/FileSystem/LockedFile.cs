@@ -24,6 +24,12 @@ internal sealed class LockedFile
     /// <summary>The locks have changed, and the replicas were not told.</summary>
     public bool IsAhead { get; set; }
 
+    /// <summary>How many they were told of last.</summary>
+    public int Told { get; set; }
+
+    /// <summary>What it takes of the <see cref="LockRoom"/>.</summary>
+    public int Room { get; set; }
+
     /// <summary>Nobody holds a lock, or is about to.</summary>
     public bool IsIdle => !_isTaken && !IsAhead && Locks.Held.Count == 0;
 

@@ -9,6 +9,8 @@ public sealed partial class RemoteFileSystem
     private static readonly TimeSpan s_shortestWait = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan s_longestWait = TimeSpan.FromMilliseconds(100);
 
+    private readonly LockRoom _lockRoom = new();
+
     /// <summary>How often the replicas were told of locks because others were to use the drive.</summary>
     private long _sharings;
 
@@ -37,6 +39,11 @@ public sealed partial class RemoteFileSystem
         for (TimeSpan pause = s_shortestWait; ; pause = pause < s_longestWait ? 2 * pause : pause)
         {
             Errno status = call is { Interrupted: true } ? Errno.EINTR : await TrySetLockAsync(file.Node, wanted);
+            if (status == Errno.ENOLCK)
+            {
+                await ConfirmLocksAsync(l => l.IsAhead && l.Told > l.Locks.Held.Count);
+                status = await TrySetLockAsync(file.Node, wanted);
+            }
             if (status == Errno.Ok && wanted.Kind != LockKind.None && call is { Interrupted: true } && !hadSome)
             {
                 // Its program was told that it has nothing.
@@ -139,9 +146,8 @@ public sealed partial class RemoteFileSystem
         if (wanted.Kind == LockKind.None || locked.Locks.WhatExcludes(wanted) is null)
         {
             ProgramLocks next = locked.Locks.With(wanted);
-            status = await AgreeOnLocksAsync(node, next);
-            // What was given up stays so: the replicas forget what is not confirmed.
-            locked.Locks = status == Errno.Ok || wanted.Kind == LockKind.None ? next : locked.Locks;
+            status = _lockRoom.Allows(locked, next.Held.Count) ? await ChangeLocksAsync(node, next, wanted.Kind)
+                : Errno.ENOLCK;
         }
         locked.EndTurn();
         if (status == Errno.Ok && wanted.Kind != LockKind.Exclusive)
@@ -151,12 +157,26 @@ public sealed partial class RemoteFileSystem
         return status;
     }
 
+    private async ValueTask<Errno> ChangeLocksAsync(Node node, ProgramLocks next, LockKind wanted)
+    {
+        LockedFile locked = node.Locked!;
+        _lockRoom.Give(locked, Math.Max(locked.Room, next.Held.Count));
+        Errno status = await AgreeOnLocksAsync(node, next);
+        // What was given up stays so: the replicas forget what is not confirmed.
+        locked.Locks = status == Errno.Ok || wanted == LockKind.None ? next : locked.Locks;
+        SettleRoom(locked);
+        return status;
+    }
+
+    private void SettleRoom(LockedFile locked) =>
+        _lockRoom.Give(locked, Math.Max(locked.Locks.Held.Count, locked.IsAhead ? locked.Told : 0));
+
     private async ValueTask<Errno> AgreeOnLocksAsync(Node node, ProgramLocks next)
     {
         LockedFile locked = node.Locked!;
         if (locked.IsOurs && IsAlone())
         {
-            locked.IsAhead = true;
+            locked.IsAhead = next.Held.Count > 0 || locked.Told > 0;
             return Errno.Ok;
         }
         // Who locks it next is to see what was written, and who has it locked what others wrote.
@@ -181,7 +201,7 @@ public sealed partial class RemoteFileSystem
         OpBuffer buffer = _drive.Rent();
         WireWriter writer = buffer.Begin(FileOp.SetLocks, user.Opener, node.Handle);
         writer.U16((ushort)locks.Held.Count);
-        foreach (FileLock held in locks.Held.Take(FileLimits.MaxFileLocks + 1))
+        foreach (FileLock held in locks.Held)
         {
             writer.U8((byte)held.Kind);
             writer.U8(held.OfWhole ? (byte)1 : (byte)0);
@@ -193,6 +213,7 @@ public sealed partial class RemoteFileSystem
         (Errno status, bool haveOthers) = await _drive.TellOfLocksAsync(buffer.Written(writer));
         LockedFile locked = node.Locked!;
         locked.IsAhead = false;
+        locked.Told = status == Errno.Ok ? locks.Held.Count : locked.Told;
         locked.IsOurs = status == Errno.Ok && !haveOthers && alone is not null && SharingsIfAlone() == alone;
         // Replicas of an earlier version keep no locks: they count on this machine only, as they did.
         return status == Errno.ENOSYS ? Errno.Ok : status;
@@ -201,25 +222,23 @@ public sealed partial class RemoteFileSystem
     /// <summary>
     /// Others may use the drive from now on: the replicas are told of locks that were only known here.
     /// </summary>
-    public async ValueTask ShareLocksAsync()
+    public ValueTask ShareLocksAsync()
     {
         _sharings++;
-        Node[] nodes = [.. _nodes.Values.Where(n => n.Locked is not null)];
-        foreach (Node node in nodes)
+        foreach (Node node in _nodes.Values)
         {
-            node.Locked!.IsOurs = false;
+            node.Locked?.IsOurs = false;
         }
-        foreach (Node node in nodes.Where(n => n.Locked!.IsAhead))
-        {
-            await ConfirmLocksAsync(node);
-            DropIfUnused(node, Housekeeping);
-        }
+        return ConfirmLocksAsync(l => l.IsAhead);
     }
 
-    /// <summary>Who says nothing for half a minute may lose its locks.</summary>
-    private async ValueTask ConfirmLocksAsync()
+    /// <summary>Tells the replicas of the locks on some files, one after the other.</summary>
+    /// <param name="which">Asked when it is a file's turn: it may have been closed meanwhile, and its locks then are
+    /// those of another node.</param>
+    private async ValueTask ConfirmLocksAsync(Func<LockedFile, bool> which)
     {
-        foreach (Node node in _nodes.Values.Where(n => n.Locked is { Locks.Held.Count: > 0 }).ToArray())
+        Node[] nodes = [.. _nodes.Values.Where(n => n.Locked is not null)];
+        foreach (Node node in nodes.Where(n => which(n.Locked!)))
         {
             await ConfirmLocksAsync(node);
         }
@@ -234,6 +253,8 @@ public sealed partial class RemoteFileSystem
             locked.Locks = ProgramLocks.None;
             LocksLost?.Invoke(node.Handle);
         }
+        SettleRoom(locked);
         locked.EndTurn();
+        DropIfUnused(node, Housekeeping);
     }
 }

@@ -95,6 +95,11 @@ public sealed partial class RemoteFileSystem
     {
         file.Node.OpenCount--;
         file.Node.MappableCount -= file.IsMappable ? 1 : 0;
+        if (file.Node is { OpenCount: 0, Locked.IsAhead: true })
+        {
+            // Else the mount would keep the file, and the replicas its locks, until somebody else comes.
+            _work.Start(ConfirmLocksAsync(file.Node));
+        }
         DropIfUnused(file.Node, file.Opener);
     }
 

@@ -68,7 +68,8 @@ public sealed partial class RemoteFileSystem
         if (!IsCountedOnAlone())
         {
             _work.Start(SayWhatIsOpenAsync());
-            _work.Start(ConfirmLocksAsync());
+            // Who says nothing for half a minute may lose its locks.
+            _work.Start(ConfirmLocksAsync(l => l.Locks.Held.Count > 0));
         }
     }
 

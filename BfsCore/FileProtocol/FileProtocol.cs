@@ -422,6 +422,9 @@ public static class FileLimits
     /// <summary>Most locks in a SetLocks, and the bytes of each: kind u8, whether it is of flock u8, first and last
     /// byte u64.</summary>
     public const int MaxFileLocks = 1024;
+
+    /// <summary>Most on all files together; more would make every other client's locks slow.</summary>
+    public const int MaxClientLocks = 4096;
     public const int LockBytes = 18;
 
     /// <summary>Most of a file in one Allocate, bytes.</summary>

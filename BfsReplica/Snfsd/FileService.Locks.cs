@@ -8,9 +8,6 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 public sealed partial class FileService
 {
-    /// <summary>A client may hold so many; more would make every other client's locks slow.</summary>
-    private const int MostLocks = 4096;
-
     /// <summary>
     /// A lock that others have wanted for so long, and that its client has not confirmed meanwhile, is taken away. Time
     /// in which nobody could confirm anything hardly counts: the replicas may have stood still.
@@ -30,19 +27,11 @@ public sealed partial class FileService
         {
             return Errno.EINVAL;
         }
-        Errno status = Resolve(handle, out uint number);
+        // Locks can be given up whatever has become of the file.
+        Errno status = _wantedLocks.Count == 0 && _volume.Version >= 7 ? Errno.Ok : MayLock(handle, caller);
         if (status != Errno.Ok)
         {
             return status;
-        }
-        ref readonly Inode inode = ref _volume.GetInode(number);
-        if (!inode.IsRegular)
-        {
-            return Errno.EINVAL;
-        }
-        if (!caller.MayUseOpen(inode, 4) && !caller.MayUseOpen(inode, 2))
-        {
-            return Errno.EACCES;
         }
         _locks.Open();
         if (IsInTheWay(handle, caller))
@@ -51,7 +40,7 @@ public sealed partial class FileService
         }
         int own = CountLocks(caller.Client, out int ownHere, handle);
         int more = _wantedLocks.Count - ownHere;
-        if (own + more > MostLocks)
+        if (own + more > FileLimits.MaxClientLocks)
         {
             return Errno.ENOLCK;
         }
@@ -63,6 +52,18 @@ public sealed partial class FileService
         _wantedLocks.ForEach(l => _locks.Add(l));
         body.U8(HasLocksOfOthers(handle, caller) ? (byte)1 : (byte)0);
         return Errno.Ok;
+    }
+
+    private Errno MayLock(FileHandle handle, scoped in Caller caller)
+    {
+        Errno status = Resolve(handle, out uint number);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        ref readonly Inode inode = ref _volume.GetInode(number);
+        return !inode.IsRegular ? Errno.EINVAL
+            : caller.MayUseOpen(inode, 4) || caller.MayUseOpen(inode, 2) ? Errno.Ok : Errno.EACCES;
     }
 
     private bool TryReadLocks(scoped ref WireReader reader, FileHandle handle, scoped in Caller caller)

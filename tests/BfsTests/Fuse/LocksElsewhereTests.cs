@@ -110,6 +110,77 @@ public sealed class LocksElsewhereTests : IDisposable
         Assert.Equal(Errno.EAGAIN, Lock(_fixture, _fixture.Create("f")));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Files_that_were_locked_and_closed_are_not_kept(bool madeHere)
+    {
+        for (int i = 0; i <= FileLimits.MaxClientLocks; i++)
+        {
+            OpenFile file = madeHere ? _fixture.Create($"f{i}") : Open(_fixture, _other.Create($"f{i}").Handle);
+            Assert.Equal(Errno.Ok, Lock(_fixture, file));
+            _fixture.Files.Release(file);
+            Settle();
+            Assert.Equal(0, _fixture.Files.NodesInUse);
+        }
+        Assert.Equal(madeHere, Told == 0);
+    }
+
+    [Fact]
+    public void Locks_that_were_given_up_on_open_files_leave_room_for_others()
+    {
+        for (int i = 0; i <= FileLimits.MaxClientLocks; i++)
+        {
+            OpenFile file = Open(_fixture, _other.Create($"f{i}").Handle);
+            Assert.Equal((Errno.Ok, Errno.Ok),
+                (Lock(_fixture, file), Lock(_fixture, file, s_whole with { Kind = LockKind.None })));
+        }
+    }
+
+    [Fact]
+    public void Who_is_alone_gets_no_more_locks_than_the_replicas_will_keep()
+    {
+        OpenFile[] files = [.. Enumerable.Range(0, 5).Select(i => _fixture.Create($"f{i}"))];
+        static FileLock Part(ulong i) => new(LockKind.Exclusive, OfWhole: false, Owner: 7, First: 2 * i, Last: 2 * i);
+        foreach (OpenFile file in files[..4])
+        {
+            for (ulong i = 0; i < FileLimits.MaxFileLocks; i++)
+            {
+                Assert.Equal(Errno.Ok, Lock(_fixture, file, Part(i)));
+            }
+            Assert.Equal(Errno.ENOLCK, Lock(_fixture, file, Part(FileLimits.MaxFileLocks)));
+        }
+        Assert.Equal(Errno.ENOLCK, Lock(_fixture, files[4]));
+        Share();
+        Assert.All(files[..4], file => Assert.Equal(Errno.EAGAIN, Lock(_other, Open(_other, file.Handle), Part(5))));
+    }
+
+    [Fact]
+    public void Confirming_locks_does_not_take_one_from_a_file_that_was_opened_anew_meanwhile()
+    {
+        _alone = false;
+        OpenFile[] files = [.. Enumerable.Range(0, 20).Select(i => _fixture.Create($"f{i}"))];
+        _fixture.Files.Release(Open(_fixture, files[0].Handle));
+        Assert.All(files, file => Assert.Equal(Errno.Ok, Lock(_fixture, file)));
+        _fixture.Timers.Single(timer => timer.Time == TimeSpan.FromSeconds(10)).Action();
+        _fixture.Files.Release(files[^1]);
+        while (_fixture.Files.NodesInUse == files.Length)
+        {
+            _fixture.Loop.RunOnce();
+        }
+        Assert.Equal(Errno.Ok, Lock(_fixture, Open(_fixture, files[^1].Handle)));
+        Settle();
+        Assert.Equal(Errno.EAGAIN, Lock(_other, Open(_other, files[^1].Handle)));
+    }
+
+    private void Settle()
+    {
+        while (_fixture.Invoker.Outstanding > 0)
+        {
+            _fixture.Loop.RunOnce();
+        }
+    }
+
     /// <summary>As many as replicas keep for a client and a file.</summary>
     [Fact]
     public void A_program_may_lock_many_parts_of_a_file()

@@ -49,6 +49,18 @@ public sealed class LockTests : IDisposable
     }
 
     [Fact]
+    public void Who_may_no_longer_use_a_file_can_give_up_its_locks()
+    {
+        _volume.Uid = 1000;
+        Assert.Equal(Errno.Ok, Set(0, (LockKind.Exclusive, 0, 9)));
+        _volume.Uid = 0;
+        _volume.SetAttr(_file, SetAttrMask.Mode, mode: 0);
+        _volume.Uid = 1000;
+        Assert.Equal((Errno.EACCES, Errno.Ok), (Set(0, (LockKind.Exclusive, 0, 19)), Set(0)));
+        Assert.Equal(0, HeldByOthers(1));
+    }
+
+    [Fact]
     public void A_client_gets_what_no_other_client_holds()
     {
         Assert.Equal(Errno.Ok, Set(0, _file, out bool others, (LockKind.Exclusive, 0, 9), (LockKind.Shared, 20, 29)));
