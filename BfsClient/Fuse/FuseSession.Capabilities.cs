@@ -48,7 +48,8 @@ internal sealed partial class FuseSession
     {
         SetAttrMask.Size or (SetAttrMask.Uid | SetAttrMask.Gid) when !isOpen && _copiesUp.IsUnderWay(request.Node) =>
             SetAttrMask.KeepPrivileges,
-        // All that is left of the kernel's wish to take it, before a user writes with root's capabilities.
+        // A user is about to write through root's overlay. The kernel asks to take setuid, which FUSE leaves out of
+        // the request (fuse_setattr); the write itself will be root's, and keep it.
         SetAttrMask.None when request.Caller.Uid == 0 => SetAttrMask.LosePrivileges,
         _ => SetAttrMask.None,
     };
