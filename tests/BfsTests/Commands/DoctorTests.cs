@@ -46,7 +46,8 @@ public sealed class DoctorTests : IDisposable
             [
                 config.Replicas[0] with { Port = taken },
                 config.Replicas[1] with { Host = "unknown.invalid" },
-                .. config.Replicas.Skip(2),
+                // Where no cluster of another test can start meanwhile.
+                .. config.Replicas.Skip(2).Select(r => r with { Host = $"127.0.1.{r.Id.Value}", Port = taken }),
             ]
         };
         Finding[] findings = [.. new NetworkChecks(_directory, config).All()];
