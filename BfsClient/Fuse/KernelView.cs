@@ -194,7 +194,7 @@ internal sealed class KernelView
     /// <param name="Pages">The same of the pages that it has cached.</param>
     /// <param name="Size">It believes that the file has so many bytes or more.</param>
     /// <param name="Lookups">How many times it has to forget the node.</param>
-    /// <param name="RightsSince"><see cref="Now"/> after it was last given other rights or another list; 0: never.</param>
+    /// <param name="RightsSince"><see cref="Now"/> after it last got other rights or another list; 0: never.</param>
     /// <param name="Kept"><see cref="Now"/> when it was last told of the node.</param>
     private record struct Entry(long Told, long Attributes, long Pages, ulong Size, ulong Lookups, FileRights Rights,
         long RightsSince, long Kept);
