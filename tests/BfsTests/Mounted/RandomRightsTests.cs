@@ -12,6 +12,9 @@ public sealed partial class RandomRightsTests : IDisposable
     private const int Seeds = 8, Calls = 1000;
     private const int WriteOnly = 1, ReadWrite = 2, Create = 0x40, Truncate = 0x200, Append = 0x400;
 
+    /// <summary>Else a program that another test starts meanwhile would keep the file, and its disk busy.</summary>
+    private const int CloseOnExec = 0x80000;
+
     private static readonly uint[] s_modes = [.. "0 555 600 644 666 700 711 755 770 777 1777".Split(' ')
         .Select(mode => Convert.ToUInt32(mode, 8))];
 
@@ -96,7 +99,7 @@ public sealed partial class RandomRightsTests : IDisposable
     /// <summary>Opens a file, reads or writes a byte, and closes it.</summary>
     private static int Use(string path, int flags, uint mode = 0)
     {
-        int file = Open(path, flags, mode);
+        int file = Open(path, flags | CloseOnExec, mode);
         if (file < 0)
         {
             return file;
