@@ -6,9 +6,6 @@ namespace BfsClient.FileSystem;
 // Opening, creating and releasing.
 public sealed partial class RemoteFileSystem
 {
-    private const uint AccessRead = 4;
-    private const uint AccessWrite = 2;
-
     /// <summary>What a mount that may never give out anything old must not do.</summary>
     private bool MayKeepContent => !_options.Strict && _options.AttributeMicros > 0;
 
@@ -186,9 +183,7 @@ public sealed partial class RemoteFileSystem
             Release(open);
             return Errno.ESTALE;
         }
-        uint mask = (open.Mode & OpenMode.Write) != 0 ? AccessWrite : AccessRead;
-        mask |= (open.Mode & OpenMode.ReadWrite) != 0 ? AccessRead | AccessWrite : 0;
-        Errno error = await AccessAsync(caller, open.Handle, mask);
+        Errno error = await AccessAsync(caller, open.Handle, AccessMask.Of(open.Mode));
         if (error != Errno.Ok)
         {
             Release(open);

@@ -9,10 +9,6 @@ namespace BfsClient.Fuse;
 // Then the call is made again, and says so.
 internal sealed partial class FuseSession
 {
-    private const uint MayRead = 4;
-    private const uint MayWrite = 2;
-    private const uint MayExecute = 1;
-
     /// <summary>
     /// Whether the kernel sends these only for who may (default_permissions). It checks nothing of an ioctl.
     /// </summary>

@@ -12,8 +12,8 @@ internal sealed partial class FuseSession
     {
         reader.Take<FuseOpenIn>();
         return !reader.Ok ? default
-            : ReplyOpenDirAsync(request, IsOpeningDoubtful(request, MayRead)
-                ? CheckThenOpenAsync(request, MayRead, mode: null)
+            : ReplyOpenDirAsync(request, IsOpeningDoubtful(request, AccessMask.Read)
+                ? CheckThenOpenAsync(request, AccessMask.Read, mode: null)
                 : _files.OpenDirectoryAsync(request.Caller, request.Node));
     }
 

@@ -34,9 +34,7 @@ internal sealed partial class FuseSession
         OpenMode mode = ModeOf(open.Flags);
         bool hasPages = (mode & OpenMode.Truncate) == 0 && _kernel.MayHavePages(request.Node.Packed);
         mode |= (open.Flags & OpenDirect) == 0 && !hasPages ? OpenMode.WithContent : 0;
-        uint wanted = (open.Flags & OpenToExecute) != 0 ? MayExecute
-            : (mode & OpenMode.ReadWrite) != 0 ? MayRead | MayWrite
-            : (mode & OpenMode.Write) != 0 ? MayWrite : MayRead;
+        uint wanted = (open.Flags & OpenToExecute) != 0 ? AccessMask.Execute : AccessMask.Of(mode);
         return ReplyOpenAsync(request, IsOpeningDoubtful(request, wanted)
             ? CheckThenOpenAsync(request, wanted, mode) : _files.OpenAsync(request.Caller, request.Node, mode));
     }
