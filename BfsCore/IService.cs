@@ -39,6 +39,28 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
     /// than the one before it does from a certain version on.
     /// </summary>
     public int Version { get; init; }
+
+    /// <summary>
+    /// Agreed wall-clock time, for dates that users see, in nanoseconds since 1970. It increases with every batch,
+    /// except that it steps back when the replicas' clocks were far ahead and are corrected. Before version 8, and
+    /// where it is not set, it equals <see cref="TimeNanos"/>.
+    /// </summary>
+    public long ClockNanos
+    {
+        get => field == 0 ? TimeNanos : field;
+        init;
+    }
+
+    /// <summary>
+    /// Agreed elapsed time, for timeouts, in nanoseconds since an arbitrary origin. It increases with every batch, by at
+    /// most 10 s, however the clocks are set. Before version 8, and where it is not set, it equals
+    /// <see cref="TimeNanos"/>, and it continues from there.
+    /// </summary>
+    public long ElapsedNanos
+    {
+        get => field == 0 ? TimeNanos : field;
+        init;
+    }
 }
 
 /// <summary>

@@ -7,7 +7,7 @@ namespace BfsCore;
 public static class ProtocolVersion
 {
     /// <summary>The latest version that this build speaks; it speaks all earlier ones too.</summary>
-    public static int Latest => 7;
+    public static int Latest => 8;
 }
 
 /// <summary>

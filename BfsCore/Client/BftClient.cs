@@ -104,6 +104,13 @@ public sealed partial class BftClient
     /// <summary>A replica was replaced: the host keeps that, for the next start.</summary>
     public Action<MemberChange>? MembersChanged { get; set; }
 
+    /// <summary>
+    /// Called when a reply reveals that a power failure of the replicas undid operations that had completed since the
+    /// last durable one. The call precedes <see cref="IClientHandler.Completed"/> of every durable operation that was
+    /// started after a lost one had completed. Needs replicas that use version 8.
+    /// </summary>
+    public Action? OperationsLost { get; set; }
+
     /// <summary>What replicas promised to tell this client of changes.</summary>
     public ClientLease Lease { get; }
 

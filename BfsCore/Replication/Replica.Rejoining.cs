@@ -47,6 +47,12 @@ public sealed partial class Replica
     public bool IsSilent => _outbox.IsSilent;
 
     /// <summary>
+    /// It started without a vote log, as after a lost disk, and has not voted since. Unless all replicas are blank, it
+    /// never counts towards a cold restart without <see cref="VoteAnyway"/>.
+    /// </summary>
+    internal bool IsBlank { get; private set; }
+
+    /// <summary>
     /// Votes may be forgotten: to be called before <see cref="RestoreLog"/> or <see cref="RestartLog"/>.
     /// </summary>
     public void RejoinSilently() => _outbox.FallSilent(default);
