@@ -12,7 +12,7 @@ public sealed class ReplicaNode : SimNode, IDisposable
 {
     private const int LongestSaveMicros = 300_000;
 
-    private ClusterConfig _config;
+    private readonly ClusterConfig _config;
     private readonly SimRandom _random;
     private readonly VirtualNetwork _network;
     private readonly Func<IKeyExchange> _newKeys;
@@ -27,7 +27,6 @@ public sealed class ReplicaNode : SimNode, IDisposable
     private bool _readsOldLog;
     private NodePort _port = null!;
 
-    /// <param name="savesPerMille">How many of its stable checkpoints the replica saves as an image.</param>
     public ReplicaNode(int address, ClusterConfig config, EventQueue events, SimRandom random, SimOptions options,
         VirtualNetwork network, Func<IKeyExchange> keys, Func<IService> service, IReplicaObserver observer)
         : base(address, events, random, options.ClockSkewMillis)
@@ -35,6 +34,7 @@ public sealed class ReplicaNode : SimNode, IDisposable
         (_config, _random, _network, _newKeys, _service, _observer) = (config, random.Fork(), network, keys, service,
             observer);
         _keys = keys();
+        Disk = new SimDisk(new SimRandom((ulong)address + (ulong)options.Operations));
         (_events, _slowestDiskMicros) = (events, options.SlowestDiskMicros);
         (_savesPerMille, _diskFills) = (options.ImageSavesPerMille, options.DisksFill);
         _logsOutliveImages = options.LogsOutliveImages;
@@ -49,11 +49,38 @@ public sealed class ReplicaNode : SimNode, IDisposable
 
     public PagedState State { get; private set; } = null!;
 
-    public SimDisk Disk { get; private set; } = new();
+    public SimDisk Disk { get; private set; }
+
+    /// <summary>The protocol version that it speaks from its next start on.</summary>
+    public int Speaks { get; set; } = ProtocolVersion.Latest;
+
+    public long? SpaceBytes { get; set; }
+
+    private IReadOnlyList<MemberChange> _installed = [];
+
+    public void LoseDisk()
+    {
+        Disk.Lose(keepMembers: false);
+        foreach (MemberChange change in _installed)
+        {
+            Disk.KeepMember(change);
+        }
+    }
+
+    /// <summary>A clean stop.</summary>
+    public void Stop()
+    {
+        Crash();
+        Disk.Votes.SyncAll();
+        Disk.IsClean = true;
+    }
 
     /// <summary>Another process with the same identity, in which nothing has happened yet.</summary>
     public ReplicaNode Twin(EventQueue events, SimOptions options) =>
-        new(Address, _config, events, _random.Fork(), options, _network, () => _keys, _service, _observer);
+        new(Address, _config, events, _random.Fork(), options, _network, () => _keys, _service, _observer)
+        {
+            Speaks = Speaks,
+        };
 
     /// <summary>Views that this replica left, in all its lives.</summary>
     public long ViewChanges => _earlierViewChanges + Replica.Counters.ViewChanges;
@@ -75,7 +102,7 @@ public sealed class ReplicaNode : SimNode, IDisposable
 
     /// <summary>Starts again with what its files hold, after <see cref="SimNode.Crash"/>.</summary>
     /// <param name="recover">Its monitor starts it, to recover (§4.3.2).</param>
-    public void Restart(bool recover = false)
+    public void Restart(bool recover = false, bool votesAnyway = false)
     {
         SimulationException.Require(Crashed, "a replica was started twice");
         _earlierViewChanges += Replica.Counters.ViewChanges;
@@ -107,6 +134,11 @@ public sealed class ReplicaNode : SimNode, IDisposable
             }
             Replica.BeginRecovery();
         }
+        if (votesAnyway)
+        {
+            Replica.VoteAnyway();
+        }
+        Disk.IsClean = false;
         Disk.Votes.SyncAll();
         string? problem = Replica.RestoreLog();
         _readsOldLog = false;
@@ -124,14 +156,10 @@ public sealed class ReplicaNode : SimNode, IDisposable
     /// </summary>
     public void MoveTo(ClusterConfig members, ReadOnlyMemory<byte> publicKey)
     {
-        _config = members;
         _keys = _newKeys();
-        foreach (MemberChange change in members.Changes)
-        {
-            _keys.Replace(change.Principal, change.PublicKey);
-        }
         _keys.Replace(Address, publicKey);
-        Disk = new SimDisk { VotesMayLackTheirEnd = true };
+        _installed = members.Changes;
+        LoseDisk();
         Restart();
     }
 
@@ -151,7 +179,7 @@ public sealed class ReplicaNode : SimNode, IDisposable
         if (_tellsVersion)
         {
             // Hosts do every second, but nothing takes so long here, and there may be chores.
-            Guard(() => Replica.TellSpace(_config.ServiceStateBytes));
+            Guard(() => Replica.TellSpace(Disk.IsFull ? 0 : SpaceBytes ?? _config.ServiceStateBytes));
         }
         CheckInvariants();
     }
@@ -187,12 +215,27 @@ public sealed class ReplicaNode : SimNode, IDisposable
     {
         _port = new NodePort(_network, this, _config.N);
         State = Disk.Load(Replica.StateBytes(_config), ReplyTable.SizeFor(_config));
-        Replica = new Replica(new ReplicaId(Address), _config, State, _service(), _port, _random.Fork(), _keys,
-            Disk.Counters, Disk.Votes, _observer)
+        ClusterConfig members = Disk.Members.Count > 0 ? _config.After(Disk.Members) : _config;
+        LoadKeys(members);
+        Replica = new Replica(new ReplicaId(Address), members, State, _service(), _port, _random.Fork(), _keys,
+            Disk.Counters, Disk.Votes, _observer, Speaks)
         {
+            MembersChanged = Disk.KeepMember,
             CheckpointBecameStable = OnStable,
         };
         Disk.Votes.SyncWanted = _slowestDiskMicros == 0 ? null : Sync;
+    }
+
+    /// <summary>A process knows the keys that its files name. Its own stays, with its counter.</summary>
+    private void LoadKeys(ClusterConfig members)
+    {
+        byte[] founding = new byte[BfsCore.Crypto.PublicKeys.PointBytes];
+        foreach (int principal in _config.Replicas.Select(r => r.Id.Value)
+            .Concat(_config.Clients.Select(c => c.Id.Value)).Where(p => p != Address))
+        {
+            _keys.Replace(principal,
+                members.Changes.LastOrDefault(c => c.Principal == principal && !c.Revokes)?.PublicKey ?? founding);
+        }
     }
 
     /// <summary>
@@ -233,12 +276,12 @@ public sealed class ReplicaNode : SimNode, IDisposable
         {
             SaveFetched();
         }
-        else if (_diskFills && Address == 0 && Replica.HasLeastSpace)
+        else if ((Disk.IsFull || (_diskFills && Address == 0)) && Replica.HasLeastSpace)
         {
             // No more than one at a time, of four, may have nothing to start from.
             Replica.GoOnWithoutImage();
         }
-        else if (wanted)
+        else if (wanted && !Disk.IsFull)
         {
             long number = stable.Value / _config.CheckpointPeriod;
             BeginSave(stable, beginsLog: !_logsOutliveImages || number % 3 == 0);

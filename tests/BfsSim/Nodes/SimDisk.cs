@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Network;
 
@@ -8,8 +9,84 @@ namespace BfsSim.Nodes;
 /// What a replica's files hold: the image of a stable checkpoint, the vote log since, the counters of keys. It outlives
 /// the process, whose memory does not.
 /// </summary>
-public sealed class SimDisk
+public sealed class SimDisk(SimRandom? chance = null)
 {
+    private readonly List<MemberChange> _members = [];
+    private (MemoryVoteLog? Log, long Version) _read;
+    private readonly Dictionary<SeqNum, Digest> _durable = [];
+
+    public IReadOnlyList<MemberChange> Members => _members;
+
+    public bool IsFull { get; set; }
+
+    public bool Lies { get; set; }
+
+    public bool Holds(SeqNum seq, Digest batch) => seq <= SavedCheckpoint || Votes.OnDisk.Any(bytes =>
+        VoteRecord.TryParse(bytes, out VoteRecord record) && record.Seq == seq && record.Digest == batch);
+
+    public bool IsClean { get; set; }
+
+    public SeqNum DurableCheckpoint => SavedCheckpoint;
+
+    public SeqNum DurableThrough
+    {
+        get
+        {
+            SeqNum through = SavedCheckpoint;
+            while (DurableBatch(through.Next) is not null)
+            {
+                through = through.Next;
+            }
+            return through;
+        }
+    }
+
+    public Digest? DurableBatch(SeqNum seq)
+    {
+        if (_read != (Votes, Votes.DiskVersion))
+        {
+            _read = (Votes, Votes.DiskVersion);
+            _durable.Clear();
+            foreach (byte[] bytes in Votes.OnDisk)
+            {
+                if (VoteRecord.TryParse(bytes, out VoteRecord record)
+                    && record.Kind is VoteRecordKind.Committed or VoteRecordKind.Kept)
+                {
+                    _durable[record.Seq] = record.Digest;
+                }
+            }
+        }
+        return _durable.TryGetValue(seq, out Digest digest) ? digest : null;
+    }
+
+    public void KeepMember(MemberChange change)
+    {
+        if (!_members.Exists(c => c.Number == change.Number))
+        {
+            _members.Add(change);
+        }
+    }
+
+    public void FailPower(PowerLoss loss)
+    {
+        if (loss == PowerLoss.Lying)
+        {
+            IsClean = false;
+            Votes.Unsync(chance!.Below(200));
+        }
+        FailPower(loss == PowerLoss.None ? 0 : loss == PowerLoss.Some ? chance!.Below(60) : Votes.Count);
+    }
+
+    public void Lose(bool keepMembers = true)
+    {
+        LoseAll();
+        (Counters, VotesLost, VotesMayLackTheirEnd) = (new SimStableStore(), false, true);
+        if (!keepMembers)
+        {
+            _members.Clear();
+        }
+    }
+
     private readonly SortedDictionary<long, byte[]> _pages = [];
 
     /// <summary>What pages hold that are not what was saved; null: they cannot be read.</summary>
@@ -25,7 +102,7 @@ public sealed class SimDisk
 
     public MemoryVoteLog Votes { get; private set; } = new();
 
-    public SimStableStore Counters { get; } = new();
+    public SimStableStore Counters { get; private set; } = new();
 
     /// <summary>There is no vote log, though there once was.</summary>
     public bool VotesLost { get; set; }
@@ -124,9 +201,14 @@ public sealed class SimDisk
     /// <summary>The last records of the vote log had not reached the disk.</summary>
     public void FailPower(int lostRecords)
     {
+        if (Lies)
+        {
+            IsClean = false;
+            Votes.Unsync(chance!.Below(200));
+        }
         Votes.LoseEnd(lostRecords);
         LacksVotes = lostRecords > 0;
-        VotesMayLackTheirEnd = true;
+        VotesMayLackTheirEnd |= !IsClean;
     }
 
     /// <summary>Sectors go bad: some pages of the image are wrong, or cannot be read.</summary>
@@ -166,6 +248,7 @@ public sealed class SimDisk
         }
         SavedCheckpoint = other.SavedCheckpoint;
         Votes = other.Votes.Copy();
+        other._members.ForEach(KeepMember);
     }
 
     /// <summary>Everything is gone but the counters, which are kept with the key.</summary>

@@ -1,0 +1,17 @@
+namespace BfsSim.Nodes;
+
+/// <summary>What a disk loses when the power fails.</summary>
+public enum PowerLoss
+{
+    /// <summary>By luck, everything that was written is there.</summary>
+    None,
+
+    /// <summary>Any subset of what was not synced.</summary>
+    Some,
+
+    /// <summary>Everything that was not synced.</summary>
+    All,
+
+    /// <summary>The disk goes back to an earlier moment, although it has confirmed later syncs.</summary>
+    Lying,
+}
