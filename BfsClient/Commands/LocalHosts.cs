@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
+using BfsCore.Hosting.Net;
 
 namespace BfsClient.Commands;
 
@@ -14,18 +15,10 @@ internal static class LocalHosts
         {
             return true;
         }
-        try
-        {
-            IPAddress[] addresses = IPAddress.TryParse(host, out IPAddress? address)
-                ? [address] : Dns.GetHostAddresses(host);
-            return Array.Exists(addresses, a => IPAddress.IsLoopback(a) || a.Equals(IPAddress.Any)
+        return Array.Exists(HostName.Of(host).FindAsync().GetAwaiter().GetResult(),
+            a => IPAddress.IsLoopback(a) || a.Equals(IPAddress.Any)
                 || Array.Exists(NetworkInterface.GetAllNetworkInterfaces(),
                     i => i.GetIPProperties().UnicastAddresses.Any(u => u.Address.Equals(a))));
-        }
-        catch (SocketException)
-        {
-            return false;
-        }
     }
 
     /// <summary>Where no other machine reaches it.</summary>

@@ -69,9 +69,7 @@ public static class MonitorClient
     {
         try
         {
-            IPAddress[] addresses = IPAddress.TryParse(replica.Host, out IPAddress? address)
-                ? [address]
-                : await Dns.GetHostAddressesAsync(replica.Host).ConfigureAwait(false);
+            IPAddress[] addresses = await HostName.Of(replica.Host).FindAsync().ConfigureAwait(false);
             return addresses.Length == 0
                 ? default
                 : await ExchangeAsync(new IPEndPoint(addresses[0], replica.Port), queryBytes, timeout, write, read)

@@ -12,10 +12,24 @@ public readonly record struct LinkReport(long Sent, long SentAgain, long RoundTr
     public long LeastRoundTripMicros { get; init; }
 }
 
+/// <summary>What became of a sealed packet.</summary>
+internal enum Opened
+{
+    /// <summary>Forged, changed or replayed.</summary>
+    Refused,
+
+    /// <summary>
+    /// Under a key older than one that the peer has used: delayed, or from an intruder who has been driven out. It has
+    /// no effect on the channel.
+    /// </summary>
+    UnderFormerKey,
+
+    Current,
+}
+
 /// <summary>
-/// Sealed packets between this process and one other. Messages arrive once or not at all, perhaps in another order:
-/// what gets lost is sent again until the peer is silent for long. The protocol above expects no more than before, it
-/// only meets less loss.
+/// Sealed packets between this process and one other. What gets lost is sent again until the peer is silent for long.
+/// Messages may arrive in another order, and seldom twice: the protocol above expects no more, it only meets less loss.
 /// </summary>
 /// <param name="spare">Packets to use again, of all channels.</param>
 /// <param name="readable">Whether others can read what is sent.</param>
@@ -44,9 +58,16 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
     private readonly OutgoingPackets _waiting = new(spare);
     private readonly PacketBody?[] _underWay = new PacketBody?[MostUnderWay];
     private readonly Pace _pace = new(OutgoingPackets.PacketBytes);
-    private readonly ReceivedNumbers _received = new();
     private readonly List<PacketKey> _opening = [];
     private readonly Reassembler _reassembler = new(UnfinishedMessages);
+    private ReplayWindows _windows = new();
+    private ReplayWindows _formerWindows = new();
+
+    /// <summary>The window of the peer's last packet: receipts are about this one.</summary>
+    private ReceivedNumbers _received = new(life: 0);
+
+    /// <summary>The place in <see cref="_opening"/> of the newest key that the peer has used, or -1.</summary>
+    private int _usedKey = -1;
     private PacketNumber _next = PacketNumber.First();
     private PacketKey? _sealing;
 
@@ -104,6 +125,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
             {
                 _opening[0].Dispose();
                 _opening.RemoveAt(0);
+                _usedKey = Math.Max(_usedKey - 1, -1);
             }
         }
         if (chosenHere)
@@ -141,31 +163,30 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         _waiting.Add(message);
     }
 
-    /// <summary>
-    /// Opens a packet; the contents are messages as in a <see cref="Bundle"/>, or a fragment. False for what is
-    /// forged, changed, or comes a second time.
-    /// </summary>
+    /// <summary>Opens a packet; the contents are messages as in a <see cref="Bundle"/>, or a fragment.</summary>
     /// <param name="room">Where the contents go.</param>
-    public bool TryOpen(ReadOnlySpan<byte> packet, Span<byte> room, long nowMicros, out ReadOnlySpan<byte> contents)
+    public Opened Open(ReadOnlySpan<byte> packet, Span<byte> room, long nowMicros, out ReadOnlySpan<byte> contents)
     {
-        contents = default;
+        contents = room = room[..(packet.Length - SealedPacket.OverheadBytes)];
         uint id = SealedPacket.Key(packet);
         PacketNumber number = SealedPacket.Number(packet);
-        if (FindKey(id) is not { } key || !_received.IsNew(number) || !key.Knows(packet))
+        int key = FindKey(id);
+        if (key < 0 || (key <= _usedKey && !(key < _usedKey ? _formerWindows : _windows).IsNew(number))
+            || !_opening[key].Knows(packet) || !_opening[key].TryOpen(packet, room)
+            || !PacketReceipt.TryTake(ref contents, out PacketReceipt receipt))
         {
-            return false;
+            return Opened.Refused;
         }
-        room = room[..(packet.Length - SealedPacket.OverheadBytes)];
-        if (!key.TryOpen(packet, room))
+        if (key < _usedKey)
         {
-            return false;
+            _formerWindows.Add(number);
+            return Opened.UnderFormerKey;
         }
-        contents = room;
-        if (!PacketReceipt.TryTake(ref contents, out PacketReceipt receipt))
+        if (key > _usedKey)
         {
-            return false;
+            (_usedKey, _formerWindows, _windows) = (key, _windows, _windows.ForNextKey(number));
         }
-        _received.Add(number);
+        _received = _windows.Add(number);
         (Speaks, Silent, _heardMicros) = (true, false, nowMicros);
         if (_received.Latest == number.Value)
         {
@@ -189,19 +210,19 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         {
             OnReceipt(receipt, nowMicros);
         }
-        return true;
+        return Opened.Current;
     }
 
-    private PacketKey? FindKey(uint id)
+    private int FindKey(uint id)
     {
-        foreach (PacketKey key in _opening)
+        for (int i = 0; i < _opening.Count; i++)
         {
-            if (key.Id == id)
+            if (_opening[i].Id == id)
             {
-                return key;
+                return i;
             }
         }
-        return null;
+        return -1;
     }
 
     /// <summary>A fragment of a large message; returns the message if it is whole now.</summary>

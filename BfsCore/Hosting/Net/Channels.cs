@@ -71,22 +71,24 @@ internal sealed class Channels : IDisposable
         (peer.Asks, peer.AskMicros) = (0, WaitSet.ClockMicros);
     }
 
-    /// <summary>Replicas may be out of reach in tests.</summary>
-    public void Reach(int replica, SocketAddress? address)
+    /// <summary>A replica has another address, or none.</summary>
+    public void Reach(int replica, SocketAddress? address, SourceAddress source)
     {
         if (_peers[replica] is { } peer)
         {
-            peer.Channel.Address = address;
+            (peer.Channel.Address, peer.Channel.Source, peer.CameFrom) = (address, source, source);
+            (peer.Asks, peer.AskMicros) = (0, WaitSet.ClockMicros);
         }
     }
 
-    /// <summary>Another machine has taken a replica's place, and its messages come from there.</summary>
-    public void Meet(int replica, SourceAddress source)
+    /// <summary>
+    /// A replica was replaced: its keys and all that waits for it are dropped, so the old machine neither reads nor
+    /// disturbs the channel to its successor.
+    /// </summary>
+    public void Close(int replica)
     {
-        if (_peers[replica] is { } peer)
-        {
-            (peer.Channel.Source, peer.CameFrom, peer.IsOld) = (source, source, false);
-        }
+        _peers[replica]?.Channel.Dispose();
+        _peers[replica] = null;
     }
 
     /// <summary>After <see cref="Bind"/>; as <see cref="INetwork.UseSecret"/>.</summary>
@@ -145,18 +147,19 @@ internal sealed class Channels : IDisposable
     public void Receive(ReadOnlySpan<byte> packet, SourceAddress source, AddressBook addresses, IMessageHandler handler)
     {
         int place = PlaceOf(SealedPacket.Sender(packet));
-        if (place < 0 || _peers[place] is not { } peer
-            || !peer.Channel.TryOpen(packet, _contents, WaitSet.ClockMicros, out ReadOnlySpan<byte> contents))
+        if (place < 0 || _peers[place] is not { } peer)
         {
             return;
         }
-        (peer.IsOld, peer.Asks) = (false, 0);
-        if (peer.CameFrom != source && peer.Channel.Address is not null)
+        Opened opened = peer.Channel.Open(packet, _contents, WaitSet.ClockMicros, out ReadOnlySpan<byte> contents);
+        if (opened == Opened.Current)
         {
-            // It has moved to another network.
-            (peer.CameFrom, peer.Channel.Address) = (source, addresses.Decode(source));
-            // The engine knows replicas by the addresses of the cluster file, and answers clients where they are.
-            peer.Channel.Source = IsClient(peer.Channel.Peer) ? source : peer.Channel.Source;
+            OnHeard(peer, source, addresses);
+        }
+        else if (opened == Opened.Refused || Fragment.Is(contents))
+        {
+            // A fragment under a former key could spoil a message of the peer. It is not acknowledged, and comes again.
+            return;
         }
         if (Fragment.Is(contents))
         {
@@ -170,6 +173,18 @@ internal sealed class Channels : IDisposable
         while (Bundle.TryTake(ref contents, out ReadOnlySpan<byte> message))
         {
             handler.Receive(message, peer.Channel.Source);
+        }
+    }
+
+    private static void OnHeard(Peer peer, SourceAddress source, AddressBook addresses)
+    {
+        (peer.IsOld, peer.Asks) = (false, 0);
+        if (peer.CameFrom != source && peer.Channel.Address is not null)
+        {
+            // It has moved to another network.
+            (peer.CameFrom, peer.Channel.Address) = (source, addresses.Decode(source));
+            // The engine knows replicas by the addresses of the cluster file, and answers clients where they are.
+            peer.Channel.Source = IsClient(peer.Channel.Peer) ? source : peer.Channel.Source;
         }
     }
 

@@ -12,6 +12,8 @@ internal sealed class LinkFaults(SourceAddress[] replicas, ulong from, ulong to)
     /// <summary>Whether what goes there is dropped.</summary>
     public bool DropsTo(SourceAddress address) => Contains(to, address);
 
+    public bool IsCutTo(int replica) => (to >> replica & 1) != 0;
+
     private bool Contains(ulong set, SourceAddress address)
     {
         int index = Array.IndexOf(replicas, address);

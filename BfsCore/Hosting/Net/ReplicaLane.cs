@@ -40,15 +40,9 @@ internal static unsafe class ReplicaLane
             first.Socket.SetRawSocketOption(SolSocket, SoReusePort, BitConverter.GetBytes(1));
             second = new UdpSocket(first.LocalEndPoint, s =>
                 s.SetRawSocketOption(SolSocket, SoReusePort, BitConverter.GetBytes(1)));
-            Filter[] program = Program([.. others]);
-            fixed (Filter* instructions = program)
+            if (TryRoute(second, others))
             {
-                var attached = new FilterProgram { Length = (ushort)program.Length, Instructions = instructions };
-                if (LibC.SetSocketOption(second.Descriptor, SolSocket, SoAttachReusePortCbpf, &attached,
-                    (uint)sizeof(FilterProgram)) == 0)
-                {
-                    return second;
-                }
+                return second;
             }
         }
         catch (SocketException)
@@ -57,6 +51,18 @@ internal static unsafe class ReplicaLane
         }
         second?.Dispose();
         return null;
+    }
+
+    /// <summary>Sets the addresses whose datagrams go to the lane.</summary>
+    public static bool TryRoute(UdpSocket lane, IEnumerable<IPEndPoint> others)
+    {
+        Filter[] program = Program([.. others]);
+        fixed (Filter* instructions = program)
+        {
+            var attached = new FilterProgram { Length = (ushort)program.Length, Instructions = instructions };
+            return LibC.SetSocketOption(lane.Descriptor, SolSocket, SoAttachReusePortCbpf, &attached,
+                (uint)sizeof(FilterProgram)) == 0;
+        }
     }
 
     /// <summary>

@@ -19,28 +19,34 @@ public sealed partial class UdpTransport
     /// <summary>One of <see cref="Links"/>.</summary>
     public LinkReport LinkTo(ReplicaId replica) => _channels?.ReportOf(replica.Value) ?? default;
 
-    /// <summary>Replicas that have another address, which is being looked up.</summary>
-    private readonly List<int> _moving = [];
+    private IEnumerable<IPEndPoint> OtherEndPoints =>
+        Enumerable.Range(0, _config.N).Where(i => i != _self).Select(i => _endPoints[i]).OfType<IPEndPoint>();
 
-    private void LookAgain(int replica)
+    /// <summary>A replica whose name does not resolve, or whose link is cut, gets no address and no outbox.</summary>
+    private void UpdateAddress(int replica)
     {
-        if (_replicas[replica] is not null && _endPoints.LookAgain(replica) is { } moved)
+        SocketAddress? address = _endPoints[replica]?.Serialize();
+        _replicaSources[replica] = address is null ? default : Source(address);
+        _replicas[replica] = address = replica == _self || _faults?.IsCutTo(replica) == true ? null : address;
+        _toReplica[replica] = address is null ? null : new Outbox { To = address };
+        _channels?.Reach(replica, address, _replicaSources[replica]);
+    }
+
+    private void OnNewAddress(int replica)
+    {
+        UpdateAddress(replica);
+        if (_fromReplicas is not null && !OperatingSystem.IsWindows())
         {
-            SocketAddress address = moved.Serialize();
-            _replicas[replica] = _toReplica[replica]!.To = address;
-            _channels?.Reach(replica, address);
-            if (_moving.Contains(replica))
-            {
-                _replicaSources[replica] = Source(address);
-                _channels?.Meet(replica, _replicaSources[replica]);
-            }
+            // If this fails, the replica's datagrams arrive with everybody else's.
+            _ = ReplicaLane.TryRoute(_fromReplicas, OtherEndPoints);
         }
     }
 
     public void Move(ReplicaId replica, string host, int port)
     {
-        _endPoints.Move(new ReplicaInfo(replica, host, port, default));
-        _moving.Add(replica.Value);
+        _channels?.Close(replica.Value);
+        _endPoints.Move(replica.Value, host, port);
+        OnNewAddress(replica.Value);
     }
 
     public void UseSecret(int self, int peer, bool chosenHere, ulong counter, ReadOnlySpan<byte> secret)
@@ -68,19 +74,6 @@ public sealed partial class UdpTransport
 
     void ILoopClient.Tick(Instant now) => _loopClockMicros = now.MonotonicMicros - WaitSet.ClockMicros;
 
-    private void FollowMoves()
-    {
-        for (int i = _moving.Count - 1; i >= 0; i--)
-        {
-            if (_endPoints.IsLookedUp(_moving[i]))
-            {
-                // Once: the new machine may have the address of the one before.
-                LookAgain(_moving[i]);
-                _moving.RemoveAt(i);
-            }
-        }
-    }
-
     long ILoopClient.NextDeadlineMicros =>
         _channels?.NextDeadlineMicros is { } next and < long.MaxValue ? next + _loopClockMicros : long.MaxValue;
 
@@ -98,10 +91,7 @@ public sealed partial class UdpTransport
         _faults = from == 0 && to == 0 ? null : new LinkFaults(_replicaSources, from, to);
         for (int i = 0; i < _replicas.Length; i++)
         {
-            // Nothing goes to a replica without an address: sending needs no further check.
-            _replicas[i] = i == _self || (to >> i & 1) != 0 ? null : _addresses.Decode(_replicaSources[i]);
-            _toReplica[i] = _replicas[i] is { } address ? _toReplica[i] ?? new Outbox { To = address } : null;
-            _channels?.Reach(i, _replicas[i]);
+            UpdateAddress(i);
         }
     }
 }

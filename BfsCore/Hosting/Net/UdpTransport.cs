@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Sockets;
+using System.Numerics;
 
 namespace BfsCore.Hosting.Net;
 
@@ -51,7 +52,6 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     private readonly Channels? _channels;
     private readonly ReplicaEndPoints _endPoints;
     private readonly SourceAddress[] _replicaSources;
-    private readonly SourceAddress _ownSource;
     private readonly int _self;
     private LinkFaults? _faults;
     private uint _messageNumber;
@@ -61,7 +61,6 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
         bool betweenMachines)
     {
         _endPoints = endPoints;
-        IPEndPoint[] replicas = endPoints.All;
         (_config, _self) = (config, self);
         try
         {
@@ -79,29 +78,23 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
         }
         _replicas = new SocketAddress?[config.N];
         _toReplica = new Outbox?[config.N];
+        _toClient = new Outbox?[config.Clients.Count];
+        _replicaSources = new SourceAddress[config.N];
         for (int i = 0; i < config.N; i++)
         {
-            if (i != self)
-            {
-                _replicas[i] = replicas[i].Serialize();
-                _toReplica[i] = new Outbox { To = _replicas[i] };
-            }
+            UpdateAddress(i);
         }
-        _toClient = new Outbox?[config.Clients.Count];
-        _replicaSources = [.. replicas.Select(r => Source(r.Serialize()))];
-        if (self >= 0)
+        if (self >= 0 && config.N > 1 && !OperatingSystem.IsWindows())
         {
-            _ownSource = _replicaSources[self];
-            _fromReplicas = config.N > 1 && !OperatingSystem.IsWindows()
-                ? ReplicaLane.TryOpen(_socket, replicas.Where((_, i) => i != self)) : null;
+            _fromReplicas = ReplicaLane.TryOpen(_socket, OtherEndPoints);
         }
         bool multicastsInPlain = config.Encryption == Encryption.Never && config.MulticastGroup is not null;
         if (config.Mode != ClusterMode.NoRep && (config.Encryption == Encryption.Always
-            || ((betweenMachines || !endPoints.OnOneMachine) && !multicastsInPlain)))
+            || ((betweenMachines || !endPoints.OnOneMachine || endPoints.HasSeveralNames) && !multicastsInPlain)))
         {
             _channels = new Channels(config, _socket, _socket.ReceiveBufferBytes / BufferBytesOfPacket)
             {
-                NotHeard = LookAgain,
+                NotHeard = endPoints.LookAgain,
             };
         }
         else if (self >= 0 && config.MulticastGroup is { } group && local.AddressFamily == AddressFamily.InterNetwork)
@@ -113,7 +106,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     private SourceAddress Source(SocketAddress address) => _addresses.Encode(address.Buffer.Span[..address.Size]);
 
     /// <summary>The transport of a replica, bound to its address in the cluster file.</summary>
-    /// <exception cref="TransportException">A host name is unknown or the port is in use.</exception>
+    /// <exception cref="TransportException">No host name resolves, or the port is in use.</exception>
     public static UdpTransport ForReplica(ClusterConfig config, ReplicaId self) =>
         ForReplica(config, self, betweenMachines: false);
 
@@ -125,7 +118,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     }
 
     /// <summary>The transport of a client, bound to any free port.</summary>
-    /// <exception cref="TransportException">A host name is unknown.</exception>
+    /// <exception cref="TransportException">No host name resolves.</exception>
     public static UdpTransport ForClient(ClusterConfig config)
     {
         var endPoints = new ReplicaEndPoints(config);
@@ -159,7 +152,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
 
     public IPEndPoint LocalEndPoint => _socket.LocalEndPoint;
 
-    /// <summary>Where messages of another replica come from; zero for this one itself.</summary>
+    /// <summary>Where messages of another replica come from; zero for this one, and while unknown.</summary>
     public SourceAddress AddressOf(ReplicaId replica) =>
         replica.Value == _self ? default : _replicaSources[replica.Value];
 
@@ -215,7 +208,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
                 {
                     OnProbe(datagram, source, byMulticast: socket == _multicast.Receiving);
                 }
-                else if (source != _ownSource || _multicast is null)
+                else if (_multicast is null || source != _replicaSources[_self])
                 {
                     // What this replica multicast itself comes back to it.
                     Unpack(datagram, source, handler, socket == _socket ? _reassembler : _replicaReassembler);
@@ -249,9 +242,9 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     {
         int from = Array.IndexOf(_replicaSources, source);
         ReadOnlySpan<byte> answer = _multicast!.Handle(datagram, from, byMulticast, Environment.TickCount64);
-        if (answer.Length > 0)
+        if (answer.Length > 0 && _replicas[from] is { } address)
         {
-            _socket.Queue(_replicas[from]!, default, answer);
+            _socket.Queue(address, default, answer);
         }
     }
 
@@ -279,9 +272,9 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     /// <summary>Sends what has been gathered.</summary>
     public void Flush()
     {
-        if (_moving.Count > 0)
+        for (ulong changed = _endPoints.Poll(); changed != 0; changed &= changed - 1)
         {
-            FollowMoves();
+            OnNewAddress(BitOperations.TrailingZeroCount(changed));
         }
         SendWaiting();
         _channels?.Flush();
