@@ -187,15 +187,28 @@ internal static class ClusterCommands
         {
             Description = "Stay, and start again what dies; Ctrl-C stops the replicas"
         };
+        Option<bool> vote = new("--vote")
+        {
+            Description = "Let replicas that lost votes or their state vote again, and continue from the most advanced "
+                + "state among all that run (docs/operating.md)"
+        };
         Option<bool> forMount = new("--for-mount") { Hidden = true };
         var command =
             new Command("start", "Start this machine's replicas in the background, and wait until they answer.")
         {
-            cluster, keepGoing, foreground, forMount,
+            cluster, keepGoing, foreground, vote, forMount,
         }.WithExamples("""
             bfs cluster start
             bfs cluster start --cluster /srv/bfs
             """);
+        command.Validators.Add(result =>
+        {
+            // A service would repeat it at every boot.
+            if (result.GetValue(vote) && result.GetValue(foreground))
+            {
+                result.AddError("--vote and --foreground cannot be combined");
+            }
+        });
         command.SetAction(parsed =>
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
@@ -206,7 +219,8 @@ internal static class ClusterCommands
                     $"no host in {directory.ClusterFile} is this machine: there is nothing to start here");
             }
             return parsed.GetValue(foreground) ? Keep(directory, processes)
-                : Start(directory, processes, parsed.GetValue(keepGoing), parsed.GetValue(forMount));
+                : Start(directory, processes, parsed.GetValue(keepGoing), parsed.GetValue(forMount),
+                    parsed.GetValue(vote));
         });
         return command;
     }
@@ -217,18 +231,24 @@ internal static class ClusterCommands
         new ReplicaKeeper(directory, processes).Run(() =>
         {
             Cli.Say($"the replicas of {directory.Path} run; Ctrl-C stops them");
+            processes.ReportBlank(Console.Error.WriteLine);
             Systemd.NotifyReady();
         });
         return 0;
     }
 
-    private static int Start(ClusterDirectory directory, ReplicaProcesses processes, bool keepGoing, bool forMount)
+    private static int Start(ClusterDirectory directory, ReplicaProcesses processes, bool keepGoing, bool forMount,
+        bool vote)
     {
         int running = Running();
+        if (vote && running > 0)
+        {
+            throw new CommandException("--vote takes effect when a replica starts; first: bfs cluster stop");
+        }
         IReadOnlyList<ReplicaId> started = running == processes.Local.Count
             ? [] : Progress.While($"starting {processes.Local.Count - running} replicas",
             () => processes.Start(processes.Local.Where(id => processes.PidOf(id) is null), keepGoing || forMount,
-                Console.Error.WriteLine));
+                Console.Error.WriteLine, vote));
         if (started.Count == 0)
         {
             // Perhaps by somebody else meanwhile.
@@ -240,6 +260,10 @@ internal static class ClusterCommands
             StartedForMount.Note(directory, forMount);
         }
         Cli.Say($"started {Names(started)}; stop with: bfs cluster stop --cluster {directory.Path}");
+        if (!vote)
+        {
+            processes.ReportBlank(Console.Error.WriteLine);
+        }
         return 0;
 
         int Running() => processes.Local.Count(id => processes.PidOf(id) is not null);

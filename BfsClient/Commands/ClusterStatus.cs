@@ -28,6 +28,13 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
     /// <summary>What each replica runs; null of one that did not say, as those of earlier versions.</summary>
     public IReadOnlyList<BuildReport?> Builds { get; init; } = new BuildReport?[config.N];
 
+    public ClockSkew Clocks { get; init; } = new(config, new ClockReport?[config.N]);
+
+    /// <summary>What needs attention even if every replica takes part, a sentence each.</summary>
+    public IEnumerable<string> Warnings => Monitors.Where(monitor => monitor.Value.Refusal is not null)
+        .Select(monitor => $"replica {monitor.Key} is not being recovered: {monitor.Value.Refusal}")
+        .Concat(Clocks.Warnings());
+
     /// <summary>
     /// The version of the protocol that the replicas use, as f+1 of them say; null if fewer say anything.
     /// </summary>
@@ -39,7 +46,8 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
 
     /// <summary>0: all is well; 1: the drive works, though not everything is as it should be; 2: it does not.</summary>
     public int Health => !HasQuorum ? DoesNotWork
-        : !ViewChanging && !Alarms.Any() && answers.All(a => a is { } known && TakesPart(known)) ? 0 : 1;
+        : !ViewChanging && !Alarms.Any() && !Warnings.Any() && answers.All(a => a is { } known && TakesPart(known))
+            ? 0 : 1;
 
     /// <summary>
     /// Replicas whose recovery takes longer than it should, as they themselves or their monitors say, or more others
@@ -57,7 +65,10 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
     public int Reachable => answers.Count(a => a is not null);
 
     /// <summary>Those that answer and vote for nothing, as they may have forgotten votes.</summary>
-    public int Silent => answers.Count(a => a is { Activity: ReplicaActivity.Silent });
+    public int Silent => answers.Count(a => a is { Activity: ReplicaActivity.Silent } or { IsBlank: true });
+
+    /// <summary>Those of them that started without their vote log.</summary>
+    public IReadOnlyList<int> Blank => [.. Enumerable.Range(0, config.N).Where(i => answers[i] is { IsBlank: true })];
 
     /// <summary>Enough answer, and vote, for the drive to work.</summary>
     public bool HasQuorum => Reachable - Silent >= config.Quorum;
@@ -105,6 +116,7 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
             _ when OtherReplicas.IsRecovering(answer) => $"recovering: {Phase(answer.Recovery.Phase)}",
             ReplicaActivity.Fetching => $"fetching checkpoint {answer.TransferTarget}: {Transfer(answer)}",
             ReplicaActivity.Diverged => "diverged: repairs its state",
+            ReplicaActivity.Silent when answer.IsBlank => "blank: does not vote yet",
             ReplicaActivity.Silent => "may have forgotten votes: does not vote yet",
             _ when answer.ViewChanging => $"in a view change to view {answer.View}",
             _ when answer.LastExecuted < quorumStable => "behind",

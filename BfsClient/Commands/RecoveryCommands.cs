@@ -34,7 +34,7 @@ internal static class RecoveryCommands
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            return Recover(directory, config, Local(config, parsed.GetValue(id)!), parsed.GetValue(force));
+            return Recover(directory, config, Cli.Replica(config, parsed.GetValue(id)!), parsed.GetValue(force));
         });
         return command;
     }
@@ -64,14 +64,6 @@ internal static class RecoveryCommands
         return command;
     }
 
-    private static ReplicaId Local(ClusterConfig config, string text)
-    {
-        ReplicaId replica = Cli.Replica(config, text);
-        return LocalHosts.IsLocal(config.Replicas[replica.Value].Host) ? replica
-            : throw new CommandException(
-                $"replica {replica.Value} is on {config.Replicas[replica.Value].Host}: run this command there");
-    }
-
     private static int Recover(ClusterDirectory directory, ClusterConfig config, ReplicaId id, bool force)
     {
         RequireRunning(directory, config, id);
@@ -91,6 +83,7 @@ internal static class RecoveryCommands
     private static void RequireRunning(ClusterDirectory directory, ClusterConfig config, ReplicaId id)
     {
         var processes = new ReplicaProcesses(directory, config);
+        processes.RequireLocal(id);
         int? pid = processes.PidOf(id);
         if (processes.MonitorOf(id) is null)
         {

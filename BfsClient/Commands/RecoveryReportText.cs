@@ -61,6 +61,10 @@ internal static class RecoveryReportText
                 + (file.Problem == "extra" ? "removed" : "restored")
                 + (file.SavedAs is { } path ? $"; copied to {path}" : "");
         }
+        if (record.StateSetAside is { } aside)
+        {
+            yield return "its damaged state was moved to " + aside;
+        }
         if (record.Alarm)
         {
             yield return "ALARM: it took longer than recoveryAlarmSeconds allows";
@@ -80,7 +84,8 @@ internal static class RecoveryReportText
                 Markup.Escape(record.Who is { } who ? $"{record.Cause}: {who}" : record.Cause),
                 (record.Error is null ? "" : "[red]") + Markup.Escape(record.Outcome + (record.Error is { } e
                     ? ": " + e : ""))
-                    + (record.Error is null ? "" : "[/]") + (record.Alarm ? " [red](ALARM)[/]" : ""),
+                    + (record.Error is null ? "" : "[/]") + (record.Alarm ? " [red](ALARM)[/]" : "")
+                    + (record.StateSetAside is null ? "" : " [red](state set aside)[/]"),
                 record.Phases.Count == 0 ? "" : Invariant($"{record.TotalMillis / 1000:F2}"),
                 record.ViewBefore == record.ViewAfter
                     ? Invariant($"{record.ViewAfter}") : Invariant($"{record.ViewBefore} -> {record.ViewAfter}"),

@@ -13,9 +13,9 @@ internal static class ReplicaCommands
         Option<bool> vote = new("--vote")
         {
             Description = "Vote again at once, and trust any single replica that is ahead. Only if the drive still "
-                + "hangs after a power failure of several machines (docs/operating.md)",
+                + "waits after several machines lost their power or their disks (docs/operating.md)",
         };
-        return new Command("replica", "Start, stop or replace one replica")
+        return new Command("replica", "Start, stop, replace or restore one replica")
         {
             Verb("start", "Start one of this machine's replicas in the background, and wait until it answers. It "
                 + "continues from its saved state and fetches what it missed.",
@@ -23,6 +23,7 @@ internal static class ReplicaCommands
             Verb("stop", "Stop one of this machine's replicas. It saves its state, and the drive stays usable as "
                 + "long as enough others run.", (processes, id, _) => Stop(processes, id)),
             Replace(),
+            RestoreCommand.Create(),
         };
     }
 
@@ -43,10 +44,9 @@ internal static class ReplicaCommands
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
-            return LocalHosts.IsLocal(config.Replicas[replica.Value].Host)
-                ? action(new ReplicaProcesses(directory, config), replica, parsed)
-                : throw new CommandException(
-                    $"replica {replica.Value} is on {config.Replicas[replica.Value].Host}: run this command there");
+            var processes = new ReplicaProcesses(directory, config);
+            processes.RequireLocal(replica);
+            return action(processes, replica, parsed);
         });
         return command;
     }
@@ -93,6 +93,10 @@ internal static class ReplicaCommands
         if (processes.Start([id], keepGoing: false, Cli.Say, vote).Count > 0)
         {
             Cli.Say($"started replica {id.Value} (process {processes.PidOf(id)})");
+            if (!vote)
+            {
+                processes.ReportBlank(Cli.Say);
+            }
         }
         return 0;
     }

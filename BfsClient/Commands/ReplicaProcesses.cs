@@ -20,15 +20,34 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan GoOnPatience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan BlankPatience = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan EndPatience = TimeSpan.FromSeconds(5);
 
     private readonly Lazy<(string Directory, ProgramManifest Manifest)> _source = new(() =>
         (Programs.ReplicaSource, ProgramManifest.Of(Programs.ReplicaSource)));
 
-    /// <summary>The replicas whose host is this machine.</summary>
-    public IReadOnlyList<ReplicaId> Local { get; } = [.. config.Replicas.Where(r => LocalHosts.IsLocal(r.Host))
-        .Select(r => r.Id)];
+    /// <summary>The replicas whose host is this machine, or that run here whatever their name resolves to.</summary>
+    public IReadOnlyList<ReplicaId> Local => field ??= [.. config.Replicas.Where(IsLocal).Select(r => r.Id)];
+
+    /// <exception cref="CommandException">It belongs to another machine.</exception>
+    public void RequireLocal(ReplicaId id)
+    {
+        if (config.Replicas[id.Value] is var replica && !IsLocal(replica))
+        {
+            throw new CommandException($"replica {id.Value} is on {replica.Host}: run this command there. If that is "
+                + "this machine, its name does not resolve to it: see bfs doctor");
+        }
+    }
+
+    /// <summary>Says so if the drive waits because replicas are blank.</summary>
+    public void ReportBlank(Action<string> say)
+    {
+        if (StatusText.BlankAdvice(Ask(BlankPatience)) is { } advice)
+        {
+            say(advice);
+        }
+    }
 
     /// <summary>The process that is this replica, or null. Its lock vouches for it.</summary>
     public int? PidOf(ReplicaId id) => ProcessLock.HolderOf(directory.PidFile(id));
@@ -79,7 +98,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         List<ReplicaId> failed = [.. starting.Except(running)];
         if (failed.Count == 0)
         {
-            if (lostPower && !GoOnTogether())
+            if (lostPower && IsStuckWithAllLogs())
             {
                 // Their disks did not keep what they had said to have. Whoever can lie for one can for all: they are
                 // files and processes of one machine.
@@ -102,19 +121,34 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         throw new CommandException(report + others);
     }
 
-    /// <summary>After a power failure: whether a quorum has found a view within some seconds.</summary>
-    private bool GoOnTogether()
+    /// <summary>
+    /// After a power failure: whether no quorum finds a view within some seconds, though every replica answers and has
+    /// its log. Only an operator may let a blank replica vote, or go on without one that may be ahead.
+    /// </summary>
+    private bool IsStuckWithAllLogs()
     {
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < GoOnPatience; Thread.Sleep(10 * PollMillis))
+        for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(10 * PollMillis))
         {
-            MonitorAnswer?[] answers = MonitorClient.AskAllAsync(config, AnswerPatience).GetAwaiter().GetResult();
-            if (new ClusterStatus(config, answers, answers) is { HasQuorum: true, ViewChanging: false })
+            ClusterStatus status = Ask(AnswerPatience);
+            if (status is { HasQuorum: true, ViewChanging: false } or { Blank.Count: > 0 })
             {
-                return true;
+                return false;
+            }
+            if (watch.Elapsed >= GoOnPatience)
+            {
+                return status.Reachable == config.N;
             }
         }
-        return false;
     }
+
+    private ClusterStatus Ask(TimeSpan patience)
+    {
+        MonitorAnswer?[] answers = MonitorClient.AskAllAsync(config, patience).GetAwaiter().GetResult();
+        return new ClusterStatus(config, answers, answers);
+    }
+
+    private bool IsLocal(ReplicaInfo replica) =>
+        (PidOf(replica.Id) ?? MonitorOf(replica.Id)) is not null || LocalHosts.IsLocal(replica.Host);
 
     private bool MayHaveLostVotes(ReplicaId id)
     {

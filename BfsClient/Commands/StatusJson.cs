@@ -28,6 +28,7 @@ internal static class StatusJson
             json.WriteBoolean("primaryReachable", status.PrimaryAnswers);
             json.WriteBoolean("viewChanging", status.ViewChanging);
             WriteNumber(json, "version", status.Version);
+            WriteClocks(json, status.Clocks);
             json.WriteStartArray("alarms");
             foreach (int id in status.Alarms)
             {
@@ -69,8 +70,32 @@ internal static class StatusJson
         WriteNumber(json, "diskSpaceLeft", answer?.SpaceLeftBytes);
         json.WriteString("problem", answer is null && status.Monitors.TryGetValue(id.Value, out MonitorLine? monitor)
             ? monitor.Problem : null);
+        json.WriteString("recoveryRefused", status.Monitors.GetValueOrDefault(id.Value)?.Refusal);
+        json.WriteBoolean("blank", answer is { IsBlank: true });
+        WriteSeconds(json, "clockOffsetSeconds", status.Clocks.OffsetSeconds(id));
         WriteLinks(json, status.Links[id.Value]);
         json.WriteEndObject();
+    }
+
+    private static void WriteClocks(Utf8JsonWriter json, ClockSkew clocks)
+    {
+        json.WriteStartObject("clocks");
+        WriteSeconds(json, "skewSeconds", clocks.SpreadSeconds);
+        WriteSeconds(json, "localAheadSeconds", clocks.LocalAheadSeconds);
+        WriteSeconds(json, "agreedAheadSeconds", clocks.AgreedAheadSeconds);
+        json.WriteEndObject();
+    }
+
+    private static void WriteSeconds(Utf8JsonWriter json, string name, double? value)
+    {
+        if (value is { } seconds)
+        {
+            json.WriteNumber(name, Math.Round(seconds, 3));
+        }
+        else
+        {
+            json.WriteNull(name);
+        }
     }
 
     /// <summary>What it has sent to each replica over a network; null when it does not say.</summary>

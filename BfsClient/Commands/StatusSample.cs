@@ -24,6 +24,7 @@ internal static class StatusSample
             ?? MonitorClient.AskAllAsync(config, Patience).GetAwaiter().GetResult();
         Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, Interval);
         Task<BuildReport?[]> builds = MonitorClient.AskBuildsAsync(config, Interval);
+        Task<ClockReport?[]> clocks = ClockProtocol.AskAllAsync(config, Interval);
         Thread.Sleep(interval);
         (MonitorAnswer? Answer, TimeSpan After)[] second =
             Task.WhenAll(config.Replicas.Select(AskAsync)).GetAwaiter().GetResult();
@@ -34,6 +35,7 @@ internal static class StatusSample
                 ? LocalMonitors.AskAll(directory, config, Patience) : new Dictionary<int, MonitorLine>(),
             Links = links.GetAwaiter().GetResult(),
             Builds = builds.GetAwaiter().GetResult(),
+            Clocks = new ClockSkew(config, clocks.GetAwaiter().GetResult()),
         };
     }
 

@@ -58,10 +58,29 @@ internal static class StatusText
     private static IEnumerable<string> Cells(ClusterStatus status, Func<ReplicaInfo, MonitorAnswer?, string> text) =>
         status.Config.Replicas.Select(replica => text(replica, status.Answers[replica.Id.Value]));
 
-    public static string Summary(ClusterStatus status)
+    /// <summary>One line: whether the drive works, and the first warning.</summary>
+    public static string Summary(ClusterStatus status) => Availability(status)
+        + (status.Warnings.FirstOrDefault() is { } warning ? $"[yellow]; {Markup.Escape(warning)}[/]" : "");
+
+    /// <summary>
+    /// What to do when too many replicas are blank for a quorum; null if that is not so. When all are blank there is
+    /// no history to protect.
+    /// </summary>
+    public static string? BlankAdvice(ClusterStatus status) =>
+        status.Blank.Count <= status.Config.F || status.Blank.Count == status.Config.N ? null
+        : $"replicas {string.Join(", ", status.Blank)} are blank (new, or their state was lost or restored) and do not "
+            + "vote, so that they cannot outvote a replica that has the data; the drive waits. Start all other "
+            + "replicas. If it still waits, continue from the most advanced state: on each machine, those with blank "
+            + "replicas last, run bfs cluster stop, then bfs cluster start --vote (docs/operating.md)";
+
+    private static string Availability(ClusterStatus status)
     {
         ClusterConfig config = status.Config;
         string counts = $"{status.Reachable} of {config.N} replicas can be reached";
+        if (BlankAdvice(status) is { } advice)
+        {
+            return $"[red]{counts}, but {advice}[/]";
+        }
         if (status.Reachable < config.Quorum)
         {
             return $"[red]{counts}, but {config.Quorum} are needed: the drive waits for them. "
@@ -91,7 +110,7 @@ internal static class StatusText
                 return $"[yellow]{counts}: the drive works; replica {recovering.Id} is recovering[/]";
             }
             int busy = status.Answers.Count(a => a is { } known && !ClusterStatus.TakesPart(known));
-            return busy == 0 ? $"{counts}: all is well"
+            return busy == 0 ? $"{counts}: {(status.Warnings.Any() ? "the drive works" : "all is well")}"
                 : $"[yellow]{counts}: the drive works; {busy} of them {(busy == 1 ? "is" : "are")} still "
                     + "catching up[/]";
         }
@@ -106,6 +125,10 @@ internal static class StatusText
     /// <summary>What is wrong with replicas and their disks, and what to do.</summary>
     private static IEnumerable<string> Problems(ClusterStatus status)
     {
+        foreach (string warning in status.Warnings.Skip(1))
+        {
+            yield return $"[yellow]{Markup.Escape(warning)}[/]";
+        }
         foreach ((int id, MonitorLine monitor) in status.Monitors)
         {
             if (status.Answers[id] is null && monitor.Problem is { } problem)

@@ -26,6 +26,7 @@ internal static class ClusterMetrics
         metrics.CreateGauge("bfs_replicas", "Replicas of the cluster.").Set(status.Config.N);
         metrics.CreateGauge("bfs_view", "The view; it grows when the primary is replaced.").Set(status.View);
         AddReplicas(metrics, status);
+        AddClocks(metrics, status);
         AddLinks(metrics, status);
         AddRecoveries(metrics, recoveries);
         registry.CollectAndExportAsTextAsync(output).GetAwaiter().GetResult();
@@ -73,6 +74,28 @@ internal static class ClusterMetrics
         Counter NewCounter(string name, string help) => metrics.CreateCounter("bfs_replica_" + name, help, "replica");
     }
 
+    private static void AddClocks(MetricFactory metrics, ClusterStatus status)
+    {
+        Gauge offset = metrics.CreateGauge("bfs_replica_clock_offset_seconds",
+            "How far its clock is ahead of this machine's; negative if behind.", "replica");
+        foreach (ReplicaInfo replica in status.Config.Replicas)
+        {
+            if (status.Clocks.OffsetSeconds(replica.Id) is { } seconds)
+            {
+                offset.WithLabels(Text(replica.Id.Value)).Set(seconds);
+            }
+        }
+        if (status.Clocks.SpreadSeconds is { } spread)
+        {
+            metrics.CreateGauge("bfs_clock_skew_seconds", "Between the earliest and the latest replica.").Set(spread);
+        }
+        if (status.Clocks.AgreedAheadSeconds is { } ahead)
+        {
+            metrics.CreateGauge("bfs_agreed_time_ahead_seconds", "How far the agreed time is ahead of the clocks.")
+                .Set(ahead);
+        }
+    }
+
     /// <summary>Between machines, where packets are followed.</summary>
     private static void AddLinks(MetricFactory metrics, ClusterStatus status)
     {
@@ -105,6 +128,9 @@ internal static class ClusterMetrics
         foreach (RecoveryRecord record in recoveries)
         {
             count.WithLabels(Text(record.Replica), record.Outcome).Inc();
+        }
+        foreach (RecoveryRecord record in recoveries.Where(r => r.Outcome != RecoveryRecord.Refused))
+        {
             last.WithLabels(Text(record.Replica)).Set(new DateTimeOffset(record.Time).ToUnixTimeMilliseconds() / 1e3);
         }
     }

@@ -137,11 +137,24 @@ internal sealed class MonitoringServer(ClusterDirectory directory)
     {
         if (_status is null || _age.Elapsed >= LeastAge)
         {
-            _status = StatusSample.Take(directory, ClusterFile.Read(directory.ClusterFile), _status,
+            _status = StatusSample.Take(directory, Config(), _status,
                 _status is null ? StatusSample.Interval : TimeSpan.Zero);
             _age.Restart();
         }
         return _status;
+    }
+
+    /// <summary>A mistake in the cluster file must not end the monitoring that is to report it.</summary>
+    private ClusterConfig Config()
+    {
+        try
+        {
+            return ClusterFile.Read(directory.ClusterFile);
+        }
+        catch (ClusterFileException) when (_status is not null)
+        {
+            return _status.Config;
+        }
     }
 
     /// <summary>Of this machine's replicas, oldest first.</summary>

@@ -63,7 +63,10 @@ public sealed class ClusterDirectory(string path)
     /// <summary>There while a recovery is under way: one that was cut short is taken up by the next start.</summary>
     public string RecoveryMark(ReplicaId id) => In($"replica-{id.Value}", "recovery.pending");
 
-    /// <summary>Damaged pages and program files, kept for analysis.</summary>
+    /// <summary>There from the restore of an old state until the replica votes again.</summary>
+    internal string RestoredMark(ReplicaId id) => In($"replica-{id.Value}", "restored");
+
+    /// <summary>Damaged pages and program files, kept for analysis, and states that were set aside.</summary>
     public string Evidence(ReplicaId id) => In($"replica-{id.Value}", "evidence");
 
     /// <summary>Locked by the recovery monitor of this machine that recovers its replica.</summary>

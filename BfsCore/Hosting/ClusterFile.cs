@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using BfsCore.Crypto;
 
 namespace BfsCore.Hosting;
@@ -55,13 +56,28 @@ public static class ClusterFile
     public static void Write(string path, ClusterConfig config)
     {
         BfsAssert.That(FirstProblem(config) == null);
+        DurableFile.Replace(path, Serialize(config));
+    }
+
+    /// <summary>The fields in which the files of two configurations differ.</summary>
+    internal static IEnumerable<string> ChangedFields(ClusterConfig before, ClusterConfig after)
+    {
+        (JsonObject first, JsonObject second) = (Fields(before), Fields(after));
+        return first.Concat(second).Select(field => field.Key).Distinct()
+            .Where(name => !JsonNode.DeepEquals(first[name], second[name]));
+
+        static JsonObject Fields(ClusterConfig config) => JsonNode.Parse(Serialize(config))!.AsObject();
+    }
+
+    private static byte[] Serialize(ClusterConfig config)
+    {
         using var stream = new MemoryStream();
         using (var json = new Utf8JsonWriter(stream, new JsonWriterOptions { Indented = true }))
         {
             WriteConfig(json, config);
         }
         stream.WriteByte((byte)'\n');
-        DurableFile.Replace(path, stream.ToArray());
+        return stream.ToArray();
     }
 
     private static byte[] ReadBytes(string path)

@@ -1,4 +1,5 @@
 using System.Net;
+using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 
 namespace BfsCore.Hosting;
@@ -59,6 +60,12 @@ public static class ClusterFounder
                 $"{directory.ClusterFile}: there is a cluster already; choose another directory "
                 + "with --cluster, or remove this one if nothing in it is needed");
         }
+        if (FirstRemnant(directory) is { } remnant)
+        {
+            throw new ClusterFileException($"{directory.ClusterFile} is missing, but {remnant} belongs to a cluster, "
+                + "whose keys a new one would overwrite; copy cluster.json from another machine or a backup, or "
+                + "choose another directory");
+        }
         // Everything that can be wrong is found before the first file is made.
         Check(plan);
         MakePrivate(directory.Path);
@@ -75,10 +82,20 @@ public static class ClusterFounder
             // A replica without a log has lost it, and would have to be silent at first; these have nothing to
             // remember.
             MakePrivate(directory.Replica(new ReplicaId(i)));
-            VoteLogFile.Open(directory.Replica(new ReplicaId(i))).Dispose();
+            using VoteLogFile log = VoteLogFile.Open(directory.Replica(new ReplicaId(i)));
+            log.Sync();
+            DurableFile.SyncDirectory(directory.Replica(new ReplicaId(i)));
         }
+        DurableFile.SyncDirectory(directory.Path);
         return config;
     }
+
+    /// <summary>A file of an existing cluster. An interrupted founding leaves keys only, replica 0's first.</summary>
+    private static string? FirstRemnant(ClusterDirectory directory) =>
+        Enumerable.Range(0, Limits.MaxReplicas)
+            .SelectMany(i => new StateFiles(directory.Replica(new ReplicaId(i))).Paths).FirstOrDefault()
+        ?? (Directory.Exists(directory.Keys) && !File.Exists(directory.ReplicaKey(new ReplicaId(0)))
+            ? Directory.EnumerateFiles(directory.Keys, "*.key").FirstOrDefault() : null);
 
     /// <exception cref="ClusterFileException">The plan does not fit together.</exception>
     public static void Check(ClusterPlan plan)

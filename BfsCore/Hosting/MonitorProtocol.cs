@@ -112,6 +112,11 @@ public readonly record struct MonitorAnswer
     /// How much more the drive may take of its disk, to the next lower megabyte; null if it does not know.
     /// </summary>
     public long? SpaceLeftBytes { get; init; }
+
+    /// <summary>
+    /// It started without its vote log, or with a restored one, and has not voted since. Earlier builds do not say.
+    /// </summary>
+    internal bool IsBlank { get; init; }
 }
 
 /// <summary>
@@ -126,8 +131,8 @@ public readonly record struct MonitorAnswer
 /// stableDigest (32), requestsExecuted i64, uptimeMicros i64, missingPeers u64, transferTarget i64, transferPages i64,
 /// transferMissing i64, viewChanges i64, viewChangeFrom i64, viewChangeTo i64, viewChangeAgoMicros i64,
 /// viewChangeTookMicros i64, cutFrom u64, cutTo u64, pagesChecked i64, pagesScrubbed i64, pagesDamaged i64,
-/// pagesFetched i64, filesWereDamaged u64, recoveryPhase u8, recoveryAlarm u8, zero u16, spaceLeft u32 (one more than
-/// the megabytes; 0: not known), bound i64, requestSeq i64, point i64, viewBefore i64, viewAfter i64, and the
+/// pagesFetched i64, filesWereDamaged u64, recoveryPhase u8, recoveryAlarm u8, isBlank u8, zero u8, spaceLeft u32 (one
+/// more than the megabytes; 0: not known), bound i64, requestSeq i64, point i64, viewBefore i64, viewAfter i64, and the
 /// microseconds of estimation, request, and check and fetch, i64 each; slowRecoveries u64.
 /// </summary>
 public static class MonitorProtocol
@@ -139,6 +144,7 @@ public static class MonitorProtocol
     public const int AnswerBytes = 320;
 
     private const int RecoveryAt = 240;
+    private const int BlankAt = RecoveryAt + 2;
     private const int SpaceLeftAt = RecoveryAt + 4;
     private const ushort Query = 1;
     private const ushort Answer = 2;
@@ -213,6 +219,7 @@ public static class MonitorProtocol
         BinaryPrimitives.WriteInt64LittleEndian(message[224..], answer.PagesFetched);
         BinaryPrimitives.WriteUInt64LittleEndian(message[232..], answer.FilesWereDamaged ? 1u : 0u);
         WriteRecovery(message[RecoveryAt..], answer);
+        message[BlankAt] = answer.IsBlank ? (byte)1 : (byte)0;
         if (answer.SpaceLeftBytes is { } left)
         {
             BinaryPrimitives.WriteUInt32LittleEndian(message[SpaceLeftAt..],
@@ -262,6 +269,7 @@ public static class MonitorProtocol
             ViewChangeReason = (ViewChangeReason)message[27],
             Recovery = ReadRecovery(message[RecoveryAt..]),
             RecoveryAlarm = message[RecoveryAt + 1] != 0,
+            IsBlank = message[BlankAt] != 0,
             SlowRecoveries = BinaryPrimitives.ReadUInt64LittleEndian(message[(RecoveryAt + 72)..]),
             SpaceLeftBytes = BinaryPrimitives.ReadUInt32LittleEndian(message[SpaceLeftAt..]) is > 0 and var megabytes
                 ? (megabytes - 1L) << 20 : null,

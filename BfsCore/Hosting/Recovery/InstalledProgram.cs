@@ -1,5 +1,6 @@
 using System.Reflection;
 using System.Runtime.Versioning;
+using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting.Recovery;
 
@@ -75,12 +76,14 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         if (wasThere)
         {
             File.Delete(ManifestFile);
+            DurableFile.SyncDirectory(MonitorDirectory);
         }
         Fill(MonitorDirectory, source, manifest);
         if (!same)
         {
             Fill(ProgramDirectory, source, manifest);
         }
+        DurableFile.SyncDirectory(directory.Replica(id));
         DurableFile.Replace(ManifestFile, System.Text.Encoding.UTF8.GetBytes(manifest.ToText()));
         return !wasThere ? InstallResult.Installed : same ? InstallResult.Repaired : InstallResult.Renewed;
     }
@@ -105,6 +108,7 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
             if (problem != "extra")
             {
                 CopyVerified(MonitorDirectory, ProgramDirectory, name, manifest.Files[name]);
+                Sync(ProgramDirectory, [name]);
             }
             tampered.Add(new TamperedFile(name, problem, kept));
         }
@@ -156,6 +160,7 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
                 + "stop the replica and start it again, which installs the program anew");
         }
         CopyVerified(ProgramDirectory, MonitorDirectory, name, manifest.Files[name]);
+        Sync(MonitorDirectory, [name]);
     }
 
     private static void Fill(string target, string source, ProgramManifest manifest)
@@ -169,7 +174,27 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         {
             CopyVerified(source, target, name, digest);
         }
-        DurableFile.SyncDirectory(target);
+        Sync(target, manifest.Files.Keys);
+    }
+
+    /// <summary>A copy that a power failure cut short would look like tampering.</summary>
+    private static void Sync(string target, IEnumerable<string> names)
+    {
+        var directories = new SortedSet<string>(StringComparer.Ordinal) { target };
+        foreach (string name in names)
+        {
+            string path = Path.Combine(target, name);
+            using SafeFileHandle file = File.OpenHandle(path);
+            DurableFile.FlushContent(file, path);
+            for (string? up = Path.GetDirectoryName(name); up?.Length > 0; up = Path.GetDirectoryName(up))
+            {
+                directories.Add(Path.Combine(target, up));
+            }
+        }
+        foreach (string path in directories)
+        {
+            DurableFile.SyncDirectory(path);
+        }
     }
 
     private static void CopyVerified(string source, string target, string name, string digest)
@@ -198,6 +223,8 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         }
         Directory.CreateDirectory(Path.GetDirectoryName(evidence)!);
         File.Move(path, evidence, overwrite: true);
+        DurableFile.SyncDirectory(Path.GetDirectoryName(evidence)!);
+        DurableFile.SyncDirectory(Path.GetDirectoryName(path)!);
         return evidence;
     }
 }

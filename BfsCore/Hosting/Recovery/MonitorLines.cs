@@ -44,6 +44,9 @@ public sealed record MonitorLine
     /// <summary>Status: it has ended because the other replicas use a version that its build does not speak.</summary>
     public bool Outdated { get; init; }
 
+    /// <summary>Status: why the watchdog refuses to recover the replica, and what to do; else null.</summary>
+    public string? Refusal { get; init; }
+
     /// <summary>Status: when the recovery under way began, UTC; null when there is none.</summary>
     public DateTime? RecoveringSince { get; init; }
 
@@ -86,15 +89,18 @@ public sealed record ControlLine
     /// <summary>From the replica: the answer to <see cref="Describe"/>.</summary>
     public const string Described = "described";
 
-    /// <summary>From the replica: it has to end, as its disk refuses, or its build is too old.</summary>
+    /// <summary>From the replica: it cannot start, or has to end.</summary>
     public const string Failed = "failed";
+
+    /// <summary>The <see cref="Cause"/> of a start that failed on the content of the state's files.</summary>
+    internal const string DamagedState = "state";
 
     public string Kind { get; init; } = "";
 
     /// <summary>Of <see cref="Failed"/>: why, and what to do.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>Of <see cref="Damaged"/>: how it was found.</summary>
+    /// <summary>Of <see cref="Damaged"/>: how it was found. Of <see cref="Failed"/>: "state", or null.</summary>
     public string? Cause { get; init; }
     public IReadOnlyList<long>? Pages { get; init; }
 

@@ -8,7 +8,7 @@ namespace BfsCore.Hosting.Recovery;
 /// </summary>
 public static class OtherReplicas
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    internal static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
     /// <summary>Asks the others.</summary>
     /// <returns>Why not now; null when nothing stands against it.</returns>
@@ -28,6 +28,12 @@ public static class OtherReplicas
         }
         return null;
     }
+
+    /// <summary>The others that vote, have a whole state, and have committed at least so much.</summary>
+    internal static int CountHealthy(IReadOnlyList<MonitorAnswer?> answers, ReplicaId self,
+        SeqNum committed = default) =>
+        answers.Where((answer, i) => i != self.Value && Obstacle(answer, i) is null
+            && answer!.Value.LastCommitted >= committed.Value).Count();
 
     /// <summary>Started to recover, and not recovered.</summary>
     public static bool IsRecovering(in MonitorAnswer answer) =>

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.Versioning;
 using BfsCore.Hosting.Replicas;
@@ -25,9 +26,6 @@ internal sealed class RecoveryMonitor : IDisposable
     private static readonly TimeSpan RestartWindow = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan FullDiskPatience = TimeSpan.FromMinutes(1);
 
-    /// <summary>A timer takes less than 50 days.</summary>
-    private static readonly TimeSpan LongestDelay = TimeSpan.FromDays(1);
-
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(25);
 
@@ -37,9 +35,10 @@ internal sealed class RecoveryMonitor : IDisposable
     private readonly ILogger _logger;
     private readonly IMonitoredReplica _replica;
     private readonly ProgramVerifier? _verifier;
+    private readonly RestartCheck _check;
     private readonly SemaphoreSlim _one = new(1);
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Queue<DateTime> _restarts = [];
+    private readonly Queue<long> _restarts = [];
     private volatile RecoveryRun? _run;
     private volatile bool _interrupting;
     private volatile string? _problem;
@@ -47,13 +46,20 @@ internal sealed class RecoveryMonitor : IDisposable
     /// <summary>The replica has ended because the others use a version that it does not speak.</summary>
     private volatile bool _isOutdated;
     private CancellationTokenSource? _runStop;
-    private DateTime _lastStart = DateTime.UtcNow;
+
+    /// <summary>Why the watchdog may not stop the replica; null if nothing is known against it.</summary>
+    private volatile string? _refusal;
+
+    // Timestamps of the monotonic clock: the last start or recovery, and since when a recovery waits for others.
+    private long _lastStart = Stopwatch.GetTimestamp();
+    private long _waitingSince;
 
     /// <param name="verifier">Of the replica's program; null when that is the monitor's own.</param>
     public RecoveryMonitor(ClusterDirectory directory, ClusterConfig config, ReplicaId id, IMonitoredReplica replica,
         ProgramVerifier? verifier, ILogger logger)
     {
         (_directory, _config, _id, _replica, _verifier, _logger) = (directory, config, id, replica, verifier, logger);
+        _check = new RestartCheck(directory, id, config, readsKey: verifier is null);
         _replica.OnLine = OnLine;
         _replica.OnUnexpectedEnd = OnUnexpectedEnd;
     }
@@ -70,6 +76,7 @@ internal sealed class RecoveryMonitor : IDisposable
         Pid = _replica.Pid,
         Problem = _replica.IsRunning ? null : _problem,
         Outdated = _isOutdated && !_replica.IsRunning,
+        Refusal = _refusal,
         RecoveringSince = _run?.Began,
         Alarm = _run?.Alarm ?? false,
         NextRecovery = WatchdogSchedule.Next(_config, _id, DateTime.UtcNow),
@@ -103,10 +110,10 @@ internal sealed class RecoveryMonitor : IDisposable
                 Append(Found("start") with { ProgramFiles = tampered });
             }
             bool unfinished = File.Exists(_directory.RecoveryMark(_id));
-            _lastStart = DateTime.UtcNow;
-            _problem = null;
+            (_lastStart, _problem, _refusal) = (Stopwatch.GetTimestamp(), null, null);
             await _replica.BootAsync(unfinished, vote).ConfigureAwait(false);
             await _replica.AwaitRunningAsync().ConfigureAwait(false);
+            _check.NoteStart();
             if (unfinished)
             {
                 say(new MonitorLine { Text = $"replica {_id.Value} goes on with a recovery that was cut short" });
@@ -158,7 +165,6 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         if (_isOutdated && !_replica.IsRunning)
         {
-            // Its state is right, and not to be put aside because it cannot start with it.
             throw new MonitorException($"replica {_id.Value} has ended: {_problem}");
         }
         if (_run is not null || !await _one.WaitAsync(0).ConfigureAwait(false))
@@ -167,10 +173,17 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         try
         {
+            ClusterConfig present = await CheckAsync(cause).ConfigureAwait(false);
             using ProcessLock? turn = TakeTurn();
-            bool insists = cause.Cause == Watchdog && WatchdogSchedule.Insists(_config, _lastStart, DateTime.UtcNow);
+            MonitorAnswer?[] answers =
+                await MonitorClient.AskAllAsync(present, OtherReplicas.Patience).ConfigureAwait(false);
+            if (answers.Where((answer, i) => i != _id.Value && answer is { IsBlank: true }).Count() > _config.F)
+            {
+                throw new MonitorException($"more than {_config.F} other replicas are blank, so replica {_id.Value} "
+                    + "may have the last copy of the state, which a recovery would compare with theirs");
+            }
             string? obstacle = turn is null ? "another replica of this machine is recovering"
-                : insists ? null : await OtherReplicas.FirstObstacleAsync(ConfigOfNow(), _id).ConfigureAwait(false);
+                : cause.Cause == Watchdog && Insists(answers) ? null : OtherReplicas.FirstObstacle(answers, _id);
             if (obstacle is not null && !force)
             {
                 throw new MonitorException(
@@ -186,33 +199,52 @@ internal sealed class RecoveryMonitor : IDisposable
         }
     }
 
-    /// <summary>Other replicas may have moved to other machines since this process began.</summary>
-    private ClusterConfig ConfigOfNow()
+    /// <summary>Refuses a recovery after which the replica would not come back, and records that.</summary>
+    private async Task<ClusterConfig> CheckAsync(RecoveryCause cause)
     {
         try
         {
-            return ClusterFile.Read(_directory.ClusterFile);
+            ClusterConfig present = await _check.RunAsync().ConfigureAwait(false);
+            _refusal = null;
+            return present;
         }
-        catch (ClusterFileException)
+        catch (MonitorException e)
         {
-            return _config;
+            // The watchdog tries again every second, which also clears its refusal.
+            if (cause.Cause != Watchdog || _refusal != e.Message)
+            {
+                Append(Found(cause.Cause) with
+                {
+                    Who = cause.Who,
+                    Outcome = RecoveryRecord.Refused,
+                    Error = e.Message,
+                });
+            }
+            _refusal = cause.Cause == Watchdog ? e.Message : _refusal;
+            _waitingSince = Stopwatch.GetTimestamp();
+            throw;
         }
+    }
+
+    /// <summary>
+    /// Whether the watchdog stops waiting for a missing replica. A recovery needs 2f others to end. When a refusal is
+    /// lifted all replicas are overdue, so each first gives the others the time of one turn.
+    /// </summary>
+    private bool Insists(MonitorAnswer?[] answers)
+    {
+        DateTime now = DateTime.UtcNow;
+        return WatchdogSchedule.Insists(_config, now - Stopwatch.GetElapsedTime(_lastStart), now)
+            && Stopwatch.GetElapsedTime(_waitingSince).TotalSeconds >= (double)_config.WatchdogSeconds / _config.N
+            && OtherReplicas.CountHealthy(answers, _id) >= 2 * _config.F;
     }
 
     /// <summary>The watchdog: until the monitor ends.</summary>
     public async Task WatchAsync()
     {
-        while (WatchdogSchedule.Next(_config, _id, DateTime.UtcNow) is { } next)
+        var timer = new WatchdogTimer(_config, _id, TimeProvider.System);
+        while (await timer.AwaitTurnAsync(Stopping).ConfigureAwait(false))
         {
-            while (next - DateTime.UtcNow is { Ticks: > 0 } left)
-            {
-                await Task.Delay(left < LongestDelay ? left + TimeSpan.FromMilliseconds(1) : LongestDelay, Stopping)
-                    .ConfigureAwait(false);
-            }
-            if (DateTime.UtcNow - _lastStart >= WatchdogSchedule.LeastAge(_config) || !_replica.IsRunning)
-            {
-                await RecoverBeforeAsync(next.AddSeconds(_config.WatchdogSeconds)).ConfigureAwait(false);
-            }
+            await RecoverWhenPossibleAsync().ConfigureAwait(false);
         }
     }
 
@@ -235,11 +267,11 @@ internal sealed class RecoveryMonitor : IDisposable
         _stopping.Dispose();
     }
 
-    /// <summary>Postpones while others need it, but not for ever.</summary>
-    private async Task RecoverBeforeAsync(DateTime end)
+    /// <summary>Retries until the replica has been recovered or started anew, by the watchdog or an operator.</summary>
+    private async Task RecoverWhenPossibleAsync()
     {
         string told = "";
-        while (DateTime.UtcNow < end)
+        while (Stopwatch.GetElapsedTime(_lastStart) >= WatchdogSchedule.LeastAge(_config) || !_replica.IsRunning)
         {
             try
             {
@@ -312,7 +344,7 @@ internal sealed class RecoveryMonitor : IDisposable
     private async Task<RecoveryRecord> RunAsync(RecoveryCause cause, Action<MonitorLine> say, bool isRestarted = false)
     {
         using var stop = new CancellationTokenSource();
-        var run = new RecoveryRun(_config, _id, _replica, _verifier, _directory, _logger, say);
+        var run = new RecoveryRun(_config, _id, _replica, _verifier, _check, _directory, _logger, say);
         DurableFile.Replace(_directory.RecoveryMark(_id), System.Text.Encoding.UTF8.GetBytes(
             run.Began.ToString("O", CultureInfo.InvariantCulture) + "\n"));
         (_run, _runStop) = (run, stop);
@@ -323,11 +355,12 @@ internal sealed class RecoveryMonitor : IDisposable
         try
         {
             RecoveryRecord record = await run.RunAsync(cause, isRestarted, stop.Token).ConfigureAwait(false);
-            _lastStart = DateTime.UtcNow;
+            (_lastStart, _problem) = (Stopwatch.GetTimestamp(), _replica.IsRunning ? null : record.Error);
             Append(record);
             if (record.Error is null)
             {
                 File.Delete(_directory.RecoveryMark(_id));
+                DurableFile.SyncDirectory(_directory.Replica(_id));
                 _logger.LogInformation("monitor: replica {Id} has recovered in {Millis:F0} ms; {Corrupt} damaged "
                     + "pages, {Files} tampered files",
                     _id.Value, record.TotalMillis, record.PagesCorrupt, record.ProgramFiles.Count);
@@ -348,14 +381,14 @@ internal sealed class RecoveryMonitor : IDisposable
         }
     }
 
-    /// <summary>What a replica says of itself outside a recovery.</summary>
+    /// <summary>What a replica says of itself.</summary>
     private void OnLine(ControlLine line)
     {
         if (line.Kind == ControlLine.Failed)
         {
             _problem = line.Problem;
         }
-        else if (_run is { } run)
+        if (_run is { } run)
         {
             run.OnLine(line);
         }
@@ -456,19 +489,19 @@ internal sealed class RecoveryMonitor : IDisposable
     private async Task AwaitRoomAsync()
     {
         var host = new HostSpace(_directory, _config, _id);
-        DateTime end = DateTime.UtcNow + FullDiskPatience;
+        var waited = Stopwatch.StartNew();
         do
         {
             await Task.Delay(RetryInterval, Stopping).ConfigureAwait(false);
         }
-        while (DateTime.UtcNow < end && (host.FreeBytes < HostSpace.LeastBytes || !MayRestart()));
+        while (waited.Elapsed < FullDiskPatience && (host.FreeBytes < HostSpace.LeastBytes || !MayRestart()));
     }
 
     private bool MayRestart()
     {
         lock (_restarts)
         {
-            while (_restarts.TryPeek(out DateTime first) && DateTime.UtcNow - first > RestartWindow)
+            while (_restarts.TryPeek(out long first) && Stopwatch.GetElapsedTime(first) > RestartWindow)
             {
                 _restarts.Dequeue();
             }
@@ -476,7 +509,7 @@ internal sealed class RecoveryMonitor : IDisposable
             {
                 return false;
             }
-            _restarts.Enqueue(DateTime.UtcNow);
+            _restarts.Enqueue(Stopwatch.GetTimestamp());
             return true;
         }
     }

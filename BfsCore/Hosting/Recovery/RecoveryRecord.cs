@@ -13,6 +13,9 @@ public sealed record CorruptPage(long Page, string? What);
 /// </summary>
 public sealed record RecoveryRecord
 {
+    /// <summary>The <see cref="Outcome"/> if the replica was left running, as it would not have come back.</summary>
+    internal const string Refused = "refused";
+
     /// <summary>When it began, UTC.</summary>
     public DateTime Time { get; init; }
     public int Replica { get; init; }
@@ -23,13 +26,16 @@ public sealed record RecoveryRecord
     /// <summary>The operator's name, as the kernel knows the process that asked.</summary>
     public string? Who { get; init; }
 
-    /// <summary>"recovered", "repaired" (damage found otherwise), or "failed".</summary>
+    /// <summary>"recovered", "repaired" (damage found otherwise), "failed", or "refused".</summary>
     public string Outcome { get; init; } = "";
 
     /// <summary>What went wrong, in a sentence.</summary>
     public string? Error { get; init; }
     public IReadOnlyList<PhaseTime> Phases { get; init; } = [];
     public double TotalMillis { get; init; }
+
+    /// <summary>The directory to which its damaged state was moved; null if it stayed.</summary>
+    public string? StateSetAside { get; init; }
 
     /// <summary>Longer than the cluster file's recoveryAlarmSeconds.</summary>
     public bool Alarm { get; init; }

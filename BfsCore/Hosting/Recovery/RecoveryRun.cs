@@ -12,11 +12,11 @@ internal sealed record RecoveryCause(string Cause, string? Who);
 
 /// <summary>
 /// One recovery (§4.3.2, the phases of Table 8.11): the replica saves its state and ends, its files are verified, it is
-/// started again, and the rest is its own work, which is watched to its end. Whatever fails, the replica is started.
+/// started again, and the rest is its own work, which is watched to its end. Whatever fails, starting it is tried.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitoredReplica replica,
-    ProgramVerifier? verifier, ClusterDirectory directory, ILogger logger, Action<MonitorLine> say)
+    ProgramVerifier? verifier, RestartCheck check, ClusterDirectory directory, ILogger logger, Action<MonitorLine> say)
 {
     public const string SaveState = "save state";
     public const string VerifyProgram = "verify program";
@@ -43,6 +43,9 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
     private readonly Lock _lock = new();
     private RecoveryRecord _record = new() { Replica = id.Value };
     private TaskCompletionSource<IReadOnlyList<string?>>? _described;
+
+    /// <summary>Why the last start failed, if the replica said so.</summary>
+    private ControlLine? _failure;
     private bool _viewIsKnown;
     private string _phase = "";
     private long _phaseStart;
@@ -69,6 +72,9 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
                     break;
                 case ControlLine.Damaged:
                     AddDamage(line);
+                    break;
+                case ControlLine.Failed:
+                    _failure = line;
                     break;
                 case ControlLine.Described:
                     _described?.TrySetResult(line.Texts ?? []);
@@ -128,13 +134,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
         _record = _record with { StateSaved = saved };
         if (!saved)
         {
-            logger.LogError("monitor: replica {Id} did not save its state when it was told to, and was ended by force",
-                id.Value);
-            say(new MonitorLine
-            {
-                Text =
-                "the replica did not save its state when it was told to, and was ended by force"
-            });
+            Report($"replica {id.Value} did not save its state when it was told to, and was ended by force");
         }
         End();
     }
@@ -150,20 +150,27 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
     /// <summary>Starts the replica and watches it; if it ends, again.</summary>
     private async Task RestartAsync(CancellationToken cancellation)
     {
-        for (int attempt = 1; ; attempt++)
+        for (int attempt = 1, blamed = 0; ; attempt++)
         {
             try
             {
+                _failure = null;
                 await RestartOnceAsync(cancellation).ConfigureAwait(false);
                 return;
             }
-            catch (MonitorException e) when (attempt < Attempts)
+            catch (MonitorException e)
             {
-                logger.LogError("monitor: {Message}; starting it again", e.Message);
-                say(new MonitorLine { Text = e.Message + "; starting it again" });
-                if (attempt == Attempts - 1 && !replica.IsRunning)
+                string problem = _failure?.Problem is { } why && !e.Message.Contains(why, StringComparison.Ordinal)
+                    ? $"{e.Message}: {why}" : e.Message;
+                if (attempt == Attempts)
                 {
-                    PutStateAside();
+                    throw new MonitorException(problem);
+                }
+                Report(problem + "; starting it again");
+                // Only what the replica blames in every attempt is set aside, and the last attempt is made without it.
+                if (_failure?.Cause == ControlLine.DamagedState && ++blamed == Attempts - 1)
+                {
+                    await SetStateAsideAsync(problem).ConfigureAwait(false);
                 }
             }
         }
@@ -173,18 +180,28 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
     /// What an attacker left as its state may be such that the replica cannot even start. It is kept for analysis, and
     /// the replica gets a whole one from the others; without its log it votes for nothing until that is safe.
     /// </summary>
-    private void PutStateAside()
+    /// <exception cref="MonitorException">The configuration may be to blame, or this copy may be needed.</exception>
+    private async Task SetStateAsideAsync(string problem)
     {
-        string[] files = [.. Directory.GetFiles(directory.Replica(id)).Where(f => Path.GetFileName(f) is var name
-            && (name.StartsWith("state.", StringComparison.Ordinal)
-            || name.StartsWith("votes.", StringComparison.Ordinal)
-                || name == Path.GetFileName(directory.StableStore(id))))];
-        string aside = Path.Combine(directory.Evidence(id), $"state-{DateTime.UtcNow:yyyyMMdd-HHmmss}");
-        Directory.CreateDirectory(aside);
-        Array.ForEach(files, f => File.Move(f, Path.Combine(aside, Path.GetFileName(f))));
-        logger.LogError("monitor: replica {Id} cannot start with its state; it is kept in {Path}, and fetched anew",
-            id.Value, aside);
-        say(new MonitorLine { Text = $"it cannot start with its state, which is kept in {aside} and fetched anew" });
+        ClusterConfig present = await check.RunAsync().ConfigureAwait(false);
+        MonitorAnswer?[] answers =
+            await MonitorClient.AskAllAsync(present, OtherReplicas.Patience).ConfigureAwait(false);
+        int suppliers =
+            OtherReplicas.CountHealthy(answers, id, new StateFiles(directory.Replica(id)).Checkpoint ?? default);
+        if (suppliers < config.Quorum)
+        {
+            throw new MonitorException($"{problem}; its state stays in place, because only {suppliers} other replicas "
+                + $"can supply one and {config.Quorum} are needed: see bfs status");
+        }
+        string? aside = new StateArchive(directory, id).SetAside();
+        _record = _record with { StateSetAside = aside };
+        Report($"replica {id.Value} cannot start with its state, which is kept in {aside} and fetched anew");
+    }
+
+    private void Report(string text)
+    {
+        logger.LogError("monitor: {Text}", text);
+        say(new MonitorLine { Text = text });
     }
 
     private async Task RestartOnceAsync(CancellationToken cancellation)
@@ -262,11 +279,8 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
         if (!Alarm && _watch.Elapsed > TimeSpan.FromSeconds(config.RecoveryAlarmSeconds))
         {
             Alarm = true;
-            string text =
-                $"ALARM: the recovery of replica {id.Value} takes longer than {config.RecoveryAlarmSeconds} s "
-                + $"(phase: {_phase}); somebody may be keeping it from ending";
-            logger.LogError("monitor: {Text}", text);
-            say(new MonitorLine { Text = text });
+            Report($"ALARM: the recovery of replica {id.Value} takes longer than {config.RecoveryAlarmSeconds} s "
+                + $"(phase: {_phase}); somebody may be keeping it from ending");
         }
         if (_watch.Elapsed > TimeSpan.FromSeconds((double)GiveUpAlarms * config.RecoveryAlarmSeconds))
         {

@@ -4,6 +4,7 @@ using BfsCore.Crypto;
 using BfsCore.Hosting.KeyHolding;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
+using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;
 
@@ -59,6 +60,9 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             ? version : ProtocolVersion.Latest;
     private (ulong From, ulong To) _cut;
     private long _nowMicros;
+
+    /// <summary>The file that says that the state was restored, while it is there.</summary>
+    private string? _restoredMark;
     private volatile StrongBox<MonitorAnswer>? _status;
 
     /// <summary>Opens everything: afterwards the replica can run.</summary>
@@ -81,12 +85,14 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         _lock = ProcessLock.TryTake(directory.PidFile(id)) ?? throw new ReplicaStartException(
             $"replica {id.Value} runs already as process {ProcessLock.HolderOf(directory.PidFile(id))} "
                 + $"({directory.PidFile(id)})");
+        _restoredMark = File.Exists(directory.RestoredMark(id)) ? directory.RestoredMark(id) : null;
+        bool readsState = false;
         try
         {
             ServiceMark.Check(directory.Replica(id), service.Name);
             // Multicast goes to all: links cannot be cut.
             _transport = UdpTransport.ForReplica(_testFaults ? _config with { MulticastGroup = null } : _config, id);
-            _storage = new ReplicaStorage(directory, _config, id, start.Recovers, logger, _loop.Post);
+            _storage = ReadState(() => new ReplicaStorage(directory, _config, id, start.Recovers, logger, _loop.Post));
             if (_config.Mode == ClusterMode.NoRep)
             {
                 var server = new NoRepServer(_config, _storage.Pages, service.Create(_config), _transport,
@@ -101,9 +107,10 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                         _config.Replicas[id.Value].PublicKey.Span,
                         KeyHolderPatience)
                     : _ownSigner = FileSigner.ForReplica(directory, _config, id);
+                FileStableStore store = ReadState(() =>
+                    new FileStableStore(directory.StableStore(id), _config.N + _config.Clients.Count));
                 _replica = new Replica(id, _config, _storage.Pages, service.Create(_config), _transport,
-                    new SystemEntropy(), new KeyExchange(_config, signer),
-                    new FileStableStore(directory.StableStore(id), _config.N + _config.Clients.Count), _storage.Votes!,
+                    new SystemEntropy(), new KeyExchange(_config, signer), store, _storage.Votes!,
                     observer: null, _speaks)
                 {
                     CheckpointBecameStable = _storage.OnStable,
@@ -126,18 +133,39 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                         "it is to vote again whatever it may have forgotten, and believes any other that has more");
                     _replica.VoteAnyway();
                 }
+                if (_restoredMark is not null)
+                {
+                    _logger.LogWarning("its state was restored from an old copy: it does not vote until that is safe");
+                    _replica.RejoinSilently();
+                }
+                readsState = true;
                 _storage.RestoreLog(_replica);
             }
             _storage.Engine = _engine;
         }
-        catch
+        catch (Exception e)
         {
             Dispose();
+            bool isDamaged = readsState && ProvesDamage(e, new StateFiles(directory.Replica(id)));
+            channel?.Send(new ControlLine
+            {
+                Kind = ControlLine.Failed,
+                Problem = e.Message,
+                Cause = isDamaged ? ControlLine.DamagedState : null,
+            });
             throw;
         }
         _heardMicros = new long[_config.N];
         _startMicros = _nowMicros = _loop.Now.MonotonicMicros;
         Array.Fill(_heardMicros, _startMicros);
+
+        T ReadState<T>(Func<T> read)
+        {
+            readsState = true;
+            T result = read();
+            readsState = false;
+            return result;
+        }
     }
 
     /// <summary>Runs until <see cref="Stop"/>, then saves.</summary>
@@ -190,6 +218,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         else
         {
             _storage.SaveForStop(_replica);
+            RemoveRestoredMark();
         }
         _logger.LogInformation("stopped; state and log are saved");
         if (_saving)
@@ -245,6 +274,18 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         _lock.Dispose();
     }
 
+    /// <summary>
+    /// Whether a failure to read the state is due to its content: both copies of the stable store are damaged, the
+    /// image contradicts its description, or the files break an invariant. Disk, memory and version errors are not.
+    /// </summary>
+    private static bool ProvesDamage(Exception failure, StateFiles files) => failure switch
+    {
+        ClusterFileException or BfsAssertException or IndexOutOfRangeException or ArgumentOutOfRangeException
+            or OverflowException => true,
+        StateFileException { InnerException: null } => files.ImageIsTooLong,
+        _ => false,
+    };
+
     /// <summary>A new cluster is about to be used, and lacks much until all have said what they speak.</summary>
     private void TellFirstVersion(int times)
     {
@@ -266,6 +307,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             _storage.OnSecond(_replica);
             _replica.TellVersion();
             ReportDamage();
+            RemoveRestoredMark();
             if (_replica.IsReplaced)
             {
                 throw new ReplicaStartException($"another machine has taken the place of replica {_id.Value} "
@@ -274,6 +316,17 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         }
         _status = new StrongBox<MonitorAnswer>(Describe());
         _loop.AddTimer(Second, OnSecond);
+    }
+
+    /// <summary>Once it votes, its log is no longer an old one.</summary>
+    private void RemoveRestoredMark()
+    {
+        if (_restoredMark is { } mark && !_replica!.IsSilent)
+        {
+            File.Delete(mark);
+            DurableFile.SyncDirectory(Path.GetDirectoryName(mark)!);
+            _restoredMark = null;
+        }
     }
 
     private void AnswerMonitor(ReadOnlySpan<byte> message, SourceAddress source)
@@ -291,6 +344,13 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             BuildProtocol.WriteAnswer(build, asked, _id,
                 new BuildReport(BuildReport.Own, _speaks, _replica?.VersionInForce));
             _transport.Answer(source, build);
+            return;
+        }
+        if (ClockProtocol.TryReadQuery(message, out asked))
+        {
+            Span<byte> clocks = stackalloc byte[ClockProtocol.SizeBytes];
+            ClockProtocol.WriteAnswer(clocks, asked, _id, _loop.Now.WallNanos, agreedNanos: 0);
+            _transport.Answer(source, clocks);
             return;
         }
         bool isQuery = MonitorProtocol.TryReadQuery(message, out ulong nonce);
@@ -346,6 +406,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 : replica.Diverged ? ReplicaActivity.Diverged
                 : replica.IsSilent && replica.Recovery.Phase is RecoveryPhase.None or RecoveryPhase.Recovered
                 ? ReplicaActivity.Silent : ReplicaActivity.Active,
+            IsBlank = replica.IsBlank,
             IsPrimary = replica.IsPrimary,
             View = replica.View.Value,
             LastExecuted = replica.LastExecuted.Value,

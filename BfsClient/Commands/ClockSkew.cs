@@ -1,0 +1,57 @@
+using BfsCore;
+using BfsCore.Hosting;
+
+namespace BfsClient.Commands;
+
+/// <summary>Compares the replicas' clocks with each other, with this machine's, and with the agreed time.</summary>
+/// <param name="reports">By replica; null for one that did not say.</param>
+internal sealed class ClockSkew(ClusterConfig config, IReadOnlyList<ClockReport?> reports)
+{
+    private readonly ClockReport[] _known = [.. reports.OfType<ClockReport>()];
+
+    /// <summary>Between the earliest and the latest replica; null if none said.</summary>
+    public double? SpreadSeconds =>
+        _known.Length == 0 ? null : _known.Max(r => r.OffsetSeconds) - _known.Min(r => r.OffsetSeconds);
+
+    /// <summary>How far this machine's clock is ahead of the replicas' median; negative if behind.</summary>
+    public double? LocalAheadSeconds => 0 - Median;
+
+    /// <summary>How far the agreed time is ahead of the replicas' clocks, as f+1 of them say.</summary>
+    public double? AgreedAheadSeconds =>
+        _known.Select(r => (double?)r.AgreedAheadSeconds).OrderDescending().ElementAtOrDefault(config.F);
+
+    /// <summary>Two clocks that are each this far from the median reach the limit between them.</summary>
+    private double ToleranceSeconds => config.MaxClockSkewMillis / 2e3;
+
+    private double? Median =>
+        _known.Select(r => (double?)r.OffsetSeconds).Order().ElementAtOrDefault(_known.Length / 2);
+
+    /// <summary>How far a replica's clock is ahead of this machine's; negative if behind.</summary>
+    public double? OffsetSeconds(ReplicaId id) => reports[id.Value]?.OffsetSeconds;
+
+    /// <summary>A sentence for each clock that needs attention.</summary>
+    public IEnumerable<string> Warnings()
+    {
+        foreach (ReplicaInfo replica in config.Replicas)
+        {
+            if (OffsetSeconds(replica.Id) - Median is { } ahead && Math.Abs(ahead) > ToleranceSeconds)
+            {
+                yield return $"the clock of replica {replica.Id.Value} is {Text(ahead)} the other replicas': "
+                    + "synchronize the clocks (NTP)";
+            }
+        }
+        if (LocalAheadSeconds is { } local && Math.Abs(local) > ToleranceSeconds)
+        {
+            yield return $"this machine's clock is {Text(local)} the replicas': synchronize the clocks (NTP)";
+        }
+        // A primary's clock may be ahead by the whole limit.
+        if (AgreedAheadSeconds is { } agreed && agreed > 2 * ToleranceSeconds)
+        {
+            yield return $"the agreed time is {Text(agreed)} the replicas' clocks, which were set back: it follows "
+                + "them with the next write, once all replicas speak version 8";
+        }
+    }
+
+    private static string Text(double aheadSeconds) =>
+        TimeText.Of((long)(Math.Abs(aheadSeconds) * 1e6)) + (aheadSeconds > 0 ? " ahead of" : " behind");
+}

@@ -1,0 +1,98 @@
+using System.CommandLine;
+using System.Diagnostics;
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
+using static System.FormattableString;
+
+namespace BfsClient.Commands;
+
+/// <summary>bfs replica restore: lists the states in a replica's evidence/, or puts one of them back.</summary>
+[System.Runtime.Versioning.SupportedOSPlatform("linux")]
+internal static class RestoreCommand
+{
+    private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(2);
+
+    public static Command Create()
+    {
+        Option<string> cluster = Cli.ClusterOption();
+        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string?> name = new("STATE")
+        {
+            Description = "The state to put back; without it, the states are listed",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        Command command = new Command("restore", "Put back a state that was set aside in a stopped replica's "
+            + "evidence/. Its present state is set aside in turn; nothing is deleted.") { id, name, cluster }
+            .WithExamples("""
+                bfs replica restore 2
+                bfs replica restore 2 state-20260517-112233
+                """);
+        command.SetAction(parsed =>
+        {
+            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
+            ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
+            IReadOnlyList<ArchivedState> states = new StateArchive(directory, replica).List(config);
+            if (states.Count == 0)
+            {
+                throw new CommandException($"no state was set aside in {directory.Evidence(replica)}");
+            }
+            if (parsed.GetValue(name) is { } chosen)
+            {
+                Restore(directory, replica, Choose(states, Path.GetFileName(chosen.TrimEnd('/'))));
+            }
+            else
+            {
+                List(replica, states);
+            }
+            return 0;
+        });
+        return command;
+    }
+
+    private static void List(ReplicaId id, IReadOnlyList<ArchivedState> states)
+    {
+        foreach (ArchivedState state in states)
+        {
+            Cli.Say(Invariant($"{state.Name}  last written {state.Written:yyyy-MM-dd HH:mm:ss} UTC, ")
+                + (state.Checkpoint is { } checkpoint ? $"checkpoint {checkpoint.Value}" : "checkpoint unknown")
+                + (state.Problem is { } problem ? $"; cannot be restored: {problem}" : ""));
+        }
+        Cli.Say($"to put one back: bfs replica restore {id.Value} STATE");
+    }
+
+    private static ArchivedState Choose(IReadOnlyList<ArchivedState> states, string name) =>
+        states.FirstOrDefault(state => state.Name == name) switch
+        {
+            null => throw new CommandException(
+                $"there is no state {name}; there are: {string.Join(", ", states.Select(state => state.Name))}")
+            { ExitCode = 2 },
+            { Problem: { } problem } => throw new CommandException($"{name} cannot be restored: {problem}"),
+            var state => state,
+        };
+
+    private static void Restore(ClusterDirectory directory, ReplicaId id, ArchivedState state)
+    {
+        // With both locks, nobody starts the replica meanwhile.
+        using ProcessLock monitor = ProcessLock.TryTake(directory.MonitorLock(id)) ?? throw Runs();
+        using ProcessLock replica = ProcessLock.TryTake(directory.PidFile(id)) ?? throw Runs();
+        var told = Stopwatch.StartNew();
+        string? aside = new StateArchive(directory, id).Restore(state, bytes =>
+        {
+            if (told.Elapsed >= ProgressInterval)
+            {
+                Cli.Say($"copied {bytes >> 20} MB so far");
+                told.Restart();
+            }
+        });
+        Cli.Say($"restored {state.Name} for replica {id.Value}"
+            + (aside is null ? "" : $"; the state that it had is now {aside}"));
+        Cli.Say($"start it with: bfs replica start {id.Value}. It does not vote at first, and follows the others if a "
+            + "quorum of them votes. To make the restored state the drive's, see \"Restoring a state\" in "
+            + "docs/operating.md");
+
+        CommandException Runs() =>
+            new($"replica {id.Value} or its recovery monitor runs; first: bfs replica stop {id.Value}");
+    }
+}

@@ -1,0 +1,72 @@
+using System.Buffers.Binary;
+
+namespace BfsCore.Hosting;
+
+/// <summary>A replica's clocks, compared with the asking machine's. A faulty replica may report anything.</summary>
+/// <param name="OffsetSeconds">
+/// How far its wall clock is ahead of this machine's at least, given the round trip; negative if behind.
+/// </param>
+/// <param name="AgreedAheadSeconds">
+/// How far the agreed time of its last batch is ahead of its wall clock; zero if it is not.
+/// </param>
+internal readonly record struct ClockReport(double OffsetSeconds, double AgreedAheadSeconds);
+
+/// <summary>
+/// What time a replica has, for whoever can reach its port, like <see cref="MonitorProtocol"/>: query and answer are of
+/// one size and start as its messages do, with kind 16 and 17. The answer goes on: id i32, zero u32, wall clock i64,
+/// agreed time i64 (0: unknown), both in nanoseconds since 1970. Replicas of earlier builds do not answer.
+/// </summary>
+internal static class ClockProtocol
+{
+    public const int SizeBytes = 40;
+
+    private const ushort Query = 16;
+    private const ushort Answer = 17;
+
+    /// <summary>Asks all replicas at once; null for one that does not answer in time.</summary>
+    public static Task<ClockReport?[]> AskAllAsync(ClusterConfig config, TimeSpan timeout) =>
+        Task.WhenAll(config.Replicas.Select(replica =>
+        {
+            long asked = WallNanos;
+            return MonitorClient.ExchangeAsync(replica, SizeBytes, timeout, WriteQuery,
+                (ReadOnlySpan<byte> message, ulong nonce, out ClockReport? report) =>
+                    (report = ReadAnswer(message, nonce, replica.Id, asked, WallNanos)) is not null);
+        }));
+
+    public static void WriteQuery(Span<byte> message, ulong nonce)
+    {
+        message.Clear();
+        MonitorProtocol.WriteHeader(message, Query, SizeBytes, nonce);
+    }
+
+    public static bool TryReadQuery(ReadOnlySpan<byte> message, out ulong nonce) =>
+        MonitorProtocol.TryReadHeader(message, Query, SizeBytes, out nonce);
+
+    public static void WriteAnswer(Span<byte> message, ulong nonce, ReplicaId id, long wallNanos, long agreedNanos)
+    {
+        message.Clear();
+        MonitorProtocol.WriteHeader(message, Answer, SizeBytes, nonce);
+        BinaryPrimitives.WriteInt32LittleEndian(message[16..], id.Value);
+        BinaryPrimitives.WriteInt64LittleEndian(message[24..], wallNanos);
+        BinaryPrimitives.WriteInt64LittleEndian(message[32..], agreedNanos);
+    }
+
+    /// <summary>Any bytes are allowed; null unless they answer the query with that nonce.</summary>
+    /// <param name="askedNanos">This machine's clock before the query was sent.</param>
+    /// <param name="answeredNanos">The same when the answer arrived.</param>
+    public static ClockReport? ReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce, ReplicaId expectedId,
+        long askedNanos, long answeredNanos)
+    {
+        if (!MonitorProtocol.TryReadHeader(message, Answer, SizeBytes, out ulong nonce) || nonce != expectedNonce
+            || BinaryPrimitives.ReadInt32LittleEndian(message[16..]) != expectedId.Value)
+        {
+            return null;
+        }
+        double wall = BinaryPrimitives.ReadInt64LittleEndian(message[24..]);
+        double agreed = BinaryPrimitives.ReadInt64LittleEndian(message[32..]);
+        double offset = wall < askedNanos ? wall - askedNanos : Math.Max(0, wall - answeredNanos);
+        return new ClockReport(offset / 1e9, Math.Max(0, agreed - wall) / 1e9);
+    }
+
+    private static long WallNanos => (DateTime.UtcNow - DateTime.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick;
+}

@@ -1,0 +1,135 @@
+using System.Globalization;
+using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
+using BfsCore.Hosting.Replicas;
+using Microsoft.Win32.SafeHandles;
+
+namespace BfsCore.Hosting.Recovery;
+
+/// <summary>A state in evidence/.</summary>
+/// <param name="Checkpoint">Of its image; null if unknown. Its vote log may have later batches.</param>
+/// <param name="Written">When the replica last wrote to it, UTC.</param>
+/// <param name="Problem">Why it cannot be restored; null if it can.</param>
+internal sealed record ArchivedState(string Name, SeqNum? Checkpoint, DateTime Written, string? Problem);
+
+/// <summary>
+/// The states of one replica that were set aside, each in a directory evidence/state-TIME. Nothing here deletes one.
+/// The replica must not run meanwhile.
+/// </summary>
+[SupportedOSPlatform("linux")]
+internal sealed class StateArchive(ClusterDirectory directory, ReplicaId id)
+{
+    private const string Prefix = "state-";
+    private const int CopyBytes = 1 << 20;
+
+    private readonly string _home = directory.Replica(id);
+    private readonly string _evidence = directory.Evidence(id);
+
+    /// <summary>In the order of their names.</summary>
+    public IReadOnlyList<ArchivedState> List(ClusterConfig config) => Directory.Exists(_evidence)
+        ? [.. Directory.GetDirectories(_evidence, Prefix + "*").Order().Select(path => Describe(path, config))] : [];
+
+    /// <summary>Moves image, vote log and stable store away: the replica is then blank.</summary>
+    /// <returns>Their new directory; null if there were none.</returns>
+    public string? SetAside() =>
+        SetAside([.. new StateFiles(_home).Paths, .. new[] { directory.StableStore(id) }.Where(File.Exists)]);
+
+    /// <summary>
+    /// Sets the present image and vote log aside, and puts a copy of archived ones in their place. It is a copy because
+    /// a replica replaces its state if a quorum has another. The stable store stays: its view and counters must never
+    /// go back. If this is interrupted, it can be repeated.
+    /// </summary>
+    /// <param name="onProgress">Told the bytes copied so far.</param>
+    /// <returns>Where the present state is now; null if there was none.</returns>
+    /// <exception cref="IOException">The copy does not fit; the present state is then untouched.</exception>
+    public string? Restore(ArchivedState state, Action<long> onProgress)
+    {
+        BfsAssert.That(state.Problem is null);
+        string staging = Path.Combine(_home, "restoring");
+        Directory.CreateDirectory(staging, File.GetUnixFileMode(_home));
+        try
+        {
+            // Copies that an interrupted restore left.
+            Array.ForEach(Directory.GetFiles(staging), File.Delete);
+            long copied = 0;
+            foreach (string path in new StateFiles(Path.Combine(_evidence, state.Name)).Paths)
+            {
+                CopySparse(path, Path.Combine(staging, Path.GetFileName(path)), bytes => onProgress(copied += bytes));
+            }
+            // Before the old log is in place: it lacks every vote that the replica has cast since.
+            DurableFile.Replace(directory.RestoredMark(id), []);
+            string? aside = SetAside(new StateFiles(_home).Paths);
+            Move(new StateFiles(staging).Paths, _home);
+            // The recovery that set the state aside would compare it with replicas that may have lost theirs.
+            File.Delete(directory.RecoveryMark(id));
+            DurableFile.SyncDirectory(_home);
+            return aside;
+        }
+        finally
+        {
+            Directory.Delete(staging, recursive: true);
+        }
+    }
+
+    private static ArchivedState Describe(string path, ClusterConfig config)
+    {
+        var files = new StateFiles(path);
+        string? problem = files.Paths.Length == 0 ? $"{path} has neither an image nor a vote log"
+            : files.ImageIsTooLong ? $"state.image in {path} is longer than state.meta says"
+            : files.FirstMismatch(config);
+        return new ArchivedState(Path.GetFileName(path), files.Checkpoint,
+            files.Paths.DefaultIfEmpty(path).Max(File.GetLastWriteTimeUtc), problem);
+    }
+
+    private string? SetAside(string[] files)
+    {
+        if (files.Length == 0)
+        {
+            return null;
+        }
+        string first = Path.Combine(_evidence,
+            Prefix + DateTime.UtcNow.ToString("yyyyMMdd-HHmmss", CultureInfo.InvariantCulture));
+        string aside = first;
+        for (int number = 2; Path.Exists(aside); number++)
+        {
+            aside = $"{first}-{number}";
+        }
+        Directory.CreateDirectory(aside);
+        DurableFile.SyncDirectory(_evidence);
+        DurableFile.SyncDirectory(_home);
+        Move(files, aside);
+        DurableFile.SyncDirectory(_home);
+        return aside;
+    }
+
+    private static void Move(string[] files, string target)
+    {
+        Array.ForEach(files, file => File.Move(file, Path.Combine(target, Path.GetFileName(file))));
+        DurableFile.SyncDirectory(target);
+    }
+
+    /// <summary>An image has the size of the drive, and is mostly holes.</summary>
+    private static void CopySparse(string source, string target, Action<int> onCopied)
+    {
+        using SafeFileHandle from = File.OpenHandle(source);
+        using SafeFileHandle to = File.OpenHandle(target, FileMode.CreateNew, FileAccess.Write);
+        File.SetUnixFileMode(to, File.GetUnixFileMode(from));
+        RandomAccess.SetLength(to, RandomAccess.GetLength(from));
+        byte[] buffer = new byte[CopyBytes];
+        for (long at = 0; (at = LibC.Seek(from, at, LibC.SeekData)) >= 0;)
+        {
+            long end = LibC.Seek(from, at, LibC.SeekHole);
+            int length = end > at
+                ? RandomAccess.Read(from, buffer.AsSpan(0, (int)Math.Min(CopyBytes, end - at)), at)
+                : throw LibC.Error("lseek in " + source);
+            RandomAccess.Write(to, buffer.AsSpan(0, length), at);
+            at += length;
+            onCopied(length);
+        }
+        if (Marshal.GetLastPInvokeError() != LibC.Enxio)
+        {
+            throw LibC.Error("lseek in " + source);
+        }
+        DurableFile.FlushContent(to, target);
+    }
+}

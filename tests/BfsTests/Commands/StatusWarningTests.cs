@@ -1,0 +1,83 @@
+using System.Text;
+using System.Text.Json;
+using BfsClient.Commands;
+using BfsClient.Monitoring;
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
+using Spectre.Console;
+
+namespace BfsTests.Commands;
+
+/// <summary>"bfs status" names wrong clocks and refused recoveries.</summary>
+public sealed class StatusWarningTests
+{
+    private const long Second = 1_000_000_000;
+    private const long Now = 1_780_000_000 * Second;
+
+    private static readonly ClusterConfig s_config = new()
+    {
+        Replicas = [.. Enumerable.Range(0, 4).Select(i => new ReplicaInfo(new ReplicaId(i), "", 7000 + i, default))],
+        Clients = [],
+    };
+
+    private static readonly MonitorAnswer?[] s_active =
+        [.. Enumerable.Range(0, 4).Select(i => new MonitorAnswer { Id = i, Activity = ReplicaActivity.Active })];
+
+    [Theory]
+    [InlineData(new[] { 0, 2, -2, 0 }, new[] { -9000, -9000, -9000, 9000 }, "all is well")]
+    [InlineData(new[] { 0, 0, -60, 0 }, new[] { -60, -60, -60, -60 }, "clock of replica 2 is 60.0 s behind the other")]
+    [InlineData(new[] { 7200, 7200, 7200, 7200 }, new[] { 0, 0, 0, 0 }, "this machine's clock is 2 h behind")]
+    [InlineData(new[] { 0, 0, 0, 0 }, new[] { 7200, 7200, 0, 0 }, "the agreed time is 2 h ahead of")]
+    public void Clocks_are_compared(int[] wallSeconds, int[] agreedSeconds, string expected)
+    {
+        ClusterStatus status = WithClocks(i => (Now + (wallSeconds[i] * Second), Now + (agreedSeconds[i] * Second)));
+        Assert.Contains(expected, StatusText.Summary(status).RemoveMarkup(), StringComparison.Ordinal);
+        Assert.Equal(expected == "all is well" ? 0 : 1, status.Health);
+        int skew = wallSeconds.Max() - wallSeconds.Min();
+        JsonElement json = JsonDocument.Parse(StatusJson.Write(status)).RootElement;
+        Assert.Equal(skew, json.GetProperty("clocks").GetProperty("skewSeconds").GetDouble());
+        Assert.Equal(wallSeconds[2], json.GetProperty("replicas")[2].GetProperty("clockOffsetSeconds").GetDouble());
+        using var metrics = new MemoryStream();
+        ClusterMetrics.Write(status, [], metrics);
+        Assert.Contains($"\nbfs_clock_skew_seconds {skew}\n", Encoding.UTF8.GetString(metrics.ToArray()),
+            StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(long.MinValue, long.MaxValue)]
+    [InlineData(long.MaxValue, long.MinValue)]
+    public void A_liar_draws_attention_to_itself_alone(long wall, long agreed) => Assert.StartsWith(
+        "the clock of replica 1 ", Assert.Single(WithClocks(i => i == 1 ? (wall, agreed) : (Now, Now)).Warnings),
+        StringComparison.Ordinal);
+
+    [Fact]
+    public void A_slow_answer_is_no_skew() =>
+        Assert.Equal(0, Exchange(new ReplicaId(0), (Now + (20 * Second), 0), Now + (30 * Second))!.Value.OffsetSeconds);
+
+    [Fact]
+    public void A_refused_recovery_needs_attention()
+    {
+        var status = new ClusterStatus(s_config, s_active, s_active)
+        {
+            Monitors = new Dictionary<int, MonitorLine> { [2] = new() { Refusal = "clients[1] is wrong" } },
+        };
+        Assert.Equal(1, status.Health);
+        Assert.EndsWith("the drive works; replica 2 is not being recovered: clients[1] is wrong",
+            StatusText.Summary(status).RemoveMarkup(), StringComparison.Ordinal);
+    }
+
+    private static ClusterStatus WithClocks(Func<int, (long Wall, long Agreed)> clocks) =>
+        new(s_config, s_active, s_active)
+        {
+            Clocks = new ClockSkew(s_config,
+                [.. s_config.Replicas.Select(r => Exchange(r.Id, clocks(r.Id.Value), Now))]),
+        };
+
+    private static ClockReport? Exchange(ReplicaId id, (long Wall, long Agreed) clocks, long answeredNanos)
+    {
+        byte[] answer = new byte[ClockProtocol.SizeBytes];
+        ClockProtocol.WriteAnswer(answer, nonce: 7, id, clocks.Wall, clocks.Agreed);
+        return ClockProtocol.ReadAnswer(answer, 7, id, Now, answeredNanos);
+    }
+}

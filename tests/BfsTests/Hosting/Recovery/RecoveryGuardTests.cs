@@ -1,0 +1,299 @@
+using System.Net;
+using System.Net.Sockets;
+using BfsCore;
+using BfsCore.Crypto;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
+using BfsCore.Hosting.Replicas;
+using BfsCore.Hosting.Storage;
+using BfsCore.Replication;
+using BfsTests.Hosting.Files;
+using BfsTests.Mounted;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace BfsTests.Hosting.Recovery;
+
+/// <summary>
+/// A recovery neither stops a replica that would not come back, nor moves a state that is healthy or needed. The
+/// monitor is real; its replica and the others' answers are played.
+/// </summary>
+public sealed class RecoveryGuardTests : IDisposable
+{
+    private const long SavedCheckpoint = 128;
+
+    private static readonly ReplicaId s_id = new(0);
+
+    private readonly TempDirectory _temp = new();
+    private readonly ClusterDirectory _directory;
+    private readonly UdpClient[] _sockets =
+        [.. Enumerable.Range(0, 4).Select(_ => new UdpClient(new IPEndPoint(IPAddress.Loopback, 0)))];
+
+    private readonly MonitorAnswer[] _answers = [.. Enumerable.Range(0, 4).Select(i => new MonitorAnswer
+    {
+        Id = i,
+        Pid = PlayedReplica.ProcessId,
+        Activity = ReplicaActivity.Active,
+        LastCommitted = SavedCheckpoint,
+        Recovery = new RecoveryReport { Phase = RecoveryPhase.Recovered },
+    })];
+
+    private readonly PlayedReplica _replica = new();
+    private ClusterConfig _config;
+    private RecoveryMonitor? _monitor;
+
+    public RecoveryGuardTests()
+    {
+        _directory = new ClusterDirectory(_temp.Path);
+        Directory.CreateDirectory(_directory.Keys);
+        Directory.CreateDirectory(_directory.Replica(s_id));
+        _config = new ClusterConfig
+        {
+            Replicas = [.. _sockets.Select((socket, i) => new ReplicaInfo(new ReplicaId(i), "127.0.0.1",
+                ((IPEndPoint)socket.Client.LocalEndPoint!).Port,
+                KeyFiles.Create(_directory.ReplicaKey(new ReplicaId(i)))))],
+            Clients = [new ClientInfo(new ClientId(Limits.FirstClientId), "client",
+                KeyFiles.Create(_temp.File("client.key")), RootSquash: false, [])],
+            Administrator = KeyFiles.Create(_directory.AdministratorKey),
+        };
+        WriteMeta(_config.Identity());
+        for (int i = 0; i < _sockets.Length; i++)
+        {
+            _ = AnswerAsync(i);
+        }
+    }
+
+    private string Meta => Path.Combine(_directory.Replica(s_id), "state.meta");
+
+    private IReadOnlyList<RecoveryRecord> Records => RecoveryJournal.Read(_directory.Recoveries(s_id), out _);
+
+    public void Dispose()
+    {
+        _monitor?.End();
+        _monitor?.Dispose();
+        Array.ForEach(_sockets, socket => socket.Dispose());
+        _temp.Dispose();
+    }
+
+    [Theory]
+    [InlineData("syntax", "recoveryAlarmSeconds")]
+    [InlineData("setting", "has changed since replica 0 was started (logSize)")]
+    [InlineData("key", "no such key file")]
+    [InlineData("other key", "does not belong to the public key")]
+    [InlineData("members", "has lost changes")]
+    [InlineData("state", "other keys")]
+    public async Task A_replica_that_would_not_come_back_is_left_running(string mistake, string message)
+    {
+        RevokeClient();
+        await StartAsync();
+        Action make = mistake switch
+        {
+            "syntax" => BreakClusterFile,
+            "setting" => () => ClusterFile.Write(_directory.ClusterFile, _config with { LogSize = 512 }),
+            "key" => () => File.Delete(_directory.ReplicaKey(s_id)),
+            "other key" => () => KeyFiles.Create(_directory.ReplicaKey(s_id)),
+            "members" => () => Directory.Delete(_directory.Members, recursive: true),
+            _ => () => WriteMeta((_config with { Mode = ClusterMode.BftPk }).Identity()),
+        };
+        make();
+        MonitorException refusal = await Assert.ThrowsAsync<MonitorException>(() => RecoverAsync(force: true));
+        Assert.Contains(message, refusal.Message, StringComparison.Ordinal);
+        Assert.Equal(0, _replica.Stops);
+        RecoveryRecord record = Assert.Single(Records);
+        Assert.Equal(("refused", refusal.Message), (record.Outcome, record.Error));
+    }
+
+    [Fact]
+    public async Task Settings_that_concern_one_replica_alone_may_change()
+    {
+        await StartAsync();
+        ClusterFile.Write(_directory.ClusterFile, _config with { ScrubPagesPerSecond = 1, RecoveryAlarmSeconds = 9 });
+        Assert.Null((await RecoverAsync(force: true)).Error);
+    }
+
+    /// <summary>The resolver rejects an empty label without asking anybody.</summary>
+    [Theory]
+    [InlineData(false, 3)]
+    [InlineData(true, 0)]
+    [InlineData(true, 2, 3)]
+    public async Task A_restart_needs_its_own_name_and_those_of_a_quorum(bool refused, params int[] unknown)
+    {
+        _config = _config with
+        {
+            Replicas = [.. _config.Replicas.Select(r =>
+                unknown.Contains(r.Id.Value) ? r with { Host = "no..name" } : r)],
+        };
+        await StartAsync();
+        Exception? refusal = await Record.ExceptionAsync(() => RecoverAsync(force: true));
+        Assert.Equal(refused ? "these names do not resolve here: no..name; repair DNS or /etc/hosts" : null,
+            refusal?.Message);
+        Assert.Equal(refused ? 0 : 1, _replica.Stops);
+    }
+
+    [Fact]
+    public async Task The_watchdog_shows_its_refusal_and_goes_on_when_the_mistake_is_corrected()
+    {
+        await StartAsync();
+        BreakClusterFile();
+        Task watching = _monitor!.WatchAsync();
+        ClusterFixture.WaitFor(() => _monitor.Status.Refusal is not null);
+        Assert.Equal(0, _replica.Stops);
+        ClusterFile.Write(_directory.ClusterFile, _config);
+        ClusterFixture.WaitFor(() => _replica.Stops > 0);
+        Assert.Null(_monitor.Status.Refusal);
+        await _monitor.StopAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => watching);
+        Assert.Single(Records, record => record.Outcome == "refused");
+    }
+
+    [Fact]
+    public async Task The_last_copy_is_not_compared_with_blank_replicas()
+    {
+        await StartAsync();
+        for (int i = 1; i < 4; i++)
+        {
+            _answers[i] = _answers[i] with { Activity = ReplicaActivity.Silent, IsBlank = true };
+        }
+        MonitorException refusal = await Assert.ThrowsAsync<MonitorException>(() => RecoverAsync(force: true));
+        Assert.Contains("the last copy", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal(0, _replica.Stops);
+    }
+
+    [Theory]
+    [InlineData("killed", "did not start")]
+    [InlineData("other cause", "the port is in use")]
+    [InlineData("one missing", "only 2 other replicas can supply one")]
+    [InlineData("one silent", "only 2 other replicas can supply one")]
+    [InlineData("one behind", "only 2 other replicas can supply one")]
+    [InlineData("mistake meanwhile", "recoveryAlarmSeconds")]
+    public async Task The_state_stays_unless_it_is_the_cause_and_a_quorum_can_supply_it(string situation,
+        string message)
+    {
+        await StartAsync();
+        _replica.Boot = () =>
+        {
+            if (situation == "mistake meanwhile")
+            {
+                BreakClusterFile();
+            }
+            return situation switch
+            {
+                "killed" => new ControlLine(),
+                "other cause" => new ControlLine { Kind = ControlLine.Failed, Problem = "the port is in use" },
+                _ => Damaged,
+            };
+        };
+        _answers[3] = situation switch
+        {
+            "one missing" => _answers[3] with { Id = -1 },
+            "one silent" => _answers[3] with { Activity = ReplicaActivity.Silent },
+            "one behind" => _answers[3] with { LastCommitted = SavedCheckpoint - 1 },
+            _ => _answers[3],
+        };
+        RecoveryRecord record = await RecoverAsync(force: true);
+        Assert.Contains(message, record.Error, StringComparison.Ordinal);
+        Assert.Equal(record.Error, _monitor!.Status.Problem);
+        Assert.True(File.Exists(Meta));
+        Assert.False(Directory.Exists(_directory.Evidence(s_id)));
+    }
+
+    [Fact]
+    public async Task A_damaged_state_is_set_aside_when_a_quorum_can_supply_it()
+    {
+        await StartAsync();
+        _replica.Boot = () => File.Exists(Meta) ? Damaged : null;
+        RecoveryRecord record = await RecoverAsync(force: true);
+        Assert.Null(record.Error);
+        Assert.True(File.Exists(Path.Combine(record.StateSetAside!, "state.meta")));
+    }
+
+    private static ControlLine Damaged =>
+        new() { Kind = ControlLine.Failed, Cause = ControlLine.DamagedState, Problem = "the state is damaged" };
+
+    private Task<int> StartAsync()
+    {
+        ClusterFile.Write(_directory.ClusterFile, _config);
+        _monitor = new RecoveryMonitor(_directory, _config with { WatchdogSeconds = 1 }, s_id, _replica, verifier: null,
+            NullLogger.Instance);
+        return _monitor.StartAsync(_ => { });
+    }
+
+    private Task<RecoveryRecord> RecoverAsync(bool force) =>
+        _monitor!.RecoverAsync(new RecoveryCause("operator", "somebody"), force, _ => { });
+
+    private void BreakClusterFile() =>
+        File.WriteAllText(_directory.ClusterFile, File.ReadAllText(_directory.ClusterFile)
+            .Replace("\"recoveryAlarmSeconds\": 120", "\"recoveryAlarmSeconds\": \"300\"", StringComparison.Ordinal));
+
+    private void RevokeClient()
+    {
+        using var administrator =
+            new KeySigner(KeyFiles.Read(_directory.AdministratorKey, _config.Administrator.Span), () => 0);
+        MemberFiles.Keep(_directory,
+            new MemberChange { Number = 1, Principal = Limits.FirstClientId }.SignedBy(administrator));
+    }
+
+    private void WriteMeta(Digest cluster) => File.WriteAllBytes(Meta, new StateMeta(Replica.StateBytes(_config) / 4096,
+        new SeqNum(SavedCheckpoint), default, CleanStop: true, Used: 0, cluster).Encode());
+
+    /// <summary>Ends when the socket is closed.</summary>
+    private async Task AnswerAsync(int replica)
+    {
+        byte[] answer = new byte[MonitorProtocol.AnswerBytes];
+        while (true)
+        {
+            UdpReceiveResult query = await _sockets[replica].ReceiveAsync().ConfigureAwait(false);
+            if (MonitorProtocol.TryReadQuery(query.Buffer, out ulong nonce))
+            {
+                MonitorProtocol.WriteAnswer(answer, nonce, _answers[replica]);
+                await _sockets[replica].SendAsync(answer, query.RemoteEndPoint).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private sealed class PlayedReplica : IMonitoredReplica
+    {
+        public const int ProcessId = 1234;
+
+        /// <summary>The last line of a start that fails; null if it succeeds.</summary>
+        public Func<ControlLine?> Boot { get; set; } = () => null;
+
+        public int Stops { get; private set; }
+
+        public int? Pid => IsRunning ? ProcessId : null;
+
+        public bool IsRunning { get; private set; }
+
+        public bool TakesPart => IsRunning;
+
+        public Action<ControlLine>? OnLine { get; set; }
+
+        public Action<int>? OnUnexpectedEnd { get; set; }
+
+        public Task BootAsync(bool recover, bool vote = false)
+        {
+            if (Boot() is { } line)
+            {
+                OnLine!(line);
+                throw new MonitorException("replica 0 did not start");
+            }
+            IsRunning = true;
+            return Task.CompletedTask;
+        }
+
+        public Task<ControlLine> AwaitRunningAsync() => Task.FromResult(new ControlLine());
+
+        public Task<bool> SaveAndEndAsync(TimeSpan patience)
+        {
+            (IsRunning, Stops) = (false, Stops + 1);
+            return Task.FromResult(true);
+        }
+
+        public void Send(ControlLine line) => Assert.Fail("there are no damaged pages to describe");
+
+        public Task StopAsync()
+        {
+            IsRunning = false;
+            return Task.CompletedTask;
+        }
+    }
+}

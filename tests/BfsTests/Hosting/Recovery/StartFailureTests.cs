@@ -1,0 +1,90 @@
+using System.Net;
+using System.Net.Sockets;
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
+using BfsCore.Hosting.Replicas;
+using BfsTests.Hosting.Files;
+using BfsTests.Replication;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace BfsTests.Hosting.Recovery;
+
+/// <summary>A replica that cannot start tells its monitor why, and blames its state only for what is in it.</summary>
+public sealed class StartFailureTests : IDisposable, IControlChannel
+{
+    private static readonly ReplicaId s_id = new(0);
+
+    private readonly TempDirectory _temp = new();
+    private readonly ClusterDirectory _directory;
+    private readonly ClusterConfig _config;
+    private ControlLine? _said;
+
+    public StartFailureTests()
+    {
+        _directory = new ClusterDirectory(_temp.Path);
+        _config = LocalCluster.Ensure(_temp.Path, new ClusterPlan { ServiceStateBytes = 2 << 20, Clients = 1 });
+        Open(_ => new EchoService());
+    }
+
+    public void Dispose() => _temp.Dispose();
+
+    void IControlChannel.Attach(EventLoop loop, Action<ControlLine> onLine) => Assert.Fail("it is never run");
+
+    void IControlChannel.Send(ControlLine line) => _said = line;
+
+    [Fact]
+    public void Its_surroundings_are_not_blamed_on_its_state()
+    {
+        using (new UdpClient(new IPEndPoint(IPAddress.Loopback, _config.Replicas[0].Port)))
+        {
+            Assert.Null(CauseOfFailure());
+        }
+        using (File.Open(InReplica("state.image"), FileMode.Open, FileAccess.Read, FileShare.None))
+        {
+            Assert.Null(CauseOfFailure());
+        }
+        Assert.Null(CauseOfFailure(_ => throw new BfsAssertException("a bug of the service")));
+        ClusterFile.Write(_directory.ClusterFile, _config with { ServiceStateBytes = 1 << 20 });
+        Assert.Null(CauseOfFailure());
+        ClusterFile.Write(_directory.ClusterFile, _config);
+        File.Delete(_directory.ReplicaKey(s_id));
+        Assert.Null(CauseOfFailure());
+    }
+
+    [Fact]
+    public void Damaged_files_are()
+    {
+        File.WriteAllBytes(_directory.StableStore(s_id), new byte[8192]);
+        Assert.Equal(ControlLine.DamagedState, CauseOfFailure());
+        File.Delete(_directory.StableStore(s_id));
+        File.AppendAllText(InReplica("state.image"), "too long");
+        Assert.Equal(ControlLine.DamagedState, CauseOfFailure());
+    }
+
+    [Fact]
+    public void A_new_cluster_does_not_overwrite_the_keys_of_one_that_has_lost_its_file()
+    {
+        string key = File.ReadAllText(_directory.ReplicaKey(s_id));
+        File.Delete(_directory.ClusterFile);
+        Assert.Throws<ClusterFileException>(() => LocalCluster.Ensure(_temp.Path));
+        Assert.Equal(key, File.ReadAllText(_directory.ReplicaKey(s_id)));
+        // A machine that only mounts the drive.
+        Array.ForEach(Directory.GetDirectories(_temp.Path, "replica-*"), path => Directory.Delete(path, true));
+        Array.ForEach(Directory.GetFiles(_directory.Keys, "replica-*"), File.Delete);
+        Assert.Throws<ClusterFileException>(() => LocalCluster.Ensure(_temp.Path));
+    }
+
+    private string InReplica(string name) => Path.Combine(_directory.Replica(s_id), name);
+
+    private void Open(Func<ClusterConfig, IService> create) =>
+        new RunningReplica(_directory, s_id, new ServiceDefinition("test", create), NullLogger.Instance, this,
+            new ReplicaStart { HoldsKey = true }).Dispose();
+
+    private string? CauseOfFailure(Func<ClusterConfig, IService>? create = null)
+    {
+        Exception failure = Assert.ThrowsAny<Exception>(() => Open(create ?? (_ => new EchoService())));
+        Assert.Equal((ControlLine.Failed, failure.Message), (_said?.Kind, _said?.Problem));
+        return _said!.Cause;
+    }
+}

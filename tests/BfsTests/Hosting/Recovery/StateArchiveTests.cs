@@ -1,0 +1,113 @@
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
+using BfsCore.Hosting.Storage;
+using BfsTests.Hosting.Files;
+using BfsTests.Mounted;
+
+namespace BfsTests.Hosting.Recovery;
+
+/// <summary>States that were set aside are put back, and none is lost by that.</summary>
+public sealed class StateArchiveTests : IDisposable
+{
+    private const long ImageBytes = 1L << 36;
+
+    private static readonly ReplicaId s_id = new(0);
+    private static readonly ClusterConfig s_config = new() { Replicas = [], Clients = [] };
+
+    private readonly TempDirectory _temp = new();
+    private readonly ClusterDirectory _directory;
+    private readonly StateArchive _archive;
+
+    public StateArchiveTests()
+    {
+        _directory = new ClusterDirectory(_temp.Path);
+        Directory.CreateDirectory(Home);
+        _archive = new StateArchive(_directory, s_id);
+    }
+
+    private string Home => _directory.Replica(s_id);
+
+    public void Dispose() => _temp.Dispose();
+
+    [Fact]
+    public void Restoring_keeps_both_states_and_the_present_stable_store()
+    {
+        WriteState("old");
+        string first = _archive.SetAside()!;
+        Assert.Empty(Directory.GetFiles(Home));
+        WriteState("new");
+        File.WriteAllText(_directory.RecoveryMark(s_id), "");
+        long copied = 0;
+        string second = _archive.Restore(Assert.Single(_archive.List(s_config)), bytes => copied = bytes)!;
+        Assert.Equal(["old", "old", "new"], new[] { Home, first, second }.Select(ReadState));
+        Assert.InRange(copied, 1, 16 << 20);
+        Assert.Equal("new", File.ReadAllText(_directory.StableStore(s_id)));
+        Assert.Equal(["evidence", "restored", "stable.store", "state.image", "votes.0"],
+            Directory.GetFileSystemEntries(Home).Select(Path.GetFileName).Order());
+    }
+
+    [Fact]
+    public void A_copy_that_fails_leaves_the_present_state_in_place()
+    {
+        WriteState("old");
+        _archive.SetAside();
+        WriteState("new");
+        Assert.Throws<IOException>(() =>
+            _archive.Restore(_archive.List(s_config)[0], _ => throw new IOException("the disk is full")));
+        Assert.Equal("new", ReadState(Home));
+        Assert.Equal(["evidence", "stable.store", "state.image", "votes.0"],
+            Directory.GetFileSystemEntries(Home).Select(Path.GetFileName).Order());
+    }
+
+    [Fact]
+    public void A_state_that_does_not_fit_the_cluster_is_listed_as_such()
+    {
+        File.WriteAllBytes(Path.Combine(Home, "state.meta"),
+            new StateMeta(Pages: 1, new SeqNum(256), default, CleanStop: true, Used: 0).Encode());
+        _archive.SetAside();
+        ArchivedState state = Assert.Single(_archive.List(s_config));
+        Assert.Equal(new SeqNum(256), state.Checkpoint);
+        Assert.Contains("another size", state.Problem, StringComparison.Ordinal);
+    }
+
+    [LoopDisksFact]
+    public void Restored_states_and_installed_programs_outlast_a_power_failure()
+    {
+        using var disks = new LoopDisks(_temp.File("images"), [Home], megabytes: 16);
+        string source = _temp.File("source");
+        Directory.CreateDirectory(Path.Combine(source, "runtimes"));
+        File.WriteAllText(Path.Combine(source, "BfsReplica.dll"), "the program");
+        File.WriteAllText(Path.Combine(source, "runtimes/native.so"), "native code");
+        var manifest = ProgramManifest.Of(source);
+        var program = new InstalledProgram(_directory, s_id);
+        WriteState("old");
+        _archive.SetAside();
+        _archive.Restore(_archive.List(s_config)[0], _ => { });
+        program.Install(source, manifest);
+        disks.LosePower();
+        disks.Restart();
+        Assert.Equal("old", ReadState(Home));
+        Assert.Equal(InstallResult.Unchanged, program.Install(source, manifest));
+        Assert.Empty(program.VerifyAndRestore(manifest, _directory.Evidence(s_id)));
+    }
+
+    private void WriteState(string text)
+    {
+        File.WriteAllText(Path.Combine(Home, "votes.0"), text);
+        File.WriteAllText(_directory.StableStore(s_id), text);
+        using FileStream image = File.Create(Path.Combine(Home, "state.image"));
+        image.SetLength(ImageBytes);
+        image.Position = ImageBytes / 2;
+        image.WriteByte((byte)text[0]);
+    }
+
+    private static string ReadState(string directory)
+    {
+        string text = File.ReadAllText(Path.Combine(directory, "votes.0"));
+        using FileStream image = File.OpenRead(Path.Combine(directory, "state.image"));
+        image.Position = ImageBytes / 2;
+        Assert.Equal((ImageBytes, text[0]), (image.Length, (char)image.ReadByte()));
+        return text;
+    }
+}
