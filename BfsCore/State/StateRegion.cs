@@ -23,6 +23,9 @@ public sealed class StateRegion
 
     public long SizeBytes { get; }
 
+    /// <summary>Its first bytes, for a service that wraps another.</summary>
+    internal StateRegion Prefix(long sizeBytes) => new(_pages, _start, sizeBytes);
+
     /// <summary>The bytes from <paramref name="offset"/>; asserts that they lie inside the region.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ReadOnlySpan<byte> Read(long offset, int length)

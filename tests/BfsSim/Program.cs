@@ -14,7 +14,7 @@ Argument<long> seed = new("N") { Description = "the seed" };
 Option<bool> trace =
     new("--trace") { Description = "print every message that is delivered and every batch that is executed" };
 Option<string?> profileOfOne =
-    new("--profile") { Description = $"a narrower choice, {string.Join(" or ", SimProfiles.All.Keys)}" };
+    new("--profile") { Description = $"a narrower choice, {string.Join(" or ", SimProfiles.Names)}" };
 Command one = new("seed", "Runs one seed and says what it was like.") { seed, trace, profileOfOne };
 one.SetAction(result =>
     SeedRunner.RunOne(result.GetValue(seed), result.GetValue(profileOfOne), result.GetValue(trace), Console.Out));
@@ -24,7 +24,7 @@ Argument<int> count = new("COUNT") { Description = "how many" };
 Option<bool> untilFailure =
     new("--until-failure") { Description = "stop at the first seed that fails, and tell only of it" };
 Option<string?> profile =
-    new("--profile") { Description = $"a narrower choice, {string.Join(" or ", SimProfiles.All.Keys)}" };
+    new("--profile") { Description = $"a narrower choice, {string.Join(" or ", SimProfiles.Names)}" };
 Option<bool> safety = new("--safety") { Description = "with --until-failure: what does not complete is no failure" };
 Command many = new("seeds", "Runs many seeds in parallel and lists what happened, and those that failed.") { from,
     count, jobs, untilFailure, profile, safety };

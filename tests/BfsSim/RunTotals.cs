@@ -10,6 +10,7 @@ public sealed class RunTotals(Func<long, string?> profileOf)
     private readonly Lock _lock = new();
     private readonly Tally _times = new();
     private readonly Tally _runs = new();
+    private readonly Combined.PairTable _pairs = new();
     private readonly SortedDictionary<long, string> _failures = [];
     private readonly DateTime _start = DateTime.UtcNow;
     private long _seeds;
@@ -18,6 +19,9 @@ public sealed class RunTotals(Func<long, string?> profileOf)
 
     /// <summary>Seeds that violated something, and what.</summary>
     public IReadOnlyDictionary<long, string> Failures => _failures;
+
+    /// <summary>A seed failed, or enough combined seeds ran and a pair of features never occurred.</summary>
+    public bool HasFailed => _failures.Count > 0 || _pairs.Fails;
 
     public long Operations
     {
@@ -41,6 +45,10 @@ public sealed class RunTotals(Func<long, string?> profileOf)
             if (failure is not null)
             {
                 _failures[seed] = failure;
+            }
+            if (result?.Occurred is { } occurred)
+            {
+                _pairs.Add(occurred);
             }
             if (result is not null)
             {
@@ -72,6 +80,10 @@ public sealed class RunTotals(Func<long, string?> profileOf)
             }
             IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new AnsiConsoleOutput(output) });
             console.Write(table);
+            if (_pairs.Runs > 0)
+            {
+                _pairs.Write(output);
+            }
             output.WriteLine($"{_seeds:N0} seeds in {(DateTime.UtcNow - _start).TotalSeconds:N0} s, "
                 + $"{_times[SimResult.OperationsName]:N0} operations, {_failures.Count} failed");
             foreach ((long seed, string failure) in _failures)
@@ -119,7 +131,7 @@ public sealed class RunTotals(Func<long, string?> profileOf)
         try
         {
             string? profile = profileOf(seed);
-            using var simulation = new Simulation(seed, adjust: profile is null ? null : SimProfiles.All[profile]);
+            using ISimulation simulation = SimProfiles.Create(seed, profile);
             return (simulation.Run(), null);
         }
         catch (Exception e) when (e is not OutOfMemoryException)

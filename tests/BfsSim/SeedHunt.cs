@@ -42,7 +42,7 @@ internal static class SeedHunt
     {
         try
         {
-            using var simulation = new Simulation(seed, adjust: profile is null ? null : SimProfiles.All[profile]);
+            using ISimulation simulation = SimProfiles.Create(seed, profile);
             simulation.Run();
             return null;
         }

@@ -9,8 +9,8 @@ internal static class SeedRunner
 
     public static int RunOne(long seed, string? profile, bool trace, TextWriter output)
     {
-        using var simulation = new Simulation(seed, adjust: profile is null ? null : SimProfiles.All[profile]);
-        output.WriteLine(simulation.Options);
+        using ISimulation simulation = SimProfiles.Create(seed, profile);
+        output.WriteLine(simulation.Description);
         if (trace)
         {
             simulation.Trace = output.WriteLine;
@@ -39,14 +39,14 @@ internal static class SeedRunner
         RunAll(totals, Enumerable.Range(0, count).Select(i => first + i), jobs, () =>
             $"{totals.Seeds:N0} of {count:N0} seeds");
         totals.WriteTable(Console.Out);
-        return totals.Failures.Count == 0 ? 0 : 1;
+        return totals.HasFailed ? 1 : 0;
     }
 
     /// <summary>The common mix and all profiles take turns.</summary>
     /// <param name="jsonPath">Where the summary goes, also while it runs.</param>
     public static int Soak(double minutes, long first, int jobs, string jsonPath)
     {
-        string?[] profiles = [null, .. SimProfiles.All.Keys];
+        string?[] profiles = [null, .. SimProfiles.Names];
         var totals = new RunTotals(seed => profiles[seed % profiles.Length]);
         var clock = Stopwatch.StartNew();
         Console.WriteLine($"seeds from {first}");
@@ -57,7 +57,7 @@ internal static class SeedRunner
         });
         totals.WriteJson(jsonPath);
         totals.WriteTable(Console.Out);
-        return totals.Failures.Count == 0 ? 0 : 1;
+        return totals.HasFailed ? 1 : 0;
 
         IEnumerable<long> SeedsUntil()
         {

@@ -1,3 +1,6 @@
+using BfsCore;
+using BfsSim.Faults;
+
 namespace BfsSim;
 
 /// <summary>Everything that a seed decides before the first event. Times are microseconds of virtual time.</summary>
@@ -150,6 +153,32 @@ public sealed record SimOptions
 
     /// <summary>From here on the network is perfect, and what is outstanding must complete.</summary>
     public required long HealMicros { get; init; }
+
+    public ClusterConfig BuildConfig(long stateBytes) => new()
+    {
+        Mode = Signed ? ClusterMode.BftPk : ClusterMode.Bft,
+        WatchdogSeconds = 0,
+        Administrator = ReplacesMachines ? Administrator.PublicKey : default,
+        Replicas = [.. Enumerable.Range(0, Replicas).Select(i =>
+            new ReplicaInfo(new ReplicaId(i), "simulated", i, ReadOnlyMemory<byte>.Empty))],
+        Clients = [.. Enumerable.Range(0, Clients + FaultyClients).Select(i => new ClientInfo(
+            new ClientId(Limits.FirstClientId + i), $"client{i}", ReadOnlyMemory<byte>.Empty, false, []))],
+        CheckpointPeriod = CheckpointPeriod,
+        LogSize = LogSize,
+        WindowSize = WindowSize,
+        MaxBatchRequests = MaxBatchRequests,
+        InlineThresholdBytes = InlineThresholdBytes,
+        DigestReplyThresholdBytes = DigestReplyThresholdBytes,
+        TentativeExecution = TentativeExecution,
+        ReadOnlyOptimization = ReadOnlyOptimization,
+        PreferredQuorums = PreferredQuorums,
+        PiggybackCommits = PiggybackCommits,
+        SlotsPerClient = SlotsPerClient,
+        ServiceStateBytes = stateBytes,
+        ViewChangeTimeoutMillis = ViewChangeTimeoutMillis,
+        ViewRotationCheckpoints = ViewRotationCheckpoints,
+        KeyRefreshMillis = KeyRefreshMillis,
+    };
 
     /// <summary>The whole cluster of a seed.</summary>
     public static SimOptions Draw(SimRandom random)

@@ -17,15 +17,18 @@ public sealed record SimResult
     public required long VirtualMicros { get; init; }
     public required long HealedMicros { get; init; }
     public required SeqNum StableCheckpoint { get; init; }
-    public required long TentativeExecutions { get; init; }
-    public required long ReadOnlyExecutions { get; init; }
-    public required long ClientRetransmissions { get; init; }
+    public long TentativeExecutions { get; init; }
+    public long ReadOnlyExecutions { get; init; }
+    public long ClientRetransmissions { get; init; }
 
     /// <summary>States that replicas fetched from others.</summary>
-    public required long StateTransfers { get; init; }
+    public long StateTransfers { get; init; }
 
     /// <summary>What happened, by name: faults, strategies, lies.</summary>
     public required Tally Tally { get; init; }
+
+    /// <summary>Of a combined run, the features that occurred.</summary>
+    internal Combined.FeatureSet? Occurred { get; init; }
 
     public override string ToString() =>
         $"seed {Seed}: {Operations} operations, {Messages} messages ({Lost} lost), {VirtualMicros / 1000} ms of "

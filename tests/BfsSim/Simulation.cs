@@ -15,7 +15,7 @@ namespace BfsSim;
 /// after the network heals, everything outstanding must complete and the replicas must agree. Then the clients'
 /// histories must be linearizable.
 /// </summary>
-public sealed class Simulation : IDisposable
+public sealed class Simulation : ISimulation
 {
     /// <summary>Virtual time that completing everything may take once the network is perfect.</summary>
     private const long CompletionMicros = 120_000_000;
@@ -50,7 +50,7 @@ public sealed class Simulation : IDisposable
         Options = SimOptions.Draw(random.Fork());
         Options = adjust?.Invoke(Options) ?? Options;
         _suite = suite ?? (Options.Files ? new FileSuite() : new KeyValueSuite());
-        Config = BuildConfig(Options, _suite.StateBytes);
+        Config = Options.BuildConfig(_suite.StateBytes);
         SimulationException.Require(Config.FirstProblem() is null, Config.FirstProblem() ?? "");
         Agreement = new AgreementChecker(Options.Replicas, Options.CheckpointPeriod);
         _statements = new StatementChecker(Agreement, Config);
@@ -90,6 +90,7 @@ public sealed class Simulation : IDisposable
 
     public long Seed { get; }
     public SimOptions Options { get; }
+    public string Description => Options.ToString();
     public ClusterConfig Config { get; }
     public AgreementChecker Agreement { get; }
     public History History { get; } = new();
@@ -232,32 +233,6 @@ public sealed class Simulation : IDisposable
             }
         }
     }
-
-    private static ClusterConfig BuildConfig(SimOptions options, long stateBytes) => new()
-    {
-        Mode = options.Signed ? ClusterMode.BftPk : ClusterMode.Bft,
-        WatchdogSeconds = 0,
-        Administrator = options.ReplacesMachines ? Administrator.PublicKey : default,
-        Replicas = [.. Enumerable.Range(0, options.Replicas).Select(i =>
-            new ReplicaInfo(new ReplicaId(i), "simulated", i, ReadOnlyMemory<byte>.Empty))],
-        Clients = [.. Enumerable.Range(0, options.Clients + options.FaultyClients).Select(i => new ClientInfo(
-            new ClientId(Limits.FirstClientId + i), $"client{i}", ReadOnlyMemory<byte>.Empty, false, []))],
-        CheckpointPeriod = options.CheckpointPeriod,
-        LogSize = options.LogSize,
-        WindowSize = options.WindowSize,
-        MaxBatchRequests = options.MaxBatchRequests,
-        InlineThresholdBytes = options.InlineThresholdBytes,
-        DigestReplyThresholdBytes = options.DigestReplyThresholdBytes,
-        TentativeExecution = options.TentativeExecution,
-        ReadOnlyOptimization = options.ReadOnlyOptimization,
-        PreferredQuorums = options.PreferredQuorums,
-        PiggybackCommits = options.PiggybackCommits,
-        SlotsPerClient = options.SlotsPerClient,
-        ServiceStateBytes = stateBytes,
-        ViewChangeTimeoutMillis = options.ViewChangeTimeoutMillis,
-        ViewRotationCheckpoints = options.ViewRotationCheckpoints,
-        KeyRefreshMillis = options.KeyRefreshMillis,
-    };
 
     private bool AllCompleted => Array.TrueForAll(_clients, c => c.Outstanding == 0);
 

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
 
 namespace BfsSim;
 
@@ -16,6 +17,10 @@ public class SimulationException : Exception
             throw new SimulationException(message);
         }
     }
+
+    public static void Require([DoesNotReturnIf(false)] bool condition,
+        [InterpolatedStringHandlerArgument(nameof(condition))] ref FailureText message) =>
+        Require(condition, condition ? "" : message.ToString());
 }
 
 /// <summary>What had to happen has not, though nothing wrong did.</summary>
@@ -28,4 +33,27 @@ public sealed class NoProgressException(string message) : SimulationException(me
             throw new NoProgressException(message);
         }
     }
+
+    public static new void Require(bool condition,
+        [InterpolatedStringHandlerArgument(nameof(condition))] ref FailureText message) =>
+        Require(condition, condition ? "" : message.ToString());
+}
+
+/// <summary>The message of a check, formatted only if the check fails: some run at every step.</summary>
+[InterpolatedStringHandler]
+public ref struct FailureText
+{
+    private DefaultInterpolatedStringHandler _text;
+
+    public FailureText(int literalLength, int formattedCount, bool condition, out bool isNeeded)
+    {
+        isNeeded = !condition;
+        _text = isNeeded ? new DefaultInterpolatedStringHandler(literalLength, formattedCount) : default;
+    }
+
+    public void AppendLiteral(string text) => _text.AppendLiteral(text);
+
+    public void AppendFormatted<T>(T value, string? format = null) => _text.AppendFormatted(value, format);
+
+    public override string ToString() => _text.ToString();
 }

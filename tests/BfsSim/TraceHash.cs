@@ -12,6 +12,8 @@ public sealed class TraceHash
 
     public void Add(long word) => Value = BitOperations.RotateLeft((Value ^ (ulong)word) * Prime, 29);
 
+    public void Add(BfsCore.Digest digest) => Add(MemoryMarshal.AsBytes(new ReadOnlySpan<BfsCore.Digest>(in digest)));
+
     public void Add(ReadOnlySpan<byte> bytes)
     {
         Add(bytes.Length);

@@ -12,7 +12,7 @@ namespace BfsSim.Faults;
 /// nothing, when f+1 of them say so, as the command does.
 /// </summary>
 internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas, EventQueue events,
-    VirtualNetwork network) : IDisposable
+    VirtualNetwork network)
 {
     private const int AskAgainMicros = 100_000;
 
@@ -22,15 +22,17 @@ internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas
         D = [.. new byte[31], 7],
     };
 
-    private readonly Signer _signer = new();
+    private static readonly Signer s_signer = new();
+
     private readonly List<MemberChange> _changes = [];
 
-    public static byte[] PublicKey
+    public static byte[] PublicKey { get; } = s_signer.PublicKey;
+
+    public static MemberChange Sign(MemberChange change)
     {
-        get
+        lock (s_signer)
         {
-            using var signer = new Signer();
-            return signer.PublicKey;
+            return change.SignedBy(s_signer);
         }
     }
 
@@ -39,7 +41,7 @@ internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas
     {
         byte[] publicKey = new byte[PublicKeys.PointBytes];
         BitConverter.TryWriteBytes(publicKey.AsSpan(1), _changes.Count + 1);
-        MemberChange change = new MemberChange
+        MemberChange change = Sign(new MemberChange
         {
             Number = _changes.Count + 1,
             Previous = _changes.Count == 0 ? default : _changes[^1].Digest,
@@ -47,7 +49,7 @@ internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas
             Host = "another",
             Port = 1,
             PublicKey = publicKey,
-        }.SignedBy(_signer);
+        });
         _changes.Add(change);
         Insist(node, change, started);
     }
@@ -70,8 +72,6 @@ internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas
         }
         events.After(AskAgainMicros, () => Insist(node, change, started));
     }
-
-    public void Dispose() => _signer.Dispose();
 
     /// <summary>Signs the same in every run.</summary>
     private sealed class Signer : ISigner, IDisposable

@@ -164,7 +164,6 @@ public sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRando
 
     public void Dispose()
     {
-        _administrator?.Dispose();
         foreach (ReplicaNode copy in _copies)
         {
             copy.Dispose();
@@ -249,22 +248,8 @@ public sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRando
     {
         ulong group = random.NextUInt64();
         bool oneWay = random.PerMille(500);
-        During(oneWay ? "one-way partition" : "partition", () => ForPairs(network.Cut), () => ForPairs(network.Mend));
-
-        void ForPairs(Action<int, int> change)
-        {
-            for (int from = 0; from < network.Nodes; from++)
-            {
-                for (int to = 0; to < network.Nodes; to++)
-                {
-                    bool inside = (group >> from & 1) != 0;
-                    if (inside != ((group >> to & 1) != 0) && (inside || !oneWay))
-                    {
-                        change(from, to);
-                    }
-                }
-            }
-        }
+        During(oneWay ? "one-way partition" : "partition", () => network.Part(group, oneWay, network.Cut),
+            () => network.Part(group, oneWay, network.Mend));
     }
 
     private void DrawOneWayCut()

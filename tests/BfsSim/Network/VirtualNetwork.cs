@@ -74,6 +74,23 @@ public sealed class VirtualNetwork
         cuts = Math.Max(0, cuts - 1);
     }
 
+    /// <summary>Cuts or mends the links that leave a group of nodes and, unless one-way, those that enter it.</summary>
+    /// <param name="group">One bit for each address.</param>
+    public void Part(ulong group, bool oneWay, Action<int, int> change)
+    {
+        for (int from = 0; from < Nodes; from++)
+        {
+            for (int to = 0; to < Nodes; to++)
+            {
+                bool inside = (group >> from & 1) != 0;
+                if (inside != ((group >> to & 1) != 0) && (inside || !oneWay))
+                {
+                    change(from, to);
+                }
+            }
+        }
+    }
+
     /// <summary>Nothing goes to or from the address until as many calls of <see cref="Reconnect"/>.</summary>
     public void CutOff(int address)
     {

@@ -1,0 +1,317 @@
+using BfsCore;
+using BfsCore.Messages;
+using BfsSim.Nodes;
+
+namespace BfsSim.Combined;
+
+/// <summary>
+/// Swarm testing: a seed enables a random subset of all faults and operations (<see cref="Feature"/>), and the
+/// <see cref="Nemesis"/> mixes them for some seconds. Then the replicas that are left must make progress, converge,
+/// keep time and recover. The checkers of the <see cref="World"/> watch throughout.
+/// </summary>
+internal sealed class CombinedSimulation : ISimulation
+{
+    private const long PatienceMicros = 90_000_000;
+
+    /// <summary>How long an operator waits where no progress is promised.</summary>
+    private const long OperatorMicros = 1_500_000;
+    private const long PollMicros = 50_000;
+
+    private readonly long _seed;
+    private readonly SimRandom _random;
+    private readonly FeatureSet _enabled;
+    private readonly World _world;
+    private readonly Fleet _fleet;
+    private readonly Nemesis _nemesis;
+    private readonly int _firstVersion;
+    private bool _keepsBudget = true;
+
+    public CombinedSimulation(long seed)
+    {
+        (_seed, _random) = (seed, new SimRandom((ulong)seed));
+        _enabled = FeatureSet.Draw(_random.Fork());
+        _firstVersion = _enabled.Has(Feature.VersionSwitch)
+            ? _random.Choose(ProtocolVersion.Latest - 1, _random.Between(1, ProtocolVersion.Latest - 1))
+            : ProtocolVersion.Latest;
+        _world = new World(DrawOptions(), _random.Fork());
+        _fleet = new Fleet(_world, _random.Fork());
+        _nemesis = new Nemesis(_world, _fleet, _enabled, _random.Fork());
+    }
+
+    public string Description => $"{_world.Options}\nenabled: {_enabled}";
+
+    public Action<string>? Trace
+    {
+        get => _world.Trace;
+        set => _world.Trace = value;
+    }
+
+    private IEnumerable<Machine> Present => _world.Machines.Where(m => !m.Has(Flaws.Gone));
+
+    private LedgerClient Prober => _world.Clients[0];
+
+    public SimResult Run()
+    {
+        Found();
+        _nemesis.Begin();
+        _world.Run(_world.Options.HealMicros);
+        _nemesis.End();
+        long healed = _world.Events.NowMicros;
+        AwaitProgress();
+        foreach (Machine machine in Present.Where(m => m.Has(Flaws.Lies | Flaws.LyingDisk)))
+        {
+            _fleet.Recover(machine);
+        }
+        AwaitConvergence();
+        if (_nemesis.Suspect is { } suspect && !suspect.Has(Flaws.Gone) && _random.PerMille(400))
+        {
+            _fleet.Recover(suspect);
+            _world.Occurred.Add(Feature.Recovery);
+            AwaitConvergence();
+        }
+        CheckEnd();
+        CheckTime();
+        if (_enabled.Has(Feature.LostDisk) && _random.PerMille(150))
+        {
+            LoseMostDisks();
+        }
+        return Summarise(healed);
+    }
+
+    public void Dispose() => _world.Dispose();
+
+    /// <summary>Small clusters, short logs and few operations: the faults are what takes the time.</summary>
+    private SimOptions DrawOptions()
+    {
+        SimOptions options = SimOptions.Draw(_random.Fork());
+        int period = _random.Choose(2, 4, 4, 8, 16), clients = 2 + World.SpareClients, slots = _random.Between(1, 2);
+        long micros = _random.Between(2, 6) * 1_000_000L;
+        int operations = _random.Between(30, 120);
+        return options with
+        {
+            Replicas = _random.PerMille(60) ? 7 : 4,
+            Clients = clients,
+            FaultyClients = _enabled.Has(Feature.LyingClient) ? 1 : 0,
+            SlotsPerClient = slots,
+            CheckpointPeriod = period,
+            LogSize = 2 * period,
+            WindowSize = Math.Min(options.WindowSize, period),
+            MaxBatchRequests = Math.Min(options.MaxBatchRequests, 4),
+            Operations = operations / 4,
+            // Seven of ten pauses are next to nothing.
+            LongestThinkMicros = (int)(micros * clients * slots * 6 / operations),
+            ReadsPerMille = _random.Choose(0, 300),
+            LargeValuesPerMille = _random.Choose(0, 0, 50),
+            DurablePerMille = _random.Choose(50, 200, 500),
+            LossPerMille = Math.Min(options.LossPerMille, 50),
+            DuplicationPerMille = Math.Min(options.DuplicationPerMille, 20),
+            // Answers to the administrator are not authenticated.
+            CorruptionPerMille = 0,
+            ShortestDelayMicros = Math.Min(options.ShortestDelayMicros, 200),
+            DelaySpreadMicros = Math.Min(options.DelaySpreadMicros, 5_000),
+            SlowestDiskMicros = _random.Choose(500, 5_000, 20_000, 100_000),
+            ImageSavesPerMille = _random.Choose(100, 300, 1000),
+            LogsOutliveImages = _random.PerMille(500),
+            ViewRotationCheckpoints = _random.Choose(0, 0, 0, 4),
+            ViewChangeTimeoutMillis = _random.Choose(100, 300),
+            KeyRefreshMillis = _random.Choose(0, 1_000, 4_000),
+            TellVersions = true,
+            RealStorage = true,
+            Leases = false,
+            HealMicros = micros,
+        };
+    }
+
+    /// <summary>The cluster starts, and switches from version 0 to what its replicas speak.</summary>
+    private void Found()
+    {
+        foreach (Machine machine in _world.Machines)
+        {
+            machine.Node.Speaks = _firstVersion;
+            machine.Node.Crash();
+            machine.Node.Restart();
+        }
+        Poll();
+        Await(() => Present.All(m => m.Replica.VersionInForce == _firstVersion), "the first version was not agreed on");
+        foreach (LedgerClient client in _world.Clients)
+        {
+            client.IsPaused = !client.IsMember && !_enabled.Has(Feature.AddedClient);
+            client.Start();
+        }
+    }
+
+    /// <summary>What hosts do periodically, and the check of the disks.</summary>
+    private void Poll()
+    {
+        _fleet.Refresh();
+        if (_keepsBudget)
+        {
+            _world.Disks.Check();
+        }
+        bool due = _world.Events.NowMicros / PollMicros % 5 == 1;
+        foreach (Machine machine in _world.Machines.Where(m => m.IsUp))
+        {
+            if (due && machine.Replica.VersionInForce < machine.Node.Speaks)
+            {
+                machine.Replica.TellVersion();
+                machine.Node.WakeUpSoon();
+            }
+            if (machine.Replica.VersionInForce > _firstVersion)
+            {
+                _world.Occurred.Add(Feature.VersionSwitch);
+            }
+        }
+        _world.Events.After(PollMicros, Poll);
+    }
+
+    /// <summary>All that is outstanding completes, and so does one more durable operation of each client.</summary>
+    private void AwaitProgress()
+    {
+        var waiting = _world.Clients.ToHashSet();
+        bool Done()
+        {
+            foreach (LedgerClient client in _world.Clients)
+            {
+                if (client.IsMember && client.IsIdle && waiting.Remove(client))
+                {
+                    client.Invoke(RequestKind.Durable);
+                }
+            }
+            return _world.Admin.IsIdle && Array.TrueForAll(_world.Clients, c => c.IsIdle || !c.IsMember);
+        }
+        if (_fleet.MayNeedOperator && !_world.Run(OperatorMicros, Done))
+        {
+            RebootAll();
+        }
+        Await(Done, "operations did not complete");
+    }
+
+    /// <summary>An operator has the liars recovered and reboots all machines, so that they restart together.</summary>
+    private void RebootAll()
+    {
+        _world.Tally.Add("reboots by an operator");
+        foreach (Machine machine in Present.Where(m => m.Has(Flaws.Lies)))
+        {
+            _fleet.Recover(machine);
+        }
+        _fleet.FailPower(_world.Machines);
+        Array.ForEach(_world.Machines, _fleet.Start);
+    }
+
+    /// <summary>A replica notices that it is behind, or has diverged, only while there is work.</summary>
+    private void AwaitConvergence()
+    {
+        long end = _world.Events.NowMicros + PatienceMicros;
+        for (long pause = 20_000; !_world.Run(pause, HaveConverged); pause += pause / 8)
+        {
+            NoProgressException.Require(_world.Events.NowMicros < end, $"the replicas did not converge: {Standing()}");
+            Prober.Invoke(RequestKind.Ordered);
+        }
+    }
+
+    private bool HaveConverged()
+    {
+        Machine? first = null;
+        foreach (Machine machine in _world.Machines)
+        {
+            if (machine.Has(Flaws.Gone))
+            {
+                continue;
+            }
+            first ??= machine;
+            if (!machine.IsUp || machine.RecoveryPending || machine.Replica.IsSilent || !machine.Replica.StateIsWhole
+                || machine.Replica.LastExecuted != first.Replica.LastCommitted
+                || machine.Replica.LastCommitted != first.Replica.LastCommitted
+                || machine.Replica.StableCheckpoint != first.Replica.StableCheckpoint
+                || machine.Replica.MembersInForce.Changes.Count != first.Replica.MembersInForce.Changes.Count
+                || !ReferenceEquals(_world.HeadOf(machine), _world.HeadOf(first)))
+            {
+                return false;
+            }
+        }
+        return Prober.IsIdle;
+    }
+
+    private void CheckEnd()
+    {
+        Machine first = Present.First();
+        _world.Promises.CheckEnd(_world.HeadOf(first));
+        SimulationException.Require(first.Replica.MembersInForce.Changes.Select(c => c.Digest)
+            .SequenceEqual(_world.Admin.Confirmed.Select(c => c.Digest)),
+            $"{_world.Admin.Confirmed.Count} member changes were confirmed, and others are in force: {Standing()}");
+    }
+
+    /// <summary>After the clocks were set, agreed dates follow them again, and timeouts run.</summary>
+    private void CheckTime()
+    {
+        const long PauseMicros = 500_000;
+        if (!_world.Occurred.Has(Feature.ClockJump))
+        {
+            return;
+        }
+        LedgerEntry before = Probe();
+        _world.Run(PauseMicros);
+        LedgerEntry after = Probe();
+        long elapsed = (after.ElapsedNanos - before.ElapsedNanos) / 1000;
+        SimulationException.Require(elapsed >= PauseMicros / 4 || _world.Options.ClockSkewMillis * 1000 > PauseMicros,
+            $"agreed elapsed time advanced by {elapsed} us in more than {PauseMicros} us");
+        long skew = after.ClockNanos - SimNode.WallStartNanos - _nemesis.ClockOffsetNanos
+            - (_world.Events.NowMicros * 1000);
+        SimulationException.Require(Math.Abs(skew) < PatienceMicros * 1000,
+            $"agreed dates are {skew / 1_000_000_000} s ahead of the clocks");
+    }
+
+    private LedgerEntry Probe()
+    {
+        Prober.Invoke(RequestKind.Ordered);
+        Await(() => Prober.IsIdle, "an operation did not complete");
+        return Prober.Last!;
+    }
+
+    /// <summary>
+    /// Beyond the budget nothing need complete, but blank replicas must not serve an empty state while one has the data.
+    /// </summary>
+    private void LoseMostDisks()
+    {
+        _keepsBudget = false;
+        Machine survivor = _random.Choose([.. Present]);
+        foreach (Machine machine in _world.Machines.Where(m => m != survivor))
+        {
+            _fleet.LoseDisk(machine);
+            _fleet.Start(machine);
+        }
+        Prober.Invoke(RequestKind.Ordered);
+        _world.Run(OperatorMicros, () => Prober.IsIdle);
+        _world.Tally.Add("all disks but one lost");
+    }
+
+    private void Await(Func<bool> done, string failure) => NoProgressException.Require(_world.Run(PatienceMicros, done),
+        $"{failure} within {PatienceMicros / 1_000_000} s: {Standing()}");
+
+    private string Standing() => string.Join("; ", _world.Machines.Select(m => m.ToString())
+        .Concat(_world.Clients.Where(c => c.IsMember && !c.IsIdle).Select(c => $"{c.Id} waits"))
+        .Concat(_world.Admin.IsIdle ? [] : ["the administrator waits"]));
+
+    private SimResult Summarise(long healed)
+    {
+        Tally tally = _world.Tally;
+        tally.Add("messages", _world.Network.Sent);
+        tally.Add("virtual ms", _world.Events.NowMicros / 1000);
+        tally.Add("losses reported to clients", _world.Promises.LossReports);
+        tally.Add($"service: {(_world.Options.Files ? "files" : "map")}");
+        tally.Add($"replicas: {_world.Options.Replicas}");
+        return new SimResult
+        {
+            Seed = _seed,
+            TraceHash = _world.Hash.Value,
+            Operations = tally[SimResult.OperationsName],
+            Messages = _world.Network.Sent,
+            Lost = _world.Network.Lost,
+            VirtualMicros = _world.Events.NowMicros,
+            HealedMicros = healed,
+            StableCheckpoint = _world.Executions.HighestStable,
+            Tally = tally,
+            Occurred = _world.Occurred,
+        };
+    }
+}

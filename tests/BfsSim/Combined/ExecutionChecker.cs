@@ -1,0 +1,108 @@
+using BfsCore;
+using BfsCore.Replication;
+using BfsCore.State;
+using BfsSim.Nodes;
+
+namespace BfsSim.Combined;
+
+/// <summary>
+/// What trusted replicas execute, checked at every step. The same batches from the same checkpoint give the same
+/// results and the same digest, whether they are executed live, replayed from a disk or caught up with. Replicas commit
+/// the same batch at each number, except where a power failure of more than f may have undone it. Stable checkpoints
+/// are equal without exception.
+/// </summary>
+internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines) : IReplicaObserver, IRestartObserver
+{
+    private readonly List<LedgerEntry>[] _executing = [.. machines.Select(_ => new List<LedgerEntry>())];
+
+    /// <summary>Per replica, a hash of its last checkpoint and the batches since; null if that is unknown.</summary>
+    private readonly TraceHash?[] _inputs = new TraceHash?[machines.Length];
+    private readonly Dictionary<ulong, ulong> _results = [];
+    private readonly Dictionary<ulong, Digest> _digests = [];
+    private readonly Dictionary<SeqNum, Digest> _committed = [];
+    private readonly Dictionary<SeqNum, Digest> _stable = [];
+    private SeqNum _undoableThrough;
+
+    public Action<string>? Trace { get; set; }
+
+    public SeqNum HighestStable { get; private set; }
+
+    /// <summary>The batch that a trusted replica last committed at a number.</summary>
+    public Digest CommittedAt(SeqNum seq) => _committed.GetValueOrDefault(seq);
+
+    /// <summary>More than f replicas may have forgotten their votes.</summary>
+    public void AllowUndoing() => _undoableThrough = HighestStable + config.LogSize + config.CheckpointPeriod;
+
+    /// <summary>A replica's service executes an operation of the present batch.</summary>
+    public void Executing(int replica, LedgerEntry entry) => _executing[replica].Add(entry);
+
+    public void OnRestarted(ReplicaId replica, SeqNum image)
+    {
+        Trace?.Invoke($"{replica} starts from image {image}");
+        _executing[replica.Value].Clear();
+    }
+
+    public void OnRolledBack(ReplicaId replica, SeqNum checkpoint) =>
+        Trace?.Invoke($"{replica} rolls back to {checkpoint}");
+
+    public void OnExecuted(ReplicaId replica, View view, SeqNum seq, Digest batch, bool tentative)
+    {
+        Trace?.Invoke($"{replica} executed {seq} in {view}{(tentative ? " tentatively" : "")}: {batch}");
+        List<LedgerEntry> entries = _executing[replica.Value];
+        entries.ForEach(entry => entry.Batches.Add((seq, batch)));
+        ulong results = entries.Count > 0 ? entries[^1].Id : 0;
+        entries.Clear();
+        if (AddInput(replica.Value, seq, batch) is { } inputs && machines[replica.Value].IsTrusted)
+        {
+            SimulationException.Require(_results.TryAdd(inputs, results) || _results[inputs] == results,
+                $"{replica} executes batch {seq} differently than it was executed before in the same state");
+        }
+    }
+
+    private ulong? AddInput(int replica, SeqNum seq, Digest batch)
+    {
+        var before = new SeqNum(seq.Value - 1);
+        if (before.Value % config.CheckpointPeriod == 0)
+        {
+            PagedState state = machines[replica].Node.State;
+            _inputs[replica] = state.HasCheckpoint(before) ? new TraceHash() : null;
+            _inputs[replica]?.Add(before.Value);
+            _inputs[replica]?.Add(state.CheckpointDigest(before));
+        }
+        _inputs[replica]?.Add(batch);
+        return _inputs[replica]?.Value;
+    }
+
+    public void OnCommitted(ReplicaId replica, SeqNum seq, Digest batch)
+    {
+        Trace?.Invoke($"{replica} committed {seq}: {batch}");
+        if (!machines[replica.Value].IsTrusted)
+        {
+            return;
+        }
+        SimulationException.Require(seq <= _undoableThrough || _committed.GetValueOrDefault(seq, batch) == batch,
+            $"{replica} commits {batch} at {seq}, another correct replica {CommittedAt(seq)}");
+        _committed[seq] = batch;
+    }
+
+    public void OnCheckpoint(ReplicaId replica, SeqNum seq, Digest state, bool stable)
+    {
+        Trace?.Invoke($"{replica} {(stable ? "made stable" : "took")} checkpoint {seq}: {state}");
+        if (!machines[replica.Value].IsTrusted)
+        {
+            return;
+        }
+        if (stable)
+        {
+            HighestStable = seq > HighestStable ? seq : HighestStable;
+            SimulationException.Require(
+                machines[replica.Value].Replica.IsAdopting || _stable.TryAdd(seq, state) || _stable[seq] == state,
+                $"stable checkpoint {seq} of {replica} is {state}, another correct replica had {_stable[seq]}");
+        }
+        else if (_inputs[replica.Value]?.Value is { } inputs)
+        {
+            SimulationException.Require(_digests.TryAdd(inputs, state) || _digests[inputs] == state,
+                $"{replica} reaches {state} at {seq}, where the same batches led to {_digests[inputs]} before");
+        }
+    }
+}

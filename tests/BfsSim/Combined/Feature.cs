@@ -1,0 +1,67 @@
+namespace BfsSim.Combined;
+
+/// <summary>A fault or an operation that a combined seed may enable.</summary>
+internal enum Feature
+{
+    Liar,
+    LyingClient,
+    Partition,
+    Crash,
+    PartialPowerFailure,
+    TotalPowerFailure,
+
+    /// <summary>A replica does not return after a power failure.</summary>
+    MissingReplica,
+
+    /// <summary>A power failure takes what the disk had reported as synced.</summary>
+    LyingDisk,
+    LostDisk,
+    FullDisk,
+    Recovery,
+    Replacement,
+
+    /// <summary>A restricted client is added, and completes an operation.</summary>
+    AddedClient,
+
+    /// <summary>A client is revoked, and an operation of it is refused.</summary>
+    RevokedClient,
+    VersionSwitch,
+    ClockJump,
+
+    /// <summary>A client outlives a power failure of more than f replicas.</summary>
+    SurvivingClient,
+    AbsentClient,
+}
+
+/// <summary>A set of features.</summary>
+internal sealed class FeatureSet
+{
+    private int _bits;
+
+    public static IReadOnlyList<Feature> All { get; } = Enum.GetValues<Feature>();
+
+    public IEnumerable<Feature> Members => All.Where(Has);
+
+    /// <summary>Swarm testing: a random subset, whose density varies too.</summary>
+    public static FeatureSet Draw(SimRandom random)
+    {
+        var set = new FeatureSet();
+        int perMille = random.Choose(200, 350, 500, 700);
+        foreach (Feature feature in All.Where(_ => random.PerMille(perMille)))
+        {
+            set.Add(feature);
+        }
+        if (!set.Has(Feature.PartialPowerFailure)
+            && (set.Has(Feature.MissingReplica) || set.Has(Feature.LyingDisk) || set.Has(Feature.SurvivingClient)))
+        {
+            set.Add(Feature.TotalPowerFailure);
+        }
+        return set;
+    }
+
+    public bool Has(Feature feature) => (_bits >> (int)feature & 1) != 0;
+
+    public void Add(Feature feature) => _bits |= 1 << (int)feature;
+
+    public override string ToString() => string.Join(", ", Members);
+}

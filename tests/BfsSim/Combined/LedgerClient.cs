@@ -1,0 +1,148 @@
+using BfsCore;
+using BfsCore.Client;
+using BfsCore.Messages;
+using BfsSim.Network;
+using BfsSim.Nodes;
+
+namespace BfsSim.Combined;
+
+/// <summary>
+/// A correct client that works in bursts and reports everything to the <see cref="PromiseChecker"/>. Its process may
+/// restart; it keeps its key and the member changes that it has learned.
+/// </summary>
+internal sealed class LedgerClient : SimNode, IClientHandler
+{
+    private const int BurstPerMille = 700;
+    private const int LongestBurstGapMicros = 2_000;
+
+    private readonly World _world;
+    private readonly SimRandom _random;
+    private readonly IWorkload _workload;
+    private readonly SimKeyExchange _keys;
+    private readonly List<MemberChange> _members = [];
+    private readonly Dictionary<long, Call> _outstanding = [];
+    private NodePort _port = null!;
+    private BftClient? _client;
+
+    public LedgerClient(int index, World world, SimRandom random, IWorkload workload)
+        : base(world.Config.N + index, world.Events, random, world.Options.ClockSkewMillis)
+    {
+        (_world, _random, _workload) = (world, random.Fork(), workload);
+        Id = world.Config.Clients[index].Id;
+        IsMember = world.Config.Clients[index].Exists;
+        PublicKey = World.KeyOf(IsMember ? 0 : Id.Value);
+        _keys = world.NewKeys();
+        _keys.Replace(Id.Value, PublicKey);
+    }
+
+    public ClientId Id { get; }
+    public byte[] PublicKey { get; }
+
+    /// <summary>It is a founding member, or the administrator has asked for it to be added.</summary>
+    public bool IsMember { get; set; }
+
+    /// <summary>It invokes nothing by itself.</summary>
+    public bool IsPaused { get; set; }
+
+    public bool IsIdle => _outstanding.Count == 0;
+
+    /// <summary>Where its last operation took place; null if that was refused.</summary>
+    public LedgerEntry? Last { get; private set; }
+
+    /// <summary>Told of each operation that was acknowledged as durable.</summary>
+    public Action? MadeDurable { get; set; }
+
+    protected override long NextDeadlineMicros => _client?.NextDeadlineMicros ?? long.MaxValue;
+
+    public void Start()
+    {
+        Restart();
+        for (int lane = 0; lane < _world.Options.SlotsPerClient; lane++)
+        {
+            WorkLater();
+        }
+    }
+
+    /// <summary>A new process, which knows nothing of the last one's operations.</summary>
+    public void Restart()
+    {
+        _outstanding.Clear();
+        _world.Promises.Restarted(Id);
+        _port = new NodePort(_world.Network, this, _world.Config.N);
+        _client = new BftClient(Id, _world.Config.After(_members), _port, _random.Fork(), _keys, this)
+        {
+            MembersChanged = _members.Add,
+            OperationsLost = () =>
+            {
+                _world.Note($"{Id} is told of lost operations");
+                _world.Promises.LossReported(Id);
+            },
+        };
+        _client.Start(Now);
+        WakeUpSoon();
+    }
+
+    /// <summary>Invokes the workload's next operation, if a slot is free.</summary>
+    /// <param name="kind">Null: at random.</param>
+    public void Invoke(RequestKind? kind = null)
+    {
+        if (_client!.FreeSlots == 0)
+        {
+            return;
+        }
+        (byte[] operation, bool readOnly) = _workload.Next();
+        kind ??= readOnly ? RequestKind.ReadOnly
+            : _random.PerMille(_world.Options.DurablePerMille) ? RequestKind.Durable : RequestKind.Ordered;
+        Call call = _world.Promises.Invoke(Id, operation, kind.Value);
+        _world.Note($"{call} is invoked: {kind}");
+        _outstanding.Add(call.Number, call);
+        Tick(Now);
+        _client.TryInvoke([.. operation, .. BitConverter.GetBytes(call.Number)], kind.Value, call.Number);
+        WakeUpSoon();
+    }
+
+    protected override void Step(byte[] message, SourceAddress source)
+    {
+        _port.HandlingBytes = message.Length;
+        _client?.Step(message, source);
+    }
+
+    protected override void Tick(Instant now) => _client?.Tick(now);
+
+    void IClientHandler.Completed(long tag, ReadOnlySpan<byte> result)
+    {
+        SimulationException.Require(_outstanding.Remove(tag, out Call? call), $"result for an unknown tag {tag}");
+        _world.Note($"{call} completes");
+        _world.Tally.Add(SimResult.OperationsName);
+        Last = _world.Promises.Completed(call, result);
+        if (Last is null)
+        {
+            _world.Occurred.Add(Feature.RevokedClient);
+            return;
+        }
+        _workload.Completed(call.Operation, result[..^sizeof(ulong)]);
+        if (!_world.Config.FindClient(Id)!.Exists)
+        {
+            _world.Occurred.Add(Feature.AddedClient);
+        }
+        if (call.Kind == RequestKind.Durable && ReferenceEquals(Last, _world.Promises.Durable))
+        {
+            _world.Disks.Acknowledged(call, Last.Batches);
+            MadeDurable?.Invoke();
+        }
+    }
+
+    private void WorkLater() => _world.Events.After(
+        _random.Below(_random.PerMille(BurstPerMille) ? LongestBurstGapMicros : _world.Options.LongestThinkMicros),
+        () =>
+        {
+            if (!_world.Network.Healed)
+            {
+                if (!IsPaused)
+                {
+                    Invoke();
+                }
+                WorkLater();
+            }
+        });
+}

@@ -1,0 +1,58 @@
+using BfsCore;
+using BfsCore.State;
+using ExecutionContext = BfsCore.ExecutionContext;
+
+namespace BfsSim.Combined;
+
+/// <summary>
+/// Wraps a service and keeps its place in the <see cref="Ledger"/> in one more page of the state. An operation ends
+/// with its number (i32), a result with the id of its entry (u64); a refusal is empty.
+/// </summary>
+/// <param name="executed">Told of each ordered execution.</param>
+internal sealed class LedgerService(IService inner, Ledger ledger, Action<LedgerEntry> executed) : IService
+{
+    private StateRegion _state = null!;
+
+    public long? SpaceUsed => inner.SpaceUsed;
+
+    public bool HasChores => inner.HasChores;
+
+    /// <summary>The last execution that the state reflects.</summary>
+    public LedgerEntry Head => ledger[_state.Get<ulong>(HeadOffset)];
+
+    private long HeadOffset => _state.SizeBytes - PagedState.PageBytes;
+
+    public void Open(StateRegion state)
+    {
+        _state = state;
+        inner.Open(state.Prefix(HeadOffset));
+    }
+
+    public void StateReplaced() => inner.StateReplaced();
+
+    public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(Unwrap(operation, out _));
+
+    public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
+    {
+        operation = Unwrap(operation, out int number);
+        // Without ResultPages the whole result is there to be hashed.
+        int length = inner.Execute(context with { ResultPages = null }, operation, result);
+        LedgerEntry entry = Head;
+        if (!context.ReadOnly)
+        {
+            entry = ledger.Append(entry, context, number, operation, result[..length]);
+            _state.Modify<ulong>(HeadOffset) = entry.Id;
+            executed(entry);
+        }
+        ledger.NoteResult(entry, context.Client, number, result[..length]);
+        BitConverter.TryWriteBytes(result[length..], entry.Id);
+        return length + sizeof(ulong);
+    }
+
+    private static ReadOnlySpan<byte> Unwrap(ReadOnlySpan<byte> operation, out int number)
+    {
+        bool numbered = operation.Length > sizeof(int);
+        number = numbered ? BitConverter.ToInt32(operation[^sizeof(int)..]) : 0;
+        return numbered ? operation[..^sizeof(int)] : operation;
+    }
+}

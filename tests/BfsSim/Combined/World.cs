@@ -1,0 +1,152 @@
+using BfsCore;
+using BfsCore.Crypto;
+using BfsCore.State;
+using BfsReplica.Snfsd;
+using BfsSim.Faults;
+using BfsSim.Network;
+using BfsSim.Nodes;
+using BfsSim.Services;
+
+namespace BfsSim.Combined;
+
+/// <summary>
+/// Everything that exists in a combined run: machines, clients, the network, the checkers, and the event loop.
+/// Addresses: replicas, correct clients, lying clients, the administrator.
+/// </summary>
+internal sealed class World : IDisposable
+{
+    /// <summary>Clients that are not members at first.</summary>
+    public const int SpareClients = 1;
+
+    private const long MaxEvents = 5_000_000;
+    private const long ServiceBytes = 1 << 20;
+
+    private readonly ulong _secret;
+    private readonly LedgerService[] _services;
+    private readonly SimNode[] _nodes;
+
+    public World(SimOptions options, SimRandom random)
+    {
+        (Options, _secret) = (options, random.NextUInt64());
+        Config = options.BuildConfig(ServiceBytes + PagedState.PageBytes);
+        Config = Config with
+        {
+            Administrator = Administrator.PublicKey,
+            Clients = [.. Config.Clients.Select((client, i) => i >= options.Clients - SpareClients
+                && i < options.Clients ? client with { Name = "" } : client with { PublicKey = KeyOf(0) })],
+        };
+        Network = new VirtualNetwork(options with { FaultyClients = options.FaultyClients + 1 }, random.Fork(), Events);
+        Machines = new Machine[options.Replicas];
+        _services = new LedgerService[options.Replicas];
+        Promises = new PromiseChecker(Ledger, options.Files);
+        Executions = new ExecutionChecker(Config, Machines);
+        Disks = new DiskChecker(Config, Machines);
+        for (int i = 0; i < Machines.Length; i++)
+        {
+            int id = i;
+            Machines[i] = new Machine(new ReplicaNode(i, Config, Events, random.Fork(), options, Network, NewKeys,
+                () => CreateService(id), Executions));
+        }
+        ServiceSuite suite = options.Files ? new FileSuite() : new KeyValueSuite();
+        IWorkload workload = suite.CreateWorkload(options, random.Fork());
+        IWorkload lies = suite.CreateWorkload(options, random.Fork(), faulty: true);
+        Clients = [.. Enumerable.Range(0, options.Clients).Select(i =>
+            new LedgerClient(i, this, random.Fork(), workload))];
+        LyingClients = [.. Enumerable.Range(options.Clients, options.FaultyClients).Select(i => new ClientNode(
+            Config.N + i, Config.Clients[i].Id, Config, options, Events, random.Fork(), Network, NewKeys(), lies,
+            new Checkers.History()))];
+        Admin = new AdminNode(Network.Nodes - 1, this, random.Fork());
+        _nodes = [.. Machines.Select(m => m.Node), .. Clients, .. LyingClients, Admin];
+    }
+
+    public SimOptions Options { get; }
+
+    /// <summary>The founding members.</summary>
+    public ClusterConfig Config { get; }
+    public EventQueue Events { get; } = new();
+    public VirtualNetwork Network { get; }
+    public Machine[] Machines { get; }
+    public LedgerClient[] Clients { get; }
+    public ClientNode[] LyingClients { get; }
+    public AdminNode Admin { get; }
+    public Ledger Ledger { get; } = new();
+    public PromiseChecker Promises { get; }
+    public ExecutionChecker Executions { get; }
+    public DiskChecker Disks { get; }
+    public FeatureSet Occurred { get; } = new();
+    public Tally Tally { get; } = new();
+    public TraceHash Hash { get; } = new();
+
+    /// <summary>Messages that do not arrive at present: those of one kind to one node.</summary>
+    public List<(int To, BfsCore.Messages.MessageTag Tag)> Filters { get; } = [];
+
+    public Action<string>? Trace
+    {
+        get => Executions.Trace;
+        set => Executions.Trace = value;
+    }
+
+    /// <summary>A public key as <see cref="SimKeyExchange"/> understands it; founding members have number 0.</summary>
+    public static byte[] KeyOf(int number)
+    {
+        byte[] key = new byte[PublicKeys.PointBytes];
+        BitConverter.TryWriteBytes(key.AsSpan(1), number);
+        return key;
+    }
+
+    public SimKeyExchange NewKeys() => new(Config.N, _secret);
+
+    public LedgerEntry HeadOf(Machine machine) => _services[machine.Address].Head;
+
+    /// <summary>A line of the trace, marked so that it can be found among the messages.</summary>
+    public void Note(string text) => Trace?.Invoke($"{Events.NowMicros,10} ** {text}");
+
+    /// <returns>Whether it was done within so much virtual time.</returns>
+    public bool Run(long micros, Func<bool>? done = null)
+    {
+        long end = Events.NowMicros + micros;
+        while (done?.Invoke() != true)
+        {
+            if (!Events.TryNext(end, out SimEvent next))
+            {
+                return false;
+            }
+            SimulationException.Require(Events.Happened < MaxEvents, "the run does not come to an end");
+            Hash.Add(Events.NowMicros);
+            if (next.Action is { } action)
+            {
+                action();
+            }
+            else if (Network.Arrives(next.From, next.To))
+            {
+                Deliver(next.From, next.To, next.Message!);
+            }
+        }
+        return true;
+    }
+
+    public void Dispose() => Array.ForEach(Machines, m => m.Node.Dispose());
+
+    private void Deliver(int from, int to, byte[] message)
+    {
+        if (Filters.Count > 0 && Filters.Contains((to, Byzantine.FaultyReplica.TagOf(message))))
+        {
+            return;
+        }
+        Hash.Add(message);
+        Trace?.Invoke($"{Events.NowMicros,10} {from,2} > {to,-2} {TraceText.Describe(message)}");
+        Network.Hear(from, to, message);
+        _nodes[to].Deliver(from, message);
+    }
+
+    private LedgerService CreateService(int replica) => _services[replica] = new LedgerService(
+        Options.Files ? new FileService(Config with { ServiceStateBytes = ServiceBytes }) : new KeyValueService(),
+        Ledger, entry =>
+        {
+            Executions.Executing(replica, entry);
+            if (Machines[replica].IsTrusted)
+            {
+                Promises.Executed(entry);
+            }
+        });
+}
