@@ -1,3 +1,4 @@
+using System.Numerics;
 using BfsCore.Messages;
 using BfsCore.State;
 
@@ -6,6 +7,11 @@ namespace BfsCore.Client;
 /// <summary>Replies, and when there are enough of them (§2.3.2, §5.1).</summary>
 public sealed partial class BftClient
 {
+    private readonly LossDetector _losses = new();
+
+    /// <summary>Results of durable requests, held until it is known whether earlier requests were undone.</summary>
+    private readonly Queue<(long Issued, long Tag, byte[] Result)> _held = new();
+
     private void OnReply(ReadOnlySpan<byte> message)
     {
         if (!Reply.TryParse(message, _format, out Reply reply) || reply.Replica.Value >= _n || reply.Client != Id
@@ -67,12 +73,11 @@ public sealed partial class BftClient
     /// </summary>
     private void CheckCertificate(ClientSlot slot, int index, in Digest digest)
     {
-        bool enough = slot.Kind == RequestKind.Durable ? slot.IsOnDisks(digest, _config.Quorum)
-            : slot.CountAgreeing(digest) >= _config.Quorum
-                || (!_config.ReadOnlyOptimization && slot.CountFinal(digest) >= _config.WeakQuorum);
+        ulong certificate = FindCertificate(slot, digest);
+        bool enough = certificate != 0;
         if (enough && slot.HasResult(digest))
         {
-            Complete(slot, index, digest);
+            Complete(slot, index, digest, certificate);
         }
         else if (enough && slot.Attempts == 0)
         {
@@ -85,6 +90,22 @@ public sealed partial class BftClient
         {
             OnDisagreement(slot);
         }
+    }
+
+    /// <returns>Whose replies make the certificate, one bit for each replica; zero while there is none.</returns>
+    private ulong FindCertificate(ClientSlot slot, in Digest digest)
+    {
+        if (slot.Kind == RequestKind.Durable)
+        {
+            return slot.WhoProvesDurable(digest, _config.Quorum);
+        }
+        ulong agreeing = slot.WhoAgrees(digest);
+        if (BitOperations.PopCount(agreeing) >= _config.Quorum)
+        {
+            return agreeing;
+        }
+        ulong final = _config.ReadOnlyOptimization ? 0 : slot.WhoSaidFinally(digest);
+        return BitOperations.PopCount(final) >= _config.WeakQuorum ? final : 0;
     }
 
     /// <summary>
@@ -130,7 +151,7 @@ public sealed partial class BftClient
         return slot.Asked == _choice.All ? timeout : Math.Min(timeout, _readOnly.QuorumWaitMicros);
     }
 
-    private void Complete(ClientSlot slot, int index, in Digest digest)
+    private void Complete(ClientSlot slot, int index, in Digest digest, ulong certificate)
     {
         if (slot.Attempts == 0)
         {
@@ -142,14 +163,49 @@ public sealed partial class BftClient
             }
         }
         slot.Busy = false;
-        ResultMayBeKept = Lease.Covers(slot.Promised, slot.Stamp, slot.WhoAgrees(digest));
         try
         {
-            _handler.Completed(slot.Tag, slot.Result);
+            if (!slot.ReadOnly)
+            {
+                _losses.Completed(slot.Serial, index, slot.Timestamp, slot.VerifierOf(certificate));
+                ReportLoss();
+            }
+            if (slot.Kind == RequestKind.Durable && !_losses.IsSettled)
+            {
+                _held.Enqueue((_losses.Issued, slot.Tag, slot.Result.ToArray()));
+            }
+            else
+            {
+                ResultMayBeKept = Lease.Covers(slot.Promised, slot.Stamp, slot.WhoAgrees(digest));
+                _handler.Completed(slot.Tag, slot.Result);
+            }
         }
         finally
         {
             _free.Push(index);
+        }
+        while (_held.TryPeek(out (long Issued, long Tag, byte[] Result) held) && _losses.IsSettledThrough(held.Issued))
+        {
+            _held.Dequeue();
+            ResultMayBeKept = false;
+            _handler.Completed(held.Tag, held.Result);
+        }
+    }
+
+    private void ReportLoss()
+    {
+        if (_losses.IsSettled)
+        {
+            return;
+        }
+        long oldest = long.MaxValue;
+        foreach (ClientSlot slot in _slots)
+        {
+            oldest = slot.Busy && !slot.ReadOnly ? Math.Min(oldest, slot.Serial) : oldest;
+        }
+        if (_losses.FindLoss(oldest))
+        {
+            OperationsLost?.Invoke();
         }
     }
 }

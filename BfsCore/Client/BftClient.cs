@@ -223,6 +223,7 @@ public sealed partial class BftClient
     private void BuildRequest(int index, ClientSlot slot, ReadOnlySpan<byte> operation)
     {
         slot.Timestamp++;
+        slot.Serial = slot.ReadOnly ? 0 : _losses.Issue();
         slot.ResetReplies();
         slot.Asked = slot.ReadOnly && _config.PreferredQuorums ? _choice.NextReaders() : _choice.All;
         ushort replier = _choice.NextReplier(slot.Asked);

@@ -23,6 +23,9 @@ internal sealed class ClientSlot(int n)
     public bool ReadOnly => Kind == RequestKind.ReadOnly;
     public long Tag { get; private set; }
     public ulong Timestamp { get; set; }
+
+    /// <summary>Of an ordered request: see <see cref="LossDetector.Issue"/>.</summary>
+    public long Serial { get; set; }
     public int RequestBytes { get; set; }
     public int OperationBytes { get; set; }
 
@@ -128,7 +131,7 @@ internal sealed class ClientSlot(int n)
     /// <summary>Whose replies these are, one bit for each replica.</summary>
     public ulong WhoAgrees(in Digest digest)
     {
-        ulong said = WhoSaid(digest), most = said & _final;
+        ulong said = WhoSaid(digest), most = WhoSaidFinally(digest);
         for (ulong rest = _received & ~_final; rest != 0; rest &= rest - 1)
         {
             ulong alike = said & LikeThatOf(BitOperations.TrailingZeroCount(rest));
@@ -138,12 +141,18 @@ internal sealed class ClientSlot(int n)
     }
 
     /// <summary>
-    /// Whether the replies to a durable request say that no power failure can take it any more: so many replicas know
-    /// that, or each has it on its own disk, in one view (docs/protocol.md, "What is on the disks").
+    /// Whose replies to a durable request show that no power failure can undo it: a quorum knows that, or all have it
+    /// on their own disks, in one view (docs/protocol.md, "What is on the disks"). Zero while they do not.
     /// </summary>
-    public bool IsOnDisks(in Digest digest, int quorum) =>
-        BitOperations.PopCount(WhoAgrees(digest) & ~_onOwnDisk) >= quorum
-            || BitOperations.PopCount(WhoSaid(digest) & LikeThatOf(0)) == _digests.Length;
+    public ulong WhoProvesDurable(in Digest digest, int quorum)
+    {
+        ulong safe = WhoAgrees(digest) & ~_onOwnDisk, stored = WhoSaid(digest) & LikeThatOf(0);
+        return BitOperations.PopCount(safe) >= quorum ? safe
+            : BitOperations.PopCount(stored) == _digests.Length ? stored : 0;
+    }
+
+    /// <summary>The verifier in a certificate for an ordered request, given as one bit for each replica.</summary>
+    public long VerifierOf(ulong certificate) => _states[BitOperations.TrailingZeroCount(certificate)].Value;
 
     /// <summary>Who answered with this digest, one bit for each replica.</summary>
     public ulong WhoSaid(in Digest digest)
@@ -156,17 +165,36 @@ internal sealed class ClientSlot(int n)
         return replicas;
     }
 
-    /// <summary>Equal replies that are not tentative.</summary>
-    public int CountFinal(in Digest digest) => BitOperations.PopCount(WhoSaid(digest) & _final);
+    /// <summary>The most equal replies that are not tentative; those to an ordered request have one verifier.</summary>
+    public ulong WhoSaidFinally(in Digest digest)
+    {
+        ulong said = WhoSaid(digest) & _final, most = ReadOnly ? said : 0;
+        for (ulong rest = said & ~most; rest != 0;)
+        {
+            ulong alike = rest & InStateOf(BitOperations.TrailingZeroCount(rest));
+            most = BitOperations.PopCount(alike) > BitOperations.PopCount(most) ? alike : most;
+            rest &= ~alike;
+        }
+        return most;
+    }
+
+    private ulong InStateOf(int replica)
+    {
+        ulong replicas = 0;
+        for (ulong rest = _received; rest != 0; rest &= rest - 1)
+        {
+            replicas |= _states[BitOperations.TrailingZeroCount(rest)] == _states[replica] ? rest & (0 - rest) : 0;
+        }
+        return replicas;
+    }
 
     /// <summary>Whose replies are of the same view and state as that of this replica.</summary>
     private ulong LikeThatOf(int replica)
     {
         ulong replicas = 0;
-        for (ulong rest = _received; rest != 0; rest &= rest - 1)
+        for (ulong rest = InStateOf(replica); rest != 0; rest &= rest - 1)
         {
-            int other = BitOperations.TrailingZeroCount(rest);
-            replicas |= _views[other] == _views[replica] && _states[other] == _states[replica] ? rest & (0 - rest) : 0;
+            replicas |= _views[BitOperations.TrailingZeroCount(rest)] == _views[replica] ? rest & (0 - rest) : 0;
         }
         return replicas;
     }

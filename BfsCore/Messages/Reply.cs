@@ -41,7 +41,7 @@ public enum ReplyFlags : ushort
 ///      0 tag, flags, size   8 view i64    16 session u64    24 timestamp u64
 ///     32 client u32, slot u16, replica u16
 ///     40 digest of the result (32)        72 resultSize u32, zero u32
-///     80 state i64: of a read-only execution, the last batch that the state reflects; else 0
+///     80 state i64: of a read-only execution, the last batch that the state reflects; else the verifier, or 0
 ///     88 result, unless DigestOnly, Stale or MustSign; then one MAC, or in BFT-PK a signature
 /// </summary>
 public readonly ref struct Reply
@@ -69,7 +69,10 @@ public readonly ref struct Reply
     public ReplicaId Replica => new(U16(Message, 38));
     public Digest Digest => MessageHeader.Digest(Message, 40);
 
-    /// <summary>Of a read-only execution, the last batch that the state reflects; else 0.</summary>
+    /// <summary>
+    /// Of a read-only execution, the last batch that the state reflects. Of an ordered one, from version 8 on, the
+    /// <see cref="Verifier"/> of the client's session after it; else 0.
+    /// </summary>
     public SeqNum State => new(I64(Message, 80));
     public ReadOnlySpan<byte> Header => Message[..HeaderBytes];
     public bool HasResult => (Flags & WithoutResult) == 0;

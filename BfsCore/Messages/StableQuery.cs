@@ -53,7 +53,7 @@ public readonly ref struct QueryStable
 /// REPLY-STABLE (§4.3.2): the sender's last checkpoint and the last number that prepared there; to one replica.
 ///
 ///      0 tag, flags, size   8 nonce u64   16 checkpoint i64   24 prepared i64   32 view i64
-///     40 replica u16, silent itself u16 (0 or 1), zero u32   48 one tag
+///     40 replica u16, silent itself u16 (0; 1; 2: and blank), zero u32   48 one tag
 /// </summary>
 public readonly ref struct ReplyStable
 {
@@ -71,7 +71,10 @@ public readonly ref struct ReplyStable
     public ReplicaId Replica => new(U16(Message, 40));
 
     /// <summary>The sender may have forgotten its votes too, and waits as the asker does.</summary>
-    public bool Silent => U16(Message, 42) == 1;
+    public bool Silent => U16(Message, 42) > 0;
+
+    /// <summary>It started without a log. Earlier builds drop such a reply, and so do not count on it.</summary>
+    internal bool Blank => U16(Message, 42) == 2;
     public ReadOnlySpan<byte> Header => Message[..HeaderBytes];
     public ReadOnlySpan<byte> Mac => Message[HeaderBytes..];
 
@@ -79,7 +82,7 @@ public readonly ref struct ReplyStable
     {
         reply = default;
         if (!Is(message, MessageTag.ReplyStable, HeaderBytes) || message.Length != SizeBytes || I64(message, 16) < 0
-            || I64(message, 24) < 0 || I64(message, 32) < 0 || U16(message, 40) >= n || U16(message, 42) > 1
+            || I64(message, 24) < 0 || I64(message, 32) < 0 || U16(message, 40) >= n || U16(message, 42) > 2
             || U32(message, 44) != 0)
         {
             return false;
@@ -90,7 +93,11 @@ public readonly ref struct ReplyStable
 
     /// <summary>Writes everything but the MAC; returns the total size.</summary>
     public static int Write(Span<byte> buffer, ulong nonce, SeqNum checkpoint, SeqNum prepared, View view,
-        ReplicaId replica, bool silent)
+        ReplicaId replica, bool silent) =>
+        Write(buffer, nonce, checkpoint, prepared, view, replica, silent, blank: false);
+
+    internal static int Write(Span<byte> buffer, ulong nonce, SeqNum checkpoint, SeqNum prepared, View view,
+        ReplicaId replica, bool silent, bool blank)
     {
         MessageHeader.Write(buffer, MessageTag.ReplyStable, 0, SizeBytes);
         U64(buffer, 8, nonce);
@@ -99,7 +106,7 @@ public readonly ref struct ReplyStable
         I64(buffer, 32, view.Value);
         U64(buffer, 40, 0);
         U16(buffer, 40, replica.Value);
-        U16(buffer, 42, silent ? 1 : 0);
+        U16(buffer, 42, blank ? 2 : silent ? 1 : 0);
         return SizeBytes;
     }
 }

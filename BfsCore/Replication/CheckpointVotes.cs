@@ -150,6 +150,13 @@ public sealed class CheckpointVotes
         }
     }
 
+    /// <summary>Forgets all announcements, this replica's too.</summary>
+    internal void Clear()
+    {
+        Array.ForEach(_rows, row => row.Votes.Clear());
+        Array.Clear(_announced);
+    }
+
     private int PlaceOf(int replica, SeqNum seq) =>
         (replica * _rows.Length) + (int)(seq.Value / _period % _rows.Length);
 

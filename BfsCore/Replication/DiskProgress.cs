@@ -49,6 +49,14 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         _sync = _sync is { } sync && sync.Committed > committed ? sync with { Committed = committed } : _sync;
     }
 
+    /// <summary>Nothing is known of the others' disks above this number any more.</summary>
+    public void ForgetAssuredAbove(SeqNum seq)
+    {
+        Assured = seq < Assured ? seq : Assured;
+        Remembered = seq < Remembered ? seq : Remembered;
+        _sync = _sync is { } sync && sync.Remembered > seq ? sync with { Remembered = seq } : _sync;
+    }
+
     /// <summary>Somebody waits until all through this number is on the disk.</summary>
     public void Want(SeqNum seq)
     {

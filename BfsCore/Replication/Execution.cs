@@ -32,6 +32,7 @@ internal sealed class Execution
 
     /// <summary>What the present batch is executed by: the version that was in force before it.</summary>
     private int _version;
+    private BatchTime _time;
 
     /// <param name="leases">Says where the service names what it touches.</param>
     /// <param name="speaks">The latest version that can be executed here.</param>
@@ -70,14 +71,16 @@ internal sealed class Execution
     /// <summary>The state is damaged, or not what a quorum has at the same number.</summary>
     public bool Diverged { get; set; }
 
-    /// <summary>Grows whenever the state may have become another one.</summary>
-    public long Changes { get; private set; }
-
     /// <summary>Another state is being fetched in its place.</summary>
     public bool IsBeingReplaced { get; set; }
 
     /// <summary>Whether the state is that of some number: neither being replaced nor in doubt.</summary>
     public bool IsWhole => !IsBeingReplaced && !Diverged;
+
+    /// <summary>
+    /// Whether batches and reads can be executed: the state is whole, and all member changes that it names are known.
+    /// </summary>
+    public bool IsReady => IsWhole && _members.Missing.IsZero;
 
     /// <summary>
     /// The highest number that prepared here: it may have committed elsewhere, and clients may have read what it left.
@@ -121,10 +124,10 @@ internal sealed class Execution
     /// <summary>The service looks at a state that it does not know, if that is not damaged on disk.</summary>
     private void ShowState()
     {
-        Changes++;
         try
         {
             RequireKnownVersion();
+            _members.Follow(Replies.Members.Digest);
             if (_isOpen)
             {
                 _service.StateReplaced();
@@ -178,13 +181,13 @@ internal sealed class Execution
     /// <summary>The pages are those of a checkpoint that was fetched.</summary>
     public void Continue(SeqNum checkpoint) => _fetched = LastExecuted = LastCommitted = checkpoint;
 
-    /// <summary>The last checkpoint that no tentative execution is in.</summary>
-    public SeqNum LastCommittedCheckpoint(SeqNum stable)
+    /// <summary>The last checkpoint that is held and not above a number.</summary>
+    public SeqNum LastCheckpointThrough(SeqNum seq, SeqNum stable)
     {
         SeqNum last = stable;
         for (int i = 0; i < _pages.CheckpointCount; i++)
         {
-            last = _pages.CheckpointAt(i) <= LastCommitted ? _pages.CheckpointAt(i) : last;
+            last = _pages.CheckpointAt(i) <= seq ? _pages.CheckpointAt(i) : last;
         }
         return last;
     }
@@ -198,34 +201,42 @@ internal sealed class Execution
         }
     }
 
-    /// <summary>Begins the next batch.</summary>
-    /// <returns>Its agreed time, later than that of any batch before (§5.4).</returns>
+    /// <summary>Begins the next batch, be it live, replayed from the log or learned from others.</summary>
+    /// <returns>Its agreed wall-clock time.</returns>
     public long Begin(LogEntry entry, bool tentative)
     {
-        Changes++;
+        BfsAssert.That(IsReady);
         _version = (int)Replies.Version;
         LastExecuted = entry.Seq;
         TentativeView = tentative ? entry.View : TentativeView;
-        if (entry.ItemCount == 0)
-        {
-            return 0;
-        }
-        return Replies.LastTimeNanos = Math.Max(entry.TimeNanos, Replies.LastTimeNanos + 1);
+        _time = entry.ItemCount == 0 ? default : Replies.AdvanceTime(entry.TimeNanos, _config);
+        return _time.Clock;
     }
+
+    /// <summary>
+    /// Whether a replica's request of the present batch is from the machine that has its place in this state. Its
+    /// predecessor may have got one ordered before its key was retired.
+    /// </summary>
+    public bool IsOfMember(ReplicaId replica, in Request request) =>
+        _version < 8 || request.Session == Members.Incarnation(_members.InForce, replica);
 
     /// <summary>Executes a request of the present batch and keeps its result for whoever asks again.</summary>
     /// <returns>The result, until the next execution.</returns>
     /// <exception cref="DamagedStateException">
     /// It rests on pages that are damaged on disk: the whole batch is to be undone.
     /// </exception>
-    public ReadOnlySpan<byte> Execute(int client, in Request request, long timeNanos, out Digest digest)
+    public ReadOnlySpan<byte> Execute(int client, in Request request, out Digest digest)
     {
         ClientInfo rights = _members.InForce.Clients[client];
         int length = rights.IsRevoked ? _service.Refuse(request.Operation, _result)
-            : ExecuteOrdered(request.Client, rights, timeNanos, request.Operation);
+            : ExecuteOrdered(request.Client, rights, request.Operation);
         ReadOnlySpan<byte> result = _result.AsSpan(0, length);
         digest = ContentDigest.Of(result);
         Replies.Store(client, request.Slot, request.Session, request.Timestamp, digest, result);
+        if (_version >= 8)
+        {
+            Replies.AddToVerifier(client, request.Slot, request.Session, request.Timestamp);
+        }
         _executedIn[(client * _config.SlotsPerClient) + request.Slot] = LastExecuted.Value;
         return result;
     }
@@ -238,20 +249,22 @@ internal sealed class Execution
     /// <summary>Has the service do some of that, if the present batch is executed by a version that knows it.</summary>
     /// <returns>Whether it did any.</returns>
     /// <exception cref="DamagedStateException">As for <see cref="Execute"/>.</exception>
-    public bool DoChores(long timeNanos)
+    public bool DoChores()
     {
         bool does = _version >= 2 && _service.HasChores;
         if (does)
         {
-            ExecuteOrdered(default, null, timeNanos, default);
+            ExecuteOrdered(default, null, default);
         }
         return does;
     }
 
-    private int ExecuteOrdered(ClientId client, ClientInfo? rights, long timeNanos, ReadOnlySpan<byte> operation)
+    private int ExecuteOrdered(ClientId client, ClientInfo? rights, ReadOnlySpan<byte> operation)
     {
-        int length = _service.Execute(new ExecutionContext(client, timeNanos, ReadOnly: false, Parts: _leases.Parts)
+        int length = _service.Execute(new ExecutionContext(client, _time.Logical, ReadOnly: false, Parts: _leases.Parts)
         {
+            ClockNanos = _time.Clock,
+            ElapsedNanos = _time.Elapsed,
             SpaceLimit = Replies.SpaceLimit,
             Rights = rights,
             Version = _version,
@@ -286,11 +299,14 @@ internal sealed class Execution
         _pages.ReadOnlyGuard = true;
         _resultPages.Clear();
         ClientInfo rights = _members.InForce.Clients[_config.ClientIndex(request.Client)];
+        BatchTime time = Replies.Time;
         try
         {
             return rights.IsRevoked ? _service.Refuse(request.Operation, _result) : _service.Execute(
-                new ExecutionContext(request.Client, Replies.LastTimeNanos, ReadOnly: true, _resultPages, _leases.Parts)
+                new ExecutionContext(request.Client, time.Logical, ReadOnly: true, _resultPages, _leases.Parts)
                 {
+                    ClockNanos = time.Clock,
+                    ElapsedNanos = time.Elapsed,
                     SpaceLimit = Replies.SpaceLimit,
                     Rights = rights,
                     Version = (int)Replies.Version,

@@ -1,13 +1,17 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Who the members are, as the state says by the digest of the last change that was executed in it: each change names
-/// the one before. What has not arrived here yet others have.
+/// The members that the replicated state names, by the digest of the last change executed in it: each change names the
+/// one before. Execution waits while a change of that chain is unknown here.
 /// </summary>
 internal sealed class Members
 {
     private readonly ClusterConfig _config;
-    private readonly Dictionary<Digest, MemberChange> _known = [];
+    private readonly Dictionary<Digest, MemberChange> _byDigest = [];
+    private readonly List<MemberChange> _known = [];
+
+    /// <summary>The last change that the state names.</summary>
+    private Digest _named;
 
     public Members(ClusterConfig config)
     {
@@ -21,23 +25,46 @@ internal sealed class Members
     /// <summary>The members as of <see cref="Last"/>.</summary>
     public ClusterConfig InForce { get; private set; }
 
-    /// <summary>The last change that they include.</summary>
+    /// <summary>The last change that they include: the one that the state names, unless one is missing.</summary>
     public Digest Last { get; private set; }
+
+    /// <summary>Every change that is known here, in force or not.</summary>
+    public IReadOnlyList<MemberChange> Known => _known;
 
     /// <summary>The change that is missing; zeros if none is.</summary>
     public Digest Missing { get; private set; }
 
-    public void Add(MemberChange change) => _known[change.Digest] = change;
-
-    public MemberChange? Find(in Digest change) => _known.GetValueOrDefault(change);
-
-    /// <summary>Goes by another state; false, and nothing changes, while one of its changes is missing.</summary>
-    public bool TryFollow(in Digest last)
+    /// <summary>The number of the change that gave a replica's place to its present machine; 0 for a founder.</summary>
+    public static ulong Incarnation(ClusterConfig members, ReplicaId replica)
     {
+        for (int i = members.Changes.Count - 1; i >= 0; i--)
+        {
+            if (members.Changes[i].Principal == replica.Value)
+            {
+                return (ulong)members.Changes[i].Number;
+            }
+        }
+        return 0;
+    }
+
+    public void Add(MemberChange change)
+    {
+        if (_byDigest.TryAdd(change.Digest, change))
+        {
+            _known.Add(change);
+        }
+        Follow(_named);
+    }
+
+    public MemberChange? Find(in Digest change) => _byDigest.GetValueOrDefault(change);
+
+    /// <summary>The state has become one whose last change is this.</summary>
+    public void Follow(in Digest last)
+    {
+        (_named, Missing) = (last, default);
         if (last == Last)
         {
-            Missing = default;
-            return true;
+            return;
         }
         var changes = new List<MemberChange>();
         for (Digest next = last; !next.IsZero; next = changes[^1].Previous)
@@ -45,11 +72,10 @@ internal sealed class Members
             if (Find(next) is not { } change)
             {
                 Missing = next;
-                return false;
+                return;
             }
             changes.Add(change);
         }
-        (Last, Missing, InForce) = (last, default, _config.After(changes));
-        return true;
+        (Last, InForce) = (last, _config.After(changes));
     }
 }

@@ -152,13 +152,10 @@ public sealed class NoRepServer : IServerEngine
         }
         if (request.ReadOnly && _service.IsReadOnly(request.Operation))
         {
-            var context = new ExecutionContext(request.Client, _replies.LastTimeNanos, ReadOnly: true,
-                Parts: _leases.Parts)
-            { SpaceLimit = _replies.SpaceLimit, Version = (int)_replies.Version };
-            int length = _service.Execute(context, request.Operation, _result);
+            int length = _service.Execute(Context(request.Client, readOnly: true), request.Operation, _result);
             if (!_leases.MustWait(_leases.Executed(client)))
             {
-                Answer(source, request.Client, request.Slot, request.Session, request.Timestamp,
+                Answer(source, request.Client, request.Slot, request.Session, request.Timestamp, verifier: 0,
                     _result.AsSpan(0, length));
             }
             Counters.ReadOnlyExecuted++;
@@ -186,15 +183,14 @@ public sealed class NoRepServer : IServerEngine
     /// <returns>The change that has to be known before the reply may leave.</returns>
     private long ExecuteInOrder(in Request request, int client)
     {
-        long time = Math.Max(_wallNanos, _replies.LastTimeNanos + 1);
         if (_log is not null)
         {
             Span<byte> record = _log.Reserve(sizeof(long) + request.Message.Length);
-            BinaryPrimitives.WriteInt64LittleEndian(record, time);
+            BinaryPrimitives.WriteInt64LittleEndian(record, _wallNanos);
             request.Message.CopyTo(record[sizeof(long)..]);
             _log.Append();
         }
-        Execute(request, client, time);
+        Execute(request, client, _wallNanos);
         Counters.RequestsExecuted++;
         return _leases.Executed(client);
     }
@@ -219,13 +215,25 @@ public sealed class NoRepServer : IServerEngine
 
     private void Execute(in Request request, int client, long time)
     {
-        _replies.LastTimeNanos = time;
-        int length = _service.Execute(new ExecutionContext(request.Client, time, ReadOnly: false, Parts: _leases.Parts)
-        {
-            SpaceLimit = _replies.SpaceLimit,
-            Version = (int)_replies.Version
-        }, request.Operation, _result);
+        _replies.AdvanceTime(time, _config);
+        int length = _service.Execute(Context(request.Client, readOnly: false), request.Operation, _result);
         _replies.Store(client, request.Slot, request.Session, request.Timestamp, default, _result.AsSpan(0, length));
+        if (_replies.Version >= 8)
+        {
+            _replies.AddToVerifier(client, request.Slot, request.Session, request.Timestamp);
+        }
+    }
+
+    private ExecutionContext Context(ClientId client, bool readOnly)
+    {
+        BatchTime time = _replies.Time;
+        return new ExecutionContext(client, time.Logical, readOnly, Parts: _leases.Parts)
+        {
+            ClockNanos = time.Clock,
+            ElapsedNanos = time.Elapsed,
+            SpaceLimit = _replies.SpaceLimit,
+            Version = (int)_replies.Version,
+        };
     }
 
     private void ReplyDurably()
@@ -264,14 +272,15 @@ public sealed class NoRepServer : IServerEngine
         int client = place / _config.SlotsPerClient;
         int slot = place % _config.SlotsPerClient;
         (ulong session, ulong timestamp, _) = _replies.Last(client, slot);
-        Answer(_askers[place], _config.Clients[client].Id, slot, session, timestamp, _replies.Result(client, slot));
+        Answer(_askers[place], _config.Clients[client].Id, slot, session, timestamp, _replies.VerifierOf(client, slot),
+            _replies.Result(client, slot));
     }
 
-    private void Answer(SourceAddress to, ClientId client, int slot, ulong session, ulong timestamp,
+    private void Answer(SourceAddress to, ClientId client, int slot, ulong session, ulong timestamp, long verifier,
         ReadOnlySpan<byte> result)
     {
         int size = Reply.Write(_message, _config.Format, ReplyFlags.None, default, session, timestamp, client, slot,
-            default, default, default, result);
+            default, default, new SeqNum(verifier), result);
         _network.Answer(to, _message.AsSpan(0, size));
     }
 

@@ -79,9 +79,72 @@ public sealed partial class Replica
             return;
         }
         _execution.ForgetCommitted(left.Next, _adopted);
-        _disk.GoBack(left);
+        ForgetOwnDiskAbove(left);
         SetAdopted(left > _stable ? left : default);
         LogMark(VoteRecordKind.Undone, left, default);
+    }
+
+    /// <summary>
+    /// The last number through which a new view has the batches that committed here, or that were kept over a power
+    /// failure.
+    /// </summary>
+    private SeqNum AgreedThrough(in NewView newView)
+    {
+        SeqNum seq = newView.Checkpoint;
+        for (int i = 0; i < newView.BatchCount; i++, seq = seq.Next)
+        {
+            bool known = TryFindOwnBatch(seq.Next, out Digest own);
+            if (known ? own != newView.BatchAt(i) : seq.Next > LowWaterMark)
+            {
+                break;
+            }
+        }
+        return seq;
+    }
+
+    private bool TryFindOwnBatch(SeqNum seq, out Digest digest) =>
+        _execution.TryFindCommitted(seq, out digest) || _kept.TryFind(seq, out digest);
+
+    /// <summary>
+    /// A replica that kept its power while 2f+1 others lost theirs may have executed batches that they go on without.
+    /// None of these was durable; it undoes them.
+    /// </summary>
+    private void GiveUpUndone(in NewView newView)
+    {
+        SeqNum agreed = AgreedThrough(newView);
+        ForgetDurabilityAbove(agreed);
+        SeqNum last = newView.Checkpoint + newView.BatchCount;
+        // Only the numbers of the log are remembered.
+        SeqNum first = Last(agreed, new SeqNum(LastCommitted.Value - (2 * _config.LogSize))).Next;
+        for (SeqNum seq = first; seq <= Last(last, LastCommitted); seq = seq.Next)
+        {
+            // Beyond the view's own batches, one that it never voted for may have committed in this view or later.
+            if (_execution.TryFindCommitted(seq, out Digest own)
+                && (seq <= last ? own != newView.BatchAt((int)(seq - newView.Checkpoint) - 1) : _sets.Names(seq, own)))
+            {
+                UndoCommittedAbove(agreed);
+                return;
+            }
+        }
+    }
+
+    private void UndoCommittedAbove(SeqNum agreed)
+    {
+        _execution.ForgetCommitted(agreed.Next, new SeqNum(Limits.MaxNumber));
+        _claims.Clear();
+        _checkpoints.Clear();
+        ForgetOwnDiskAbove(agreed);
+        LogMark(VoteRecordKind.Undone, agreed, default);
+        if (_stable > agreed)
+        {
+            _execution.Diverged = true;
+        }
+        else if (StateIsWhole && LastExecuted > agreed)
+        {
+            _execution.RollBack(_execution.LastCheckpointThrough(agreed, _stable));
+            _leases.EverythingChanges();
+            Counters.Rollbacks++;
+        }
     }
 
     private bool LeadsToAdopted(in NewView newView)

@@ -18,7 +18,6 @@ public sealed partial class Replica
 
     private readonly int[] _itemsOfClient;
     private SeqNum _lastIssued;
-    private long _lastProposedNanos;
 
     /// <summary>A batch in the making.</summary>
     private ref struct BatchBuilder(LogEntry entry, Span<byte> payload)
@@ -151,7 +150,7 @@ public sealed partial class Replica
     private void Send(ref BatchBuilder batch, PrePrepareFlags flags)
     {
         LogEntry entry = batch.Entry;
-        long time = _lastProposedNanos = Math.Max(_agreedTime.Propose(_now), _lastProposedNanos + 1);
+        long time = _agreedTime.Propose(_now);
         _agreedTime.Accept(time, _now);
         Digest digest = PrePrepare.BatchDigest(time, entry.ItemCount, _scratch);
         Span<byte> message = entry.PrePrepareBuffer(PrePrepare.SizeFor(batch.PayloadBytes, _format));

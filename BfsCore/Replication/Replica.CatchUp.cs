@@ -88,7 +88,7 @@ public sealed partial class Replica
 
     private void ExecuteClaimed()
     {
-        while (StateIsWhole && IsClaimed(LastCommitted.Next, out Digest digest)
+        while (_execution.IsReady && IsClaimed(LastCommitted.Next, out Digest digest)
             && HasBatch(LastCommitted.Next, digest))
         {
             SeqNum seq = LastCommitted.Next;

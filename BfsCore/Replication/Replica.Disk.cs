@@ -15,6 +15,9 @@ public sealed partial class Replica
     /// </summary>
     private const long LaggardMicros = 3_000;
 
+    /// <summary>Stands for the last member change among the slots that wait for disks.</summary>
+    private const int MembersPlace = -1;
+
     private readonly DiskProgress _disk;
 
     /// <summary>
@@ -79,11 +82,27 @@ public sealed partial class Replica
             _durable.Remove(place);
             return false;
         }
+        _durable.Remove(place);
+        AwaitDurability(place, seq);
+        return true;
+    }
+
+    /// <summary>Has the disks of all replicas brought up to a number, for a slot that waits.</summary>
+    private void AwaitDurability(int place, SeqNum seq)
+    {
+        if (_durable.TryGetValue(place, out (SeqNum Seq, long) waiting) && waiting.Seq == seq)
+        {
+            return;
+        }
         _durable[place] = (seq, 0);
         _disk.Want(seq);
         // The disk waits for the batch to commit.
         SendDeferredCommits();
-        return true;
+        if (place == MembersPlace)
+        {
+            // This disk may have it already, and no client will ask again.
+            ReplyDurably();
+        }
     }
 
     /// <summary>Whether it waits for this replica's own disk.</summary>
@@ -111,11 +130,13 @@ public sealed partial class Replica
                 TellOfDisk(asks: _laggards != 0);
             }
             AnnounceCheckpoints();
-            if (_disk.IsSyncing || !(_disk.IsDue(LastCommitted) || _assuredInLog > _disk.Remembered))
+            // A diverged replica may hold batches that the others went on without.
+            SeqNum committed = Diverged ? First(LastCommitted, _disk.Own) : LastCommitted;
+            if (_disk.IsSyncing || !(_disk.IsDue(committed) || _assuredInLog > _disk.Remembered))
             {
                 return moved;
             }
-            _disk.Sync(LastCommitted, _assuredInLog);
+            _disk.Sync(committed, _assuredInLog);
             _clock.SyncBegan(_now.MonotonicMicros);
         }
         return moved;
@@ -142,12 +163,18 @@ public sealed partial class Replica
     private SeqNum NextCheckpoint(SeqNum after) =>
         new(((after.Value / _config.CheckpointPeriod) + 1) * _config.CheckpointPeriod);
 
+    /// <summary>
+    /// ON-DISK names a number and no batch, so it counts only within a view: between views this replica does not know
+    /// yet whether the next one has the same batches.
+    /// </summary>
+    private bool MayTellOfDisk => _viewActive && !IsSilent;
+
     /// <summary>Tells others how far this disk is, as far as one of them waits for that.</summary>
     /// <param name="asks">Clients have waited for the others: all of it, which asks them for as much.</param>
     private void TellOfDisk(bool asks)
     {
         SeqNum through = asks && _durable.Count > 0 ? _disk.Own : First(_disk.Own, _askedOfDisk);
-        if (!IsSilent && through > _toldOfDisk)
+        if (MayTellOfDisk && through > _toldOfDisk)
         {
             _toldOfDisk = through;
             _outbox.Vote(MessageTag.OnDisk, _view, through, default);
@@ -156,7 +183,7 @@ public sealed partial class Replica
 
     private void TellOfDiskAgain(ReplicaId to)
     {
-        if (_toldOfDisk.Value > 0 && !IsSilent)
+        if (_toldOfDisk.Value > 0 && MayTellOfDisk)
         {
             _outbox.VoteAgain(to, MessageTag.OnDisk, _view, _toldOfDisk, default);
         }
@@ -169,7 +196,7 @@ public sealed partial class Replica
             Drop(DropReason.Malformed);
             return;
         }
-        if (claim.View != _view)
+        if (claim.View != _view || !_viewActive)
         {
             Drop(DropReason.WrongView);
             return;
@@ -193,8 +220,35 @@ public sealed partial class Replica
     {
         _disk.EnterView();
         _claimedSince = _view;
-        _toldOfDisk = First(_toldOfDisk, _stable);
+        _toldOfDisk = First(_toldOfDisk, First(_stable, _disk.Own));
         TellOfDisk(asks: true);
+    }
+
+    /// <summary>
+    /// The batches above a number are not those that this replica had there before a power failure: what it knew of
+    /// disks applies to them no more.
+    /// </summary>
+    private void ForgetDurabilityAbove(SeqNum seq)
+    {
+        _disk.ForgetAssuredAbove(seq);
+        if (_assuredInLog > seq)
+        {
+            _assuredInLog = seq;
+            _outbox.Log.Mark(VoteRecordKind.Assured, _assuredInLog, _assuredInView, default);
+        }
+    }
+
+    /// <summary>This replica's own history ends at a number: what followed is on its disk in vain.</summary>
+    private void ForgetOwnDiskAbove(SeqNum seq)
+    {
+        _disk.GoBack(seq);
+        (_toldOfDisk, _askedOfDisk, _announced) =
+            (First(_toldOfDisk, seq), First(_askedOfDisk, seq), First(_announced, seq));
+        foreach (int place in _durable.Where(w => w.Value.Seq > seq).Select(w => w.Key).ToArray())
+        {
+            _durable.Remove(place);
+        }
+        ForgetDurabilityAbove(seq);
     }
 
     /// <summary>
@@ -223,7 +277,7 @@ public sealed partial class Replica
                 continue;
             }
             int client = place / _config.SlotsPerClient, slot = place % _config.SlotsPerClient;
-            if (StateIsWhole && !_leases.IsWaiting(place))
+            if (place != MembersPlace && StateIsWhole && !_leases.IsWaiting(place))
             {
                 (ulong session, ulong timestamp, _) = _execution.Replies.Last(client, slot);
                 SendLastReply(client, slot, session, timestamp);
@@ -238,7 +292,8 @@ public sealed partial class Replica
     /// </summary>
     private void AssureByQuorum()
     {
-        SeqNum quorum = _disk.Quorum;
+        // Only of batches that are known here can it be told later whether a new view has kept them.
+        SeqNum quorum = First(_disk.Quorum, LastCommitted);
         SeqNum next = _durable.Count > 0 ? _durable.Values.Min(w => w.Seq) : quorum.Next;
         if (next != _awaitedOfAll)
         {

@@ -19,6 +19,7 @@ public sealed partial class Replica
         _viewActive = true;
         NoteEntered();
         _clock.Enter(_view, _now.MonotonicMicros);
+        GiveUpUndone(newView);
         LogEntered();
         GiveUpAdopted(newView);
         EnterViewWithDisk();
@@ -105,7 +106,7 @@ public sealed partial class Replica
     /// </summary>
     private void UndoTentative()
     {
-        _execution.RollBack(_execution.LastCommittedCheckpoint(_stable));
+        _execution.RollBack(_execution.LastCheckpointThrough(LastCommitted, _stable));
         Counters.Rollbacks++;
     }
 

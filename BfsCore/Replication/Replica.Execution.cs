@@ -20,7 +20,7 @@ public sealed partial class Replica
         {
             OnDamagedPages();
         }
-        if (!StateIsWhole || !FollowMembers())
+        if (!_execution.IsReady)
         {
             return false;
         }
@@ -50,6 +50,12 @@ public sealed partial class Replica
             // It is not in the log yet, as this replica did not vote for it; and checkpoints that it announces must
             // follow from the log.
             LogBatch(entry, VoteRecordKind.OldBatch);
+        }
+        if (!IsRestoring && TryFindOwnBatch(entry.Seq, out Digest before) && before != entry.Digest)
+        {
+            // It has missed the view that began without what it had here.
+            ForgetDurabilityAbove(entry.Seq - 1);
+            _kept.DropAbove(entry.Seq - 1);
         }
         LogMark(VoteRecordKind.Committed, entry.Seq, entry.Digest);
         _execution.Commit(entry.Seq, entry.Digest);
@@ -167,7 +173,7 @@ public sealed partial class Replica
             return;
         }
         bool begins = request.Slot == 0 && request.Session > _execution.Replies.Last(client, slot: 0).Session;
-        ReadOnlySpan<byte> result = _execution.Execute(client, request, time, out Digest digest);
+        ReadOnlySpan<byte> result = _execution.Execute(client, request, out Digest digest);
         if (begins)
         {
             // What the client asked for in earlier sessions is executed no more. If somebody waited for that, a right
@@ -184,7 +190,8 @@ public sealed partial class Replica
         }
         ReplyFlags flags = ChooseReplyForm(replier, result.Length)
             | (tentative ? ReplyFlags.Tentative : ReplyFlags.None);
-        SendReply(client, request.Slot, request.Session, request.Timestamp, flags, digest, state: default, result);
+        SendReply(client, request.Slot, request.Session, request.Timestamp, flags, digest,
+            new SeqNum(_execution.Replies.VerifierOf(client, request.Slot)), result);
     }
 
     /// <summary>Only the designated replier sends a result above the threshold (§5.1.1).</summary>
@@ -193,7 +200,7 @@ public sealed partial class Replica
             ? ReplyFlags.None
             : ReplyFlags.DigestOnly;
 
-    /// <param name="state">Of a read-only execution, the last batch that the state reflects.</param>
+    /// <param name="state">See <see cref="Reply.State"/>.</param>
     private void SendReply(int client, int slot, ulong session, ulong timestamp, ReplyFlags flags, in Digest digest,
         SeqNum state, ReadOnlySpan<byte> result)
     {

@@ -81,9 +81,13 @@ public sealed partial class Replica
         // Without the state that earlier votes were for, the log begins above them.
         LogMark(VoteRecordKind.Base, LowWaterMark, LowWaterMark == _stable
             ? StableDigest : CertifiedDigest, StableCertificate(LowWaterMark));
+        foreach (MemberChange change in _members.Known)
+        {
+            LogChange(change);
+        }
         if (IsSilent)
         {
-            LogMark(VoteRecordKind.Silent, _outbox.SilentThrough, default);
+            LogSilence();
         }
         else if (_forgotWithOthers)
         {
@@ -133,6 +137,15 @@ public sealed partial class Replica
                 }
             }
         }
+    }
+
+    private void LogSilence()
+    {
+        if (IsBlank)
+        {
+            LogMark(VoteRecordKind.Blank, default, default);
+        }
+        LogMark(VoteRecordKind.Silent, _outbox.SilentThrough, default);
     }
 
     /// <summary>

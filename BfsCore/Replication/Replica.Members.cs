@@ -18,15 +18,25 @@ public sealed partial class Replica
     private readonly Members _members;
     private readonly AnswerBudget _memberChecks = new(1, MemberChecks, MemberChecks, MemberCheckMicros);
 
-    /// <summary>The last change that keys and addresses follow; they go by what has committed, anywhere.</summary>
-    private long _memberNumber;
+    /// <summary>
+    /// The members whose keys and addresses are in use: those that the host knew at the start, and every durable change
+    /// since. They may be ahead of the state, and never affect execution.
+    /// </summary>
+    private ClusterConfig _applied;
+
+    /// <summary>The last change of the state that is known to be durable; only that is confirmed to anybody.</summary>
+    private MemberChange? _confirmed;
+    private Digest _confirmedDigest;
+
+    /// <summary>How many changes of which chain are known to be among the applied ones.</summary>
+    private (Digest Chain, long Number) _appliedThrough;
 
     /// <summary>What the administrator has sent, until it is executed.</summary>
     private MemberChange? _proposed;
     private (ulong Counter, byte[] Request) _memberRequest;
     private long _memberDeadlineMicros = long.MaxValue;
 
-    /// <summary>A change of the members has committed: the host keeps it, for the next start.</summary>
+    /// <summary>A change of the members is durable: the host keeps it, for the next start.</summary>
     public Action<MemberChange>? MembersChanged { get; init; }
 
     /// <summary>Another machine has taken this replica's place: nobody listens to it any more.</summary>
@@ -35,73 +45,107 @@ public sealed partial class Replica
     /// <summary>Keys and addresses of the members as far as this replica knows.</summary>
     public ClusterConfig MembersInForce => _members.InForce;
 
-    /// <summary>Up to which change of the state its members are followed.</summary>
-    private long _followedChange = -1;
-
     /// <summary>
-    /// Follows the state to the members that it names; false while the others have to be asked for a change.
+    /// Has the state's last change brought to the disks, and lets what is there take effect outside the state.
     /// </summary>
-    private bool FollowMembers()
+    private void FollowMembers()
     {
-        if (_execution.Changes == _followedChange)
-        {
-            return true;
-        }
-        ReplyTable.MemberState state = _execution.Replies.Members;
-        if (!_members.TryFollow(state.Digest))
+        if (!_members.Missing.IsZero)
         {
             _memberDeadlineMicros = Math.Min(_memberDeadlineMicros, _now.MonotonicMicros + MemberResendMicros);
-            return false;
         }
-        if (state.Number > _memberNumber && !_execution.IsTentative)
+        if (_members.Last == _confirmedDigest || !_execution.IsReady)
         {
+            return;
+        }
+        ReplyTable.MemberState state = _execution.Replies.Members;
+        var seq = new SeqNum(state.Seq);
+        if (state.Number == 0 || (seq <= LastCommitted && seq <= _disk.Assured))
+        {
+            (_confirmed, _confirmedDigest) = (_members.Find(state.Digest), state.Digest);
             ApplyMembers(state.Number);
+            return;
         }
-        _followedChange = state.Number > _memberNumber ? -1 : _execution.Changes;
-        return true;
+        // The administrator signs a change only when the one before is confirmed. And once a checkpoint is stable, the
+        // water marks pass the numbers for which a replaced replica's votes may count.
+        ApplyMembers(seq <= _stable && !IsAdopting ? state.Number : state.Number - 1);
+        AwaitDurability(MembersPlace, seq);
     }
 
-    /// <summary>What has committed takes effect outside the state.</summary>
-    private void ApplyMembers(long last)
+    /// <summary>The state's changes up to a number take effect on keys, addresses and the host's files.</summary>
+    private void ApplyMembers(long through)
     {
-        foreach (MemberChange change in _members.InForce.Changes.Where(c => c.Number > _memberNumber))
+        if (_appliedThrough == (_members.Last, through))
         {
-            if (change.IsOfReplica)
-            {
-                ReplaceReplica(change);
-            }
-            else if (!change.Revokes)
-            {
-                _keys.Replace(change.Principal, change.PublicKey);
-            }
-            MembersChanged?.Invoke(change);
+            return;
         }
-        _memberNumber = last;
+        _appliedThrough = (_members.Last, through);
+        foreach (MemberChange change in _members.InForce.Changes)
+        {
+            if (change.Number <= through && !IsApplied(change))
+            {
+                Apply(change);
+            }
+        }
     }
 
-    private void ReplaceReplica(MemberChange change)
+    private bool IsApplied(MemberChange change) =>
+        _applied.Changes.Any(c => c.Number == change.Number && c.Digest == change.Digest);
+
+    private void Apply(MemberChange change)
     {
-        var replica = new ReplicaId(change.Principal);
+        ClusterConfig before = _applied;
+        // Another change with its number was undone by a power failure, and so were those that followed it.
+        bool displaces = before.Changes.Any(c => c.Number == change.Number);
+        _applied = before.After([.. before.Changes.Where(c => !displaces || c.Number < change.Number), change]);
+        foreach ((ReplicaInfo was, ReplicaInfo now) in before.Replicas.Zip(_applied.Replicas))
+        {
+            if (!was.PublicKey.Span.SequenceEqual(now.PublicKey.Span) || (was.Host, was.Port) != (now.Host, now.Port))
+            {
+                ReplaceReplica(now);
+            }
+        }
+        foreach ((ClientInfo was, ClientInfo now) in before.Clients.Zip(_applied.Clients))
+        {
+            if (!was.PublicKey.Span.SequenceEqual(now.PublicKey.Span))
+            {
+                _keys.Replace(now.Id.Value, now.PublicKey);
+            }
+        }
+        for (int client = 0; change.IsOfReplica && client < _config.Clients.Count; client++)
+        {
+            TellOfMember(client, change);
+        }
+        MembersChanged?.Invoke(change);
+    }
+
+    private void ReplaceReplica(ReplicaInfo successor)
+    {
+        ReplicaId replica = successor.Id;
         if (replica == Id)
         {
             IsReplaced = true;
             return;
         }
-        _keys.Replace(change.Principal, change.PublicKey);
-        _outbox.Move(replica, change.Host, change.Port);
+        _keys.Replace(replica.Value, successor.PublicKey);
+        _outbox.Move(replica, successor.Host, successor.Port);
         _statements[replica.Value] = default;
+        ForgetRequestOf(replica);
         // What the one before has said counts no more, but where it is part of something complete.
-        _refreshWanted = !IsRestoring;
-        for (int client = 0; client < _config.Clients.Count; client++)
-        {
-            TellOfMember(client, change);
-        }
+        _refreshWanted = true;
     }
+
+    /// <summary>
+    /// Whether a replica's request names the machine whose key is in use for it, or none, as earlier builds do. A
+    /// machine that is about to be replaced must not have one ordered in its successor's name.
+    /// </summary>
+    private bool NamesPresentIncarnation(in Request request) => request.Client.Value >= _n || request.Session == 0
+        || request.Session == Members.Incarnation(_applied, new ReplicaId(request.Client.Value));
 
     /// <summary>A client that begins may know the replicas of long ago.</summary>
     private void TellOfMembers(int client)
     {
-        foreach (MemberChange change in _members.InForce.Changes.Where(c => c.IsOfReplica && c.Number <= _memberNumber))
+        foreach (MemberChange change in _applied.Changes.Where(c => c.IsOfReplica))
         {
             TellOfMember(client, change);
         }
@@ -120,9 +164,8 @@ public sealed partial class Replica
             Drop(DropReason.Malformed);
             return;
         }
-        MemberChange? last = _members.InForce.Changes.LastOrDefault(c => c.Number <= _memberNumber);
-        MemberChange? found = wanted.IsZero ? last : _members.Find(wanted);
-        int size = MemberMessage.Write(_outbox.Buffer, Id, last?.Number ?? 0, last?.Digest ?? default,
+        MemberChange? found = wanted.IsZero ? _confirmed : _members.Find(wanted);
+        int size = MemberMessage.Write(_outbox.Buffer, Id, _confirmed?.Number ?? 0, _confirmedDigest,
             found is null ? default : found.Bytes.Span);
         _outbox.Answer(source, _outbox.Buffer.AsSpan(0, size));
     }
@@ -143,25 +186,68 @@ public sealed partial class Replica
         }
         else if (change.Digest == _members.Missing)
         {
-            _members.Add(change);
+            LearnChange(change);
+            ExecuteClaimed();
         }
-        else if (_config.CanRecover && !IsSilent && StateIsWhole && IsNextChange(change))
+        else if (_config.CanRecover && !IsSilent && IsNextChange(change) && _proposed?.Digest != change.Digest)
         {
             // The administrator's: every replica that gets it has it ordered, and the first one counts.
-            if (_proposed?.Digest != change.Digest)
-            {
-                (_proposed, _memberRequest) = (change, default);
-                _memberDeadlineMicros = _now.MonotonicMicros;
-            }
+            (_proposed, _memberRequest) = (change, (0, []));
+            _memberDeadlineMicros = _now.MonotonicMicros;
         }
     }
 
+    /// <summary>The log holds every change that its replay needs, whatever becomes of the host's files.</summary>
+    private void LearnChange(MemberChange change)
+    {
+        if (_members.Find(change.Digest) is null)
+        {
+            _members.Add(change);
+            LogChange(change);
+        }
+    }
+
+    private void LogChange(MemberChange change) =>
+        _outbox.Log.Mark(VoteRecordKind.Member, default, _view, change.Digest, change.Bytes.Span);
+
+    private bool TakeChange(in VoteRecord record)
+    {
+        ReadOnlySpan<byte> parts = record.Parts;
+        if (_members.Find(record.Digest) is not null)
+        {
+            return true;
+        }
+        if (!BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> bytes)
+            || !MemberChange.TryRead(bytes, _config.Administrator.Span, out MemberChange change))
+        {
+            return false;
+        }
+        _members.Add(change);
+        return true;
+    }
+
+    /// <summary>
+    /// A change that took effect here and is not in the state is ordered again: a power failure may have undone it, and
+    /// earlier builds confirmed changes before they were durable.
+    /// </summary>
+    private MemberChange? UndoneChange()
+    {
+        int inForce = _members.InForce.Changes.Count;
+        return _applied.Changes.Count > inForce && _applied.Changes[inForce] is var change && IsNextChange(change)
+            ? change : null;
+    }
+
     private bool IsNextChange(MemberChange change) =>
-        _execution.Replies.Members is var state && change.Number == state.Number + 1
+        _execution.IsReady && _execution.Replies.Members is var state && change.Number == state.Number + 1
         && change.Previous == state.Digest && change.FirstProblem(_members.InForce) is null;
 
     private void RunMembers()
     {
+        if (_proposed is null && _viewActive && MayMakeRequests && UndoneChange() is { } undone)
+        {
+            (_proposed, _memberRequest) = (undone, (0, []));
+            _memberDeadlineMicros = _now.MonotonicMicros + MemberResendMicros;
+        }
         if (_now.MonotonicMicros < _memberDeadlineMicros)
         {
             return;
@@ -173,7 +259,7 @@ public sealed partial class Replica
             _outbox.PassOn(_outbox.Buffer.AsSpan(0, MemberQuery.SizeBytes));
             _memberDeadlineMicros = _now.MonotonicMicros + MemberResendMicros;
         }
-        else if (_proposed is { } change && StateIsWhole && IsNextChange(change))
+        else if (_proposed is { } change && IsNextChange(change))
         {
             _memberDeadlineMicros = _now.MonotonicMicros + MemberResendMicros;
             if (_execution.Replies.Compare(_config.Clients.Count + Id.Value, 0, 0, _memberRequest.Counter) <= 0)
@@ -200,7 +286,7 @@ public sealed partial class Replica
 
     private void OnMemberRequest(in Request request, int requester)
     {
-        if (TryReadChange(request, out MemberChange change) && StateIsWhole && IsNextChange(change))
+        if (TryReadChange(request, out MemberChange change) && IsNextChange(change))
         {
             QueueOfReplica(request, requester);
             return;
@@ -215,7 +301,7 @@ public sealed partial class Replica
         {
             return;
         }
-        _members.Add(change);
+        LearnChange(change);
         _execution.Replies.Members = new ReplyTable.MemberState(change.Number, entry.Seq.Value, change.Digest);
         if (change.IsOfReplica)
         {
@@ -223,7 +309,7 @@ public sealed partial class Replica
             _execution.Replies.ForgetRequestsOf(replica);
             _recoveriesSeen[replica.Value] = 0;
         }
-        BfsAssert.That(_members.TryFollow(change.Digest));
+        _members.Follow(change.Digest);
         // Whoever was revoked may have kept some of it.
         _leases.EverythingChanges();
         ForgetMemberRequests();
@@ -240,6 +326,15 @@ public sealed partial class Replica
             {
                 Forget(ref place);
             }
+        }
+    }
+
+    private void ForgetRequestOf(ReplicaId replica)
+    {
+        ref StoredRequest? place = ref _pending[(_config.Clients.Count + replica.Value) * _config.SlotsPerClient];
+        if (place is not null)
+        {
+            Forget(ref place);
         }
     }
 

@@ -101,13 +101,17 @@ public sealed partial class Replica
             Drop(DropReason.Stale);
             return;
         }
-        if (_now.WallNanos - last.TimeNanos < RecoveryIntervalNanos && last.Counter > 0)
+        if (IsTooSoon(last, _now.WallNanos))
         {
             Drop(DropReason.OverBudget);
             return;
         }
         QueueOfReplica(request, requester);
     }
+
+    /// <summary>A recovery that is dated far in the future was before the clocks were set back.</summary>
+    private static bool IsTooSoon(in ReplyTable.Recovery last, long timeNanos) => last.Counter > 0
+        && timeNanos - last.TimeNanos is > -RecoveryIntervalNanos and < RecoveryIntervalNanos;
 
     /// <summary>A replica has one request at a time, and a later one takes its place.</summary>
     private void QueueOfReplica(in Request request, int requester)
@@ -131,9 +135,13 @@ public sealed partial class Replica
 
     private void ExecuteOfReplica(LogEntry entry, ReplicaId replica, in Request request, long time)
     {
+        if (!_execution.IsOfMember(replica, request))
+        {
+            return;
+        }
         if (SpaceRequest.TryParse(request.Operation, out long limitBytes))
         {
-            ExecuteSpace(replica, request, limitBytes, time);
+            ExecuteSpace(replica, request, limitBytes);
         }
         else if (MemberRequest.TryParse(request.Operation, out _))
         {
@@ -154,7 +162,7 @@ public sealed partial class Replica
     {
         ReplyTable.Recovery last = _execution.Replies.LastRecovery(replica);
         SeqNum point = RecoveryPoint(entry.Seq);
-        if (request.Timestamp <= last.Counter || (last.Counter > 0 && time - last.TimeNanos < RecoveryIntervalNanos)
+        if (request.Timestamp <= last.Counter || IsTooSoon(last, time)
             || !RecoveryRequest.TryParse(request.Operation, out SeqNum bound) || bound > point + (2 * _config.LogSize))
         {
             // A correct replica's H_M is never that high: its log would end below.

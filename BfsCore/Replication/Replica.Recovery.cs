@@ -100,8 +100,8 @@ public sealed partial class Replica
     private byte[] WriteOwnRequest(ReadOnlySpan<byte> operation, ulong counter)
     {
         byte[] request = new byte[Request.SizeFor(operation.Length, _format) + Request.SignatureBytes];
-        int size = Request.Write(request, _format, new ClientId(Id.Value), 0, readOnly: false, 0, counter,
-            Request.AllReplicas, RequestFlags.None, operation);
+        int size = Request.Write(request, _format, new ClientId(Id.Value), 0, readOnly: false,
+            Members.Incarnation(_applied, Id), counter, Request.AllReplicas, RequestFlags.None, operation);
         Request.MarkSigned(request, size);
         _keys.SignRequest(request);
         return request;

@@ -18,6 +18,9 @@ public sealed partial class Replica
 
     private StableEstimate? _estimate;
 
+    /// <summary>It knows through which number it must be silent; it still asks whether all others are silent.</summary>
+    private bool _knowsBound;
+
     private ulong _queryNonce;
     private long _queryIntervalMicros;
     private long _queryDeadlineMicros = long.MaxValue;
@@ -56,6 +59,13 @@ public sealed partial class Replica
     /// Votes may be forgotten: to be called before <see cref="RestoreLog"/> or <see cref="RestartLog"/>.
     /// </summary>
     public void RejoinSilently() => _outbox.FallSilent(default);
+
+    /// <summary>As <see cref="RejoinSilently"/>, with a log that may lack any amount of what was durable.</summary>
+    internal void RejoinAsBlank()
+    {
+        IsBlank = true;
+        RejoinSilently();
+    }
 
     /// <summary>
     /// What it tells those who ask. Who was silent with others goes on saying so until 2f+1 have voted for a batch to
@@ -214,9 +224,9 @@ public sealed partial class Replica
         _queryNonce = BitConverter.ToUInt64(nonce);
         _estimate?.BeginRound();
         // Who knows its bound asks on, seldom, for others to help it there.
-        _queryDeadlineMicros = _now.MonotonicMicros + (_estimate is null ? HelpIntervalMicros : _queryIntervalMicros);
+        _queryDeadlineMicros = _now.MonotonicMicros + (_knowsBound ? HelpIntervalMicros : _queryIntervalMicros);
         _queryIntervalMicros = Math.Min(_queryIntervalMicros * 2, LongestQueryMicros);
-        if (IsSilent && !Estimating && _estimate is not null && _queryIntervalMicros == LongestQueryMicros)
+        if (IsSilent && !Estimating && !_knowsBound && _queryIntervalMicros == LongestQueryMicros)
         {
             FindBoundByRequest();
         }
@@ -236,8 +246,14 @@ public sealed partial class Replica
             return;
         }
         (SeqNum checkpoint, SeqNum prepared) = DescribeProgress();
-        int size = ReplyStable.Write(_outbox.Buffer, query.Nonce, checkpoint, prepared, _view, Id, HasForgotten);
+        int size = ReplyStable.Write(_outbox.Buffer, query.Nonce, checkpoint, prepared, _view, Id, HasForgotten,
+            IsBlank);
         _outbox.Send(query.Replica, _outbox.Buffer.AsSpan(0, size), ReplyStable.HeaderBytes);
+        if (query.Silent && _knowsBound)
+        {
+            // The others may all have lost their power since.
+            _queryDeadlineMicros = Math.Min(_queryDeadlineMicros, _now.MonotonicMicros + LongestQueryMicros);
+        }
         if (query.Silent && !HasForgotten && LastExecuted.Value > 0)
         {
             HelpToSpeak(query.Replica);
@@ -280,29 +296,14 @@ public sealed partial class Replica
             _keys.OnKeyTrouble(reply.Replica.Value, source, _now.MonotonicMicros);
             return;
         }
-        _estimate.Add(reply.Replica, reply.Checkpoint, reply.Prepared, reply.View, reply.Silent);
-        if (IsSilent && _estimate.IsPointless)
+        _estimate.Add(reply);
+        if (IsSilent && IsColdRestart(_estimate))
         {
-            bool first = _estimate.AllAreBlank && DescribeProgress().Prepared.Value == 0 && _view.Value == 0;
-            if (Estimating)
-            {
-                OnEstimated(DescribeProgress().Checkpoint);
-                EndSilence();
-            }
-            else if (first)
-            {
-                _forgotWithOthers = true;
-                EndSilence();
-            }
-            else
-            {
-                GoOnWithOthers();
-            }
+            RestartCold(_estimate);
         }
-        else if ((!IsSilent || _estimate.MostRemember) && _estimate.TryFind(out SeqNum checkpoint))
+        else if (!_knowsBound && (!IsSilent || _estimate.MostRemember) && _estimate.TryFind(out SeqNum checkpoint))
         {
             _queryDeadlineMicros = long.MaxValue;
-            _estimate = null;
             if (Estimating)
             {
                 OnEstimated(checkpoint);
@@ -314,10 +315,38 @@ public sealed partial class Replica
         }
     }
 
+    /// <summary>
+    /// Whether no quorum is left that could end this replica's silence. Replicas that lost the end of their logs still
+    /// have all that was durable, but blank ones do not: they take part only in the first start of a cluster.
+    /// </summary>
+    private bool IsColdRestart(StableEstimate others)
+    {
+        bool hasHistory = DescribeProgress().Prepared.Value > 0;
+        return (!IsBlank && others.MostForgot) || (others.NoneHasHistory && !(hasHistory && others.AnyIsBlank));
+    }
+
+    private void RestartCold(StableEstimate others)
+    {
+        bool first = others.AllAreBlank && DescribeProgress().Prepared.Value == 0 && _view.Value == 0;
+        if (Estimating)
+        {
+            OnEstimated(DescribeProgress().Checkpoint);
+        }
+        if (first)
+        {
+            _forgotWithOthers = true;
+            EndSilence();
+        }
+        else
+        {
+            GoOnWithOthers();
+        }
+    }
+
     /// <summary>It votes again when a checkpoint is stable here.</summary>
     private void OnBoundFound(SeqNum bound)
     {
-        _estimate = null;
+        _knowsBound = true;
         _queryDeadlineMicros = _now.MonotonicMicros + HelpIntervalMicros;
         _outbox.FallSilent(bound);
         LogMark(VoteRecordKind.Silent, bound, default);
@@ -386,16 +415,23 @@ public sealed partial class Replica
 
     private void VoteAgain()
     {
+        bool wasBlank = IsBlank;
         Speak();
         // It may have followed others here without a word.
         _store.SaveView(_view);
         LogMark(_forgotWithOthers ? VoteRecordKind.SpokenWithOthers : VoteRecordKind.Spoken, _stable, default);
+        if (wasBlank)
+        {
+            // After a power failure it may be needed for a cold restart.
+            _votes.RequestSync();
+        }
         TellOfDisk(asks: true);
     }
 
     private void Speak()
     {
         _outbox.Speak();
+        IsBlank = _knowsBound = false;
         _estimate = null;
         _queryDeadlineMicros = long.MaxValue;
     }

@@ -18,6 +18,9 @@ public sealed partial class Replica
 
     public ViewChangeReason LastViewChangeReason => _lastViewChange.Reason;
 
+    /// <summary>Agreed wall-clock time of the last batch, nanoseconds; 0 while there is no state.</summary>
+    internal long AgreedClockNanos => FromState(execution => execution.Replies.Time.Clock);
+
     /// <summary>Batches of the view that have not come yet; without them it is not ready for new ones.</summary>
     public int BatchesMissing => _wanted.Count;
 

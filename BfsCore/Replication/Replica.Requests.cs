@@ -201,7 +201,7 @@ public sealed partial class Replica
         ReplyFlags flags = (_execution.IsTentativeReply(client, slot) ? ReplyFlags.Tentative : ReplyFlags.None)
             | (IsOnOwnDiskOnly(client, slot) ? ReplyFlags.OwnDisk : ReplyFlags.None);
         SendReply(client, slot, session, timestamp, flags,
-            _execution.Replies.Last(client, slot).ResultDigest, state: default,
+            _execution.Replies.Last(client, slot).ResultDigest, new SeqNum(_execution.Replies.VerifierOf(client, slot)),
             _execution.Replies.Result(client, slot));
     }
 
@@ -213,7 +213,7 @@ public sealed partial class Replica
     /// </summary>
     private void OnReadOnlyRequest(in Request request, int client)
     {
-        if (!StateIsWhole || IsSilent || !_members.Missing.IsZero)
+        if (!_execution.IsReady || IsSilent)
         {
             // The state is neither the old one nor the new one, or may be older than what it answered with before it
             // forgot: others have to answer.

@@ -39,7 +39,7 @@ public sealed partial class Replica
     /// <returns>What is wrong with the log, or null. Records that make no sense are passed over and counted.</returns>
     public string? RestoreLog()
     {
-        bool forgotten = IsSilent;
+        (bool forgotten, bool blank) = (IsSilent, IsBlank);
         var restored = new Restored();
         int bad = 0, records = 0;
         _outbox.Log.IsRestoring = true;
@@ -52,6 +52,7 @@ public sealed partial class Replica
         {
             // Whatever the log says of an earlier silence.
             RejoinSilently();
+            IsBlank |= blank || records == 0;
         }
         if (IsSilent)
         {
@@ -64,6 +65,8 @@ public sealed partial class Replica
         }
         _kept = restored.Kept;
         _kept.DropThrough(LastCommitted);
+        // The log may have lost the record that lowered the mark, and earlier builds wrote none.
+        _assuredInLog = First(_assuredInLog, Last(_kept.Last, Last(LastCommitted, LowWaterMark)));
         RestoreEntries(restored);
         // A new primary may have ended before it had proposed all that its view decided on.
         _lastIssued = Last(Last(_lastIssued, _newViewLast), Last(LastExecuted, LowWaterMark));
@@ -83,7 +86,7 @@ public sealed partial class Replica
         _outbox.WithholdsReplies = IsAdopting;
         if (IsSilent)
         {
-            LogMark(VoteRecordKind.Silent, _outbox.SilentThrough, default);
+            LogSilence();
         }
         ProposeFromNewView();
         return bad > 0 ? $"{bad} of {records} records of the vote log make no sense" : null;
@@ -134,7 +137,12 @@ public sealed partial class Replica
                     .AddCheckpoint(record.Seq, record.Digest);
                 return true;
             case VoteRecordKind.Assured:
-                (_assuredInLog, _assuredInView) = (Last(_assuredInLog, record.Seq), record.View);
+                (_assuredInLog, _assuredInView) = (record.Seq, record.View);
+                return true;
+            case VoteRecordKind.Member:
+                return TakeChange(record);
+            case VoteRecordKind.Blank:
+                RejoinAsBlank();
                 return true;
             case VoteRecordKind.Stable:
                 TakeStableCertificate(record);
@@ -148,12 +156,12 @@ public sealed partial class Replica
                 restored.Kept.Add(new ViewChangeEntry(record.Seq, record.Digest, record.View));
                 return true;
             case VoteRecordKind.SpokenWithOthers:
-                _outbox.Speak();
+                Speak();
                 _forgotWithOthers = true;
                 restored.Kept.Take(restored.Committed);
                 return true;
             case VoteRecordKind.Spoken:
-                _outbox.Speak();
+                Speak();
                 _forgotWithOthers = false;
                 return true;
             case VoteRecordKind.Adopted:
@@ -203,7 +211,7 @@ public sealed partial class Replica
     /// <summary>Executes what is known to have committed, as far as it is here without a gap.</summary>
     private void ExecuteKept(KeptBatches kept, SeqNum through)
     {
-        while (LastExecuted < through && !Diverged && kept.TryFind(LastExecuted.Next, out Digest digest)
+        while (LastExecuted < through && _execution.IsReady && kept.TryFind(LastExecuted.Next, out Digest digest)
             && _oldBatches.Has(LastExecuted.Next, digest))
         {
             ExecuteLearned(LastExecuted.Next, digest);

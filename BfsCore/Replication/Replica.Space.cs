@@ -153,12 +153,12 @@ public sealed partial class Replica
     }
 
     /// <summary>Decided from the state and the request alone, so that every replica decides the same.</summary>
-    private void ExecuteSpace(ReplicaId replica, in Request request, long limitBytes, long time)
+    private void ExecuteSpace(ReplicaId replica, in Request request, long limitBytes)
     {
         if (request.Timestamp > _execution.Replies.SpaceOf(replica).Counter)
         {
             _execution.Replies.StoreSpace(replica, new ReplyTable.Space(request.Timestamp, limitBytes));
-            if (_execution.DoChores(time))
+            if (_execution.DoChores())
             {
                 _leases.Executed(NoClient);
             }

@@ -112,6 +112,11 @@ public sealed partial class Replica
         _execution.Continue(seq);
         _lastIssued = Last(_lastIssued, seq);
         ForgetExecutedRequests();
+        for (int i = 0; i < _n; i++)
+        {
+            // The state does not tell of every kind whether it was executed. Its sender repeats one that was not.
+            ForgetRequestOf(new ReplicaId(i));
+        }
         NoteRecoveriesInState();
         _fetched = seq;
         Adopt(seq);

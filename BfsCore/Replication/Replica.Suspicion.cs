@@ -34,7 +34,7 @@ public sealed partial class Replica
     /// <param name="payer">The principal whose budget the check is charged to.</param>
     private bool HasRightSignature(in Request request, int payer)
     {
-        if (!request.Signed)
+        if (!request.Signed || !NamesPresentIncarnation(request))
         {
             return false;
         }

@@ -45,7 +45,9 @@ public sealed partial class Replica
             return;
         }
         Span<byte> operation = stackalloc byte[VersionStatement.SizeBytes];
-        VersionStatement.Write(operation, _speaks, _now.WallNanos);
+        // The time at which it will be executed: before version 8 that stays ahead of clocks that were set back.
+        long time = _execution.Replies.Time.Next(_now.WallNanos, (int)_execution.Replies.Version, _config).Clock;
+        VersionStatement.Write(operation, _speaks, time);
         ulong counter = _keys.NextCounter();
         byte[] own = WriteOwnRequest(operation, counter);
         _statements[Id.Value] = (counter, own);
@@ -55,7 +57,7 @@ public sealed partial class Replica
             return;
         }
         byte[] all = VersionRequest.Write(_statements.Select(s => s.Request!));
-        if (SpokenByAll(all, _now.WallNanos) > _execution.Replies.Version)
+        if (SpokenByAll(all, time) > _execution.Replies.Version)
         {
             SendOwnRequest(WriteOwnRequest(all, _keys.NextCounter()));
         }

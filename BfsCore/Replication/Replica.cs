@@ -66,7 +66,7 @@ public sealed partial class Replica : IServerEngine
         _outbox = new Outbox(id, config, _keys, network, votes);
         _pool = new RequestPool(_format);
         _members = new Members(config);
-        _memberNumber = config.Changes.Count > 0 ? config.Changes[^1].Number : 0;
+        _applied = config;
         _leases = new LeaseTable(config.Clients.Count, config.Clients.Count * config.SlotsPerClient, entropy,
             SendGrant);
         (_speaks, _statements) = (speaks, new (ulong, byte[]?)[_n]);
@@ -312,7 +312,13 @@ public sealed partial class Replica : IServerEngine
                 Reconsider();
             }
         }
-        while (_departure is not null || _reconsider || ExecuteNext() || FollowDisk());
+        while (_departure is not null || _reconsider || ExecuteNext() || FollowMembersAndDisk());
+    }
+
+    private bool FollowMembersAndDisk()
+    {
+        FollowMembers();
+        return FollowDisk();
     }
 
     /// <summary>A batch is under way: votes for it are due.</summary>

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using BfsCore.Messages;
 using BfsCore.State;
 
 namespace BfsCore.Replication;
@@ -10,7 +11,8 @@ namespace BfsCore.Replication;
 ///
 /// Page 0 holds agreed time and version, the last recovery of each replica, what its disk can take, and the last change
 /// of members; then one record of 512 bytes per slot, with short results inside; then one area of 64 KB per slot for
-/// long results, which takes no space until used.
+/// long results, which takes no space until used. No result reaches the end of an area: the ends of a client's first
+/// two hold its verifiers.
 /// </summary>
 public sealed class ReplyTable
 {
@@ -34,6 +36,10 @@ public sealed class ReplyTable
     {
         public long LastTimeNanos;
         public long Version;
+
+        // Zero before version 8.
+        public long ClockNanos;
+        public long ElapsedNanos;
     }
 
     /// <summary>
@@ -58,6 +64,13 @@ public sealed class ReplyTable
     /// <param name="Digest">Of the change.</param>
     [StructLayout(LayoutKind.Sequential)]
     public readonly record struct MemberState(long Number, long Seq, Digest Digest);
+
+    /// <summary>The latest session of a client in which a request was executed, and its verifier.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    private readonly record struct SessionVerifier(ulong Session, long Value);
+
+    /// <summary>Verifiers of slots that fit behind a result, after a <see cref="SessionVerifier"/>.</summary>
+    private const int VerifiersPerArea = (OverflowBytes - Limits.MaxResultBytes - 16) / sizeof(long);
 
     private const int RecoveriesAt = 64;
     private const int RecoveryBytes = 32;
@@ -96,6 +109,31 @@ public sealed class ReplyTable
     {
         get => _region.Get<Header>(0).LastTimeNanos;
         set => _region.Modify<Header>(0).LastTimeNanos = value;
+    }
+
+    /// <summary>The agreed times of the last executed batch.</summary>
+    internal BatchTime Time
+    {
+        get
+        {
+            ref readonly Header header = ref _region.Get<Header>(0);
+            return header.ElapsedNanos == 0
+                ? new BatchTime(header.LastTimeNanos, header.LastTimeNanos, header.LastTimeNanos)
+                : new BatchTime(header.LastTimeNanos, header.ClockNanos, header.ElapsedNanos);
+        }
+    }
+
+    /// <summary>A batch begins, with the time that was proposed for it.</summary>
+    internal BatchTime AdvanceTime(long proposedNanos, ClusterConfig config)
+    {
+        BatchTime time = Time.Next(proposedNanos, (int)Version, config);
+        ref Header header = ref _region.Modify<Header>(0);
+        header.LastTimeNanos = time.Logical;
+        if (Version >= 8)
+        {
+            (header.ClockNanos, header.ElapsedNanos) = (time.Clock, time.Elapsed);
+        }
+        return time;
     }
 
     /// <summary>The version that the replicas use from the next batch on; zero at first.</summary>
@@ -199,6 +237,25 @@ public sealed class ReplyTable
             : _region.Modify(OverflowAt(client, slot), result.Length);
         result.CopyTo(place);
     }
+
+    /// <summary>The <see cref="Verifier"/> after the slot's last executed request.</summary>
+    internal long VerifierOf(int client, int slot) => _region.Get<long>(VerifierAt(client, slot));
+
+    /// <summary>Adds an executed request to its session's verifier; from version 8 on.</summary>
+    internal void AddToVerifier(int client, int slot, ulong session, ulong timestamp)
+    {
+        ref SessionVerifier latest = ref _region.Modify<SessionVerifier>(OverflowAt(client, 0) + Limits.MaxResultBytes);
+        long verifier = 0;
+        if (session >= latest.Session)
+        {
+            verifier = Verifier.After(session == latest.Session ? latest.Value : 0, slot, timestamp);
+            latest = new SessionVerifier(session, verifier);
+        }
+        _region.Modify<long>(VerifierAt(client, slot)) = verifier;
+    }
+
+    private long VerifierAt(int client, int slot) =>
+        OverflowAt(client, (slot / VerifiersPerArea) + 1) - (((slot % VerifiersPerArea) + 1) * sizeof(long));
 
     private long RecordAt(int client, int slot) =>
         PagedState.PageBytes + ((((long)client * _slotsPerClient) + slot) * RecordBytes);

@@ -1,3 +1,6 @@
+using System.Numerics;
+using BfsCore.Messages;
+
 namespace BfsCore.Replication;
 
 /// <summary>
@@ -14,6 +17,8 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
     private ulong _silent;
     private ulong _blank;
     private ulong _remembering;
+    private ulong _withoutHistory;
+    private ulong _withoutLog;
 
     /// <summary>
     /// Records an answer: the smallest checkpoint and the highest prepared number of each replica count.
@@ -29,28 +34,45 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
         _silent = silent ? _silent | bit : _silent & ~bit;
         _remembering = silent ? _remembering & ~bit : _remembering | bit;
         _blank = checkpoint.Value == 0 && prepared.Value == 0 && view.Value == 0 ? _blank | bit : _blank & ~bit;
+        _withoutHistory = checkpoint.Value == 0 && prepared.Value == 0 ? _withoutHistory | bit : _withoutHistory & ~bit;
+    }
+
+    internal void Add(in ReplyStable reply)
+    {
+        ulong bit = 1UL << reply.Replica.Value;
+        // What it said while it was blank bounds nothing.
+        _answered &= ~(_withoutLog & bit);
+        Add(reply.Replica, reply.Checkpoint, reply.Prepared, reply.View, reply.Silent);
+        _withoutLog = reply.Blank ? _withoutLog | bit : _withoutLog & ~bit;
     }
 
     /// <summary>
     /// The question goes out once more. Who has forgotten its votes must say so in the same round as others: replicas
     /// that were faulty one after the other are never more than f.
     /// </summary>
-    public void BeginRound() => _silent = _blank = _remembering = 0;
+    public void BeginRound() => _silent = _blank = _remembering = _withoutHistory = 0;
 
     /// <summary>
     /// Whether 2f others have forgotten nothing. With fewer more than f may have forgotten, and what a liar and those
     /// who have say of their checkpoints bounds nothing.
     /// </summary>
-    public bool MostRemember => System.Numerics.BitOperations.PopCount(_remembering) >= 2 * f;
+    public bool MostRemember => BitOperations.PopCount(_remembering) >= 2 * f;
 
     /// <summary>
     /// Whether nobody needs this replica's silence: 2f others are silent too, so that more than f would have forgotten
     /// their votes (a power failure of all, or the first start of a cluster), and no quorum is left to contradict; or
     /// nobody has done anything yet.
     /// </summary>
-    public bool IsPointless =>
-        System.Numerics.BitOperations.PopCount(_silent) >= 2 * f
-            || System.Numerics.BitOperations.PopCount(_blank & ~(1UL << self.Value)) == n - 1;
+    public bool IsPointless => MostForgot || NoneHasHistory;
+
+    /// <summary>2f others may have lost the end of their logs, and no more than that.</summary>
+    internal bool MostForgot => BitOperations.PopCount(_silent & ~_withoutLog) >= 2 * f;
+
+    /// <summary>All others have answered, and nothing has prepared at any of them.</summary>
+    internal bool NoneHasHistory => BitOperations.PopCount(_withoutHistory & ~(1UL << self.Value)) == n - 1;
+
+    /// <summary>One of the others has lost its whole log, or never had one.</summary>
+    internal bool AnyIsBlank => _withoutLog != 0;
 
     /// <summary>Nobody who answered has done anything yet.</summary>
     public bool AllAreBlank => _blank == _answered;
@@ -73,7 +95,7 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
         return found;
     }
 
-    private bool Has(int replica) => (_answered & (1UL << replica)) != 0;
+    private bool Has(int replica) => (_answered & ~_withoutLog & (1UL << replica)) != 0;
 
     private int Count(Func<int, bool> holds)
     {

@@ -49,7 +49,7 @@ internal enum VoteRecordKind : byte
     /// <summary>The digest of the state after a batch that committed, which others may have been told.</summary>
     Checkpoint = 13,
 
-    /// <summary>2f+1 replicas have all through this number on their disks.</summary>
+    /// <summary>2f+1 replicas have all through this number on their disks. The last such record counts.</summary>
     Assured = 14,
 
     /// <summary>
@@ -68,6 +68,12 @@ internal enum VoteRecordKind : byte
 
     /// <summary>The others went on without what had committed here above this number.</summary>
     Undone = 18,
+
+    /// <summary>A member change, which the image or a later batch may name; it follows.</summary>
+    Member = 19,
+
+    /// <summary>The replica began this log without one, and has not voted since.</summary>
+    Blank = 20,
 }
 
 /// <summary>
@@ -92,7 +98,7 @@ internal readonly ref struct VoteRecord
     public static bool TryParse(ReadOnlySpan<byte> record, out VoteRecord parsed)
     {
         parsed = new VoteRecord(record);
-        return record.Length >= HeaderBytes && parsed.Kind is >= VoteRecordKind.Base and <= VoteRecordKind.Undone
+        return record.Length >= HeaderBytes && parsed.Kind is >= VoteRecordKind.Base and <= VoteRecordKind.Blank
             && parsed.Seq.Value is >= 0 and <= Limits.MaxNumber && parsed.View.Value is >= 0 and <= Limits.MaxNumber;
     }
 

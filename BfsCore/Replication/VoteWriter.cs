@@ -8,7 +8,7 @@ internal sealed class VoteWriter(IVoteLog log)
     /// <summary>The log is being read, and what comes of that stands in it already.</summary>
     public bool IsRestoring { get; set; }
 
-    /// <param name="certificate">What proves it, if it has to be proven to others (BFT-PK).</param>
+    /// <param name="certificate">What proves it: a certificate of BFT-PK, or a signed change.</param>
     public void Mark(VoteRecordKind kind, SeqNum seq, View view, in Digest digest,
         ReadOnlySpan<byte> certificate = default)
     {

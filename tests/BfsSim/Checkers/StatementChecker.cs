@@ -65,7 +65,8 @@ public sealed class StatementChecker(AgreementChecker agreement, ClusterConfig c
             }
             answers.Add(new Answer(replica, reply.Digest, reply.View, reply.State,
                 (reply.Flags & ReplyFlags.Tentative) == 0));
-            if (reply.State.Value > 0)
+            if (reply.State.Value > 0
+                && _asked.ContainsKey((replica, reply.Client.Value, reply.Slot, reply.Timestamp)))
             {
                 CheckRead(id, reply);
             }

@@ -28,7 +28,7 @@ public sealed class ClientSlotTests
         _slot.Add(reply, withResult: _slot.Prefers(reply, WeakQuorum));
     }
 
-    private bool IsOnDisks => _slot.IsOnDisks(ContentDigest.Of("result"u8), Quorum);
+    private bool IsOnDisks => _slot.WhoProvesDurable(ContentDigest.Of("result"u8), Quorum) != 0;
 
     private int Agreeing => _slot.CountAgreeing(ContentDigest.Of("result"u8));
 
@@ -121,6 +121,7 @@ public sealed class ClientSlotTests
     [Fact]
     public void Committed_reads_count_whatever_the_state()
     {
+        _slot.Kind = RequestKind.ReadOnly;
         Add(0, view: 5, tentative: false, state: 6);
         Add(1, view: 5, tentative: false, state: 7);
         Assert.False(_slot.AnyTentative);

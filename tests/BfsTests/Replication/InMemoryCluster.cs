@@ -59,8 +59,18 @@ internal sealed class InMemoryCluster : IDisposable
         }
     }
 
-    private Replica NewReplica(int i) => new(new ReplicaId(i), Config, Pages[i], _service(i), new Port(this, i),
-        new TestEntropy((ulong)(i + (1000 * _restarts))), _exchanges[i], Stores[i], Logs[i], Observer, Speaks[i]);
+    private Replica NewReplica(int i) => new(new ReplicaId(i), MembersAtStart?.Invoke(i) ?? Config, Pages[i],
+        _service(i), new Port(this, i), new TestEntropy((ulong)(i + (1000 * _restarts))), _exchanges[i], Stores[i],
+        Logs[i], Observer, Speaks[i])
+    {
+        MembersChanged = change => MembersChanged?.Invoke(i, change),
+    };
+
+    /// <summary>The members that a replica knows when it starts; by default <see cref="Config"/>.</summary>
+    public Func<int, ClusterConfig>? MembersAtStart { get; set; }
+
+    /// <summary>A replica has its host keep a member change.</summary>
+    public Action<int, MemberChange>? MembersChanged { get; set; }
 
     /// <summary>
     /// Ends a replica without warning and starts it with nothing but its log and, if it was saved, its image.
