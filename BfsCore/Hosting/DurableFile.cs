@@ -9,17 +9,18 @@ namespace BfsCore.Hosting;
 /// </summary>
 public static class DurableFile
 {
-    private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-
     /// <summary>Writes beside the file, flushes to the disk, renames, flushes the directory.</summary>
     /// <param name="secret">Only the owner may read it, from the first moment on.</param>
     /// <exception cref="IOException">I/O failed; the old content is still there.</exception>
-    public static void Replace(string path, ReadOnlySpan<byte> content, bool secret = false)
+    public static void Replace(string path, ReadOnlySpan<byte> content, bool secret = false) =>
+        Replace(SystemStorage.Instance, path, content, secret);
+
+    internal static void Replace(IStorageSystem system, string path, ReadOnlySpan<byte> content, bool secret = false)
     {
         byte[] bytes = content.ToArray();
         try
         {
-            Replace(path, file => file.Write(bytes), secret);
+            Replace(system, path, file => file.Write(0, bytes), secret);
         }
         finally
         {
@@ -28,29 +29,23 @@ public static class DurableFile
     }
 
     /// <param name="write">Gets the new file, which is empty.</param>
-    internal static void Replace(string path, Action<FileStream> write, bool secret = false)
+    internal static void Replace(IStorageSystem system, string path, Action<IStorageFile> write, bool secret)
     {
         string temporary = path + ".new";
-        File.Delete(temporary);
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-        {
-            options.UnixCreateMode = secret ? OwnerOnly : OwnerOnly | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
-        }
+        system.Delete(temporary);
         try
         {
-            using FileStream file = secret && OperatingSystem.IsWindows()
-                ? PrivateFiles.Create(temporary) : new FileStream(temporary, options);
+            using IStorageFile file = system.Open(temporary, secret ? OpenMode.CreatePrivate : OpenMode.Create);
             write(file);
-            Flush(file);
+            file.Sync();
         }
         catch (IOException)
         {
-            File.Delete(temporary);
+            system.Delete(temporary);
             throw;
         }
-        File.Move(temporary, path, overwrite: true);
-        SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
+        system.Rename(temporary, path);
+        system.SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
     }
 
     /// <summary>As <see cref="FlushContent"/>. On Linux, .NET's own calls say nothing when fsync fails.</summary>

@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using BfsCore.Hosting.Storage;
-using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting;
 
@@ -24,6 +23,7 @@ public sealed class FileStableStore : IStableStore
     private const int Alignment = 4096;
 
     private readonly Lock _lock = new();
+    private readonly IStorageSystem _system;
     private readonly string _path;
     private readonly byte[] _copy;
     private readonly SortedDictionary<int, ulong> _counters = [];
@@ -41,11 +41,16 @@ public sealed class FileStableStore : IStableStore
     /// <exception cref="ClusterFileException">The file is damaged.</exception>
     /// <exception cref="IOException">It cannot be read or made.</exception>
     public FileStableStore(string path, int principals)
+        : this(SystemStorage.Instance, path, principals)
     {
-        _path = path;
+    }
+
+    internal FileStableStore(IStorageSystem system, string path, int principals)
+    {
+        (_system, _path) = (system, path);
         int needed = HeaderBytes + (principals * EntryBytes) + Digest.SizeBytes;
         _copy = new byte[(needed + Alignment - 1) / Alignment * Alignment];
-        byte[] found = File.Exists(path) ? File.ReadAllBytes(path) : [];
+        byte[] found = system.Exists(path) ? ReadAll() : [];
         if (found.Length > 0)
         {
             Take(found);
@@ -53,22 +58,19 @@ public sealed class FileStableStore : IStableStore
         if (found.Length != 2 * _copy.Length)
         {
             Write();
-            DurableFile.Replace(path, [.. _copy, .. _copy]);
+            DurableFile.Replace(system, path, [.. _copy, .. _copy]);
         }
         else
         {
             // The process before this one may not have come to it; or the disk refused, after which the system counts
             // as written what is not.
-            using (SafeFileHandle file = Open())
+            using (IStorageFile file = Open())
             {
-                RandomAccess.Write(file, found, 0);
+                file.Write(0, found);
             }
             Sync();
         }
-        if (OperatingSystem.IsLinux())
-        {
-            ReservedFile.Prepare(path);
-        }
+        system.PrepareForOverwriting(path);
     }
 
     public ulong LoadCounter(int principal) => _counters.GetValueOrDefault(principal);
@@ -84,7 +86,7 @@ public sealed class FileStableStore : IStableStore
             if (!_syncing)
             {
                 _syncing = true;
-                ThreadPool.QueueUserWorkItem(_ => SyncAll());
+                _system.Start(SyncAll);
             }
         }
     }
@@ -112,17 +114,29 @@ public sealed class FileStableStore : IStableStore
         }
         Write();
         _last = 1 - _safe;
-        using SafeFileHandle file = Open();
-        RandomAccess.Write(file, _copy, _last * _copy.Length);
+        using IStorageFile file = Open();
+        file.Write(_last * _copy.Length, _copy);
     }
 
     private void Sync()
     {
-        using SafeFileHandle file = Open();
-        DurableFile.FlushContent(file, _path);
+        using IStorageFile file = Open();
+        file.Sync();
     }
 
-    private SafeFileHandle Open() => File.OpenHandle(_path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+    private IStorageFile Open() => _system.Open(_path, OpenMode.Update);
+
+    private byte[] ReadAll()
+    {
+        using IStorageFile file = _system.Open(_path, OpenMode.Read);
+        var content = new byte[file.Length];
+        int filled = 0;
+        while (filled < content.Length && file.ReadSome(filled, content.AsSpan(filled)) is > 0 and var read)
+        {
+            filled += read;
+        }
+        return content;
+    }
 
     /// <summary>Brings the last change to the disk, and what is changed meanwhile.</summary>
     private void SyncAll()

@@ -39,6 +39,7 @@ internal sealed class ReplicaStorage : IDisposable
     /// <summary>More than a start takes up in a tenth of a second.</summary>
     private const long LongLogBytes = 4 << 20;
 
+    private readonly IStorageSystem _system;
     private readonly StateFile _file;
     private VoteLogFile? _votes;
     private Replica? _replica;
@@ -49,7 +50,7 @@ internal sealed class ReplicaStorage : IDisposable
 
     // The second step of the save under way, whether a log was begun for it, and what was executed when a quiet time
     // began it.
-    private Task? _saving;
+    private IBackgroundJob? _saving;
     private bool _logWasBegun;
     private long? _quietSince;
 
@@ -66,42 +67,57 @@ internal sealed class ReplicaStorage : IDisposable
     /// <param name="post">Runs an action on the replica's thread, from any thread.</param>
     public ReplicaStorage(ClusterDirectory directory, ClusterConfig config, ReplicaId id, bool recovers, ILogger logger,
         Action<Action> post)
+        : this(StorageHost.Of(directory, config, id), config, recovers, logger, post)
     {
-        (_logger, _post) = (logger, post);
-        _file = StateFile.Open(directory.Replica(id), Replica.StateBytes(config), new StateFileOptions(
+    }
+
+    public ReplicaStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
+    {
+        (_system, _logger, _post) = (host.System, logger, post);
+        _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config), new StateFileOptions(
             config.Identity(), ReplyTable.SizeFor(config), recovers, TellProgress()));
-        if (config.Mode == ClusterMode.NoRep && !Pages.IsTrusted)
+        try
         {
-            string text = _file.StatusText;
-            _file.Dispose();
-            throw new ReplicaStartException(
-                $"{directory.Replica(id)}: {text}, and there are no other replicas to repair it from");
+            if (config.Mode == ClusterMode.NoRep && !Pages.IsTrusted)
+            {
+                throw new ReplicaStartException(
+                    $"{host.Directory}: {_file.StatusText}, and there are no other replicas to repair it from");
+            }
+            if (config is not { Mode: ClusterMode.NoRep, Durability: Durability.Memory })
+            {
+                OpenLog(host.Directory, config);
+            }
+            _space = new SpaceWatch(host, _file, _votes);
         }
-        _votes = config is { Mode: ClusterMode.NoRep, Durability: Durability.Memory }
-            ? null : VoteLogFile.Open(directory.Replica(id));
-        if (_votes is not null)
+        catch
         {
-            _votes.Durability = config.Durability;
-            _votes.SyncEnded = () => post(() => { });
-            _votes.SyncFailed = failure => post(() => throw new IOException(
-                $"{failure.Message}; this replica ends, as it cannot remember its votes: check the disk"));
+            Dispose();
+            throw;
         }
-        if (_votes is { IsWrittenInPlace: false })
-        {
-            _logger.LogWarning("cannot copy the vote log to files that btrfs writes in place, so that this replica "
-                + "ends if the disk fills up: make room, and start it again");
-        }
-        if (config.Mode == ClusterMode.NoRep)
-        {
-            _votes?.Adopt();
-        }
-        _space = new SpaceWatch(new HostSpace(directory, config, id), _file, _votes);
         _logger.Log(_file.Status is StateFileStatus.UncleanStop or StateFileStatus.Damaged
             ? LogLevel.Warning : LogLevel.Information,
             "state: {Status}", _file.StatusText);
         if (!Pages.IsTrusted)
         {
             _logger.LogWarning("joins the others by state transfer: what differs is fetched from them");
+        }
+    }
+
+    private void OpenLog(string directory, ClusterConfig config)
+    {
+        _votes = VoteLogFile.Open(_system, directory);
+        _votes.Durability = config.Durability;
+        _votes.SyncEnded = () => _post(() => { });
+        _votes.SyncFailed = failure => _post(() => throw new IOException(
+            $"{failure.Message}; this replica ends, as it cannot remember its votes: check the disk"));
+        if (!_votes.IsWrittenInPlace)
+        {
+            _logger.LogWarning("cannot copy the vote log to files that btrfs writes in place, so that this replica "
+                + "ends if the disk fills up: make room, and start it again");
+        }
+        if (config.Mode == ClusterMode.NoRep)
+        {
+            _votes.Adopt();
         }
     }
 
@@ -119,15 +135,18 @@ internal sealed class ReplicaStorage : IDisposable
     /// </summary>
     public IVoteLog? Votes => _votes;
 
+    /// <summary>The start found no vote log, or one whose end may be lost.</summary>
+    public bool MayHaveLostVotes => _votes!.IsEmpty || _votes.MayHaveLostItsEnd;
+
     /// <summary>Lets the replica take up its log.</summary>
     public void RestoreLog(Replica replica)
     {
         _replica = replica;
-        if (_votes!.IsEmpty || _votes.MayHaveLostItsEnd)
+        if (MayHaveLostVotes)
         {
             _logger.LogWarning(
                 "{Why}: this replica votes for nothing until it knows that it contradicts no vote of its own",
-                _votes.IsEmpty ? "it has no vote log" : "the end of its vote log may have been lost");
+                _votes!.IsEmpty ? "it has no vote log" : "the end of its vote log may have been lost");
             replica.RejoinSilently();
         }
         string? problem = replica.RestoreLog();
@@ -135,7 +154,7 @@ internal sealed class ReplicaStorage : IDisposable
         {
             _logger.LogWarning("{Problem}", problem);
         }
-        _logger.LogInformation("took up {Bytes} bytes of log: view {View}, executed up to {Executed}", _votes.Bytes,
+        _logger.LogInformation("took up {Bytes} bytes of log: view {View}, executed up to {Executed}", _votes!.Bytes,
             replica.View.Value, replica.LastExecuted.Value);
         _votes.Adopt();
         RestartLog();
@@ -184,7 +203,7 @@ internal sealed class ReplicaStorage : IDisposable
     /// </summary>
     public bool MustWaitForSave() => _file.IsSaving && _space.HasGatheredTooMuch;
 
-    private bool IsTimeToTry => Environment.TickCount64 >= _retryMillis;
+    private bool IsTimeToTry => _system.NowMillis >= _retryMillis;
 
     /// <summary>
     /// The disk is full, and the others' are not, which therefore go on writing: what cannot be saved stays in memory.
@@ -270,10 +289,10 @@ internal sealed class ReplicaStorage : IDisposable
     /// </summary>
     private void SyncLog()
     {
-        if (!_file.IsSaving && Environment.TickCount64 >= _nextSyncMillis && _votes!.Bytes != _syncedBytes)
+        if (!_file.IsSaving && _system.NowMillis >= _nextSyncMillis && _votes!.Bytes != _syncedBytes)
         {
             _syncedBytes = _votes.Bytes;
-            _nextSyncMillis = Environment.TickCount64 + SyncMillis;
+            _nextSyncMillis = _system.NowMillis + SyncMillis;
             _ = _votes.RequestSync();
         }
     }
@@ -325,7 +344,7 @@ internal sealed class ReplicaStorage : IDisposable
     public void Dispose()
     {
         // Only after a failure is there one: what it saves then is as good as nothing.
-        _saving?.ContinueWith(_ => { }, TaskScheduler.Default).Wait();
+        _saving?.Wait();
         _votes?.Dispose();
         _file.Dispose();
     }
@@ -334,10 +353,10 @@ internal sealed class ReplicaStorage : IDisposable
     private Action<long> TellProgress()
     {
         const long IntervalMillis = 5_000;
-        long next = Environment.TickCount64 + IntervalMillis;
+        long next = _system.NowMillis + IntervalMillis;
         return pages =>
         {
-            if (Environment.TickCount64 >= next)
+            if (_system.NowMillis >= next)
             {
                 next += IntervalMillis;
                 _logger.LogInformation("computes the digests of its state: {Bytes} MB so far",
@@ -433,11 +452,7 @@ internal sealed class ReplicaStorage : IDisposable
         }
     }
 
-    private void RunSave()
-    {
-        _saving = Task.Run(_file.RunSave);
-        _ = _saving.ContinueWith(ended => _post(() => EndSaveByAndBy(ended)), TaskScheduler.Default);
-    }
+    private void RunSave() => _saving = _system.Start(_file.RunSave, ended => _post(() => EndSaveByAndBy(ended)));
 
     private void AwaitSave()
     {
@@ -448,14 +463,14 @@ internal sealed class ReplicaStorage : IDisposable
         }
         if (_saving is { } saving)
         {
-            saving.ContinueWith(_ => { }, TaskScheduler.Default).Wait();
+            saving.Wait();
             while (!TryEndSave(saving, int.MaxValue))
             {
             }
         }
     }
 
-    private void EndSaveByAndBy(Task saving)
+    private void EndSaveByAndBy(IBackgroundJob saving)
     {
         // A save that was waited for has been ended before it is told to have ended.
         if (saving == _saving && !TryEndSave(saving, PagesAtOnce))
@@ -470,9 +485,9 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <param name="pages">See <see cref="StateFile.TryEndSave"/>.</param>
-    private bool TryEndSave(Task saving, int pages)
+    private bool TryEndSave(IBackgroundJob saving, int pages)
     {
-        saving.GetAwaiter().GetResult();
+        saving.ThrowIfFailed();
         bool goesOn = false;
         bool saved = false;
         Try(() =>
@@ -536,7 +551,7 @@ internal sealed class ReplicaStorage : IDisposable
         catch (IOException e)
         {
             _quiet.Failed();
-            _retryMillis = Environment.TickCount64 + _patienceMillis;
+            _retryMillis = _system.NowMillis + _patienceMillis;
             _patienceMillis = Math.Min(2 * _patienceMillis, LastRetryMillis);
             _logger.LogError("{Message}; the replica goes on, and tries again later", e.Message);
         }

@@ -7,7 +7,7 @@ namespace BfsCore.Hosting.Replicas;
 /// before it is saved. Log and journal shrink with what is free, so that they never keep the image from growing.
 /// </summary>
 /// <param name="votes">Null where there is none.</param>
-internal sealed class SpaceWatch(HostSpace host, StateFile file, VoteLogFile? votes)
+internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? votes)
 {
     /// <summary>Left to what else the replica writes, as its log for people.</summary>
     private const long MarginBytes = 4 << 20;
@@ -30,9 +30,9 @@ internal sealed class SpaceWatch(HostSpace host, StateFile file, VoteLogFile? vo
     private long? _usedBySave;
 
     /// <summary>This replica's share of what is free on the disk.</summary>
-    public long FreeBytes { get; private set; } = host.FreeBytes;
+    public long FreeBytes { get; private set; } = host.FreeBytes();
 
-    private long UsualBytes => Math.Clamp(FreeBytes / GatheredPart, LeastBytes, StateFile.LargeBytes);
+    private long UsualBytes => Math.Min(Math.Max(FreeBytes / GatheredPart, LeastBytes), host.SaveAfterBytes);
 
     /// <summary>It is time to save.</summary>
     public bool HasGathered => file.UnsavedBytes + (file.ClearedBytes / ClearedPart) > UsualBytes || IsLogLong;
@@ -60,7 +60,7 @@ internal sealed class SpaceWatch(HostSpace host, StateFile file, VoteLogFile? vo
         file.KeepReserve();
         try
         {
-            FreeBytes = host.FreeBytes;
+            FreeBytes = host.FreeBytes();
         }
         catch (IOException)
         {

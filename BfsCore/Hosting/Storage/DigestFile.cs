@@ -84,13 +84,14 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
         disk.Resize(StatePart.Digests, _layout.SizeBytes);
         long read = 0;
         long position = 0;
-        var content = new byte[PiecePages * PageBytes];
+        byte[] content = [];
         while (disk.TryNextData(StatePart.Image, position, out long start, out position))
         {
             long end = (position + PageBytes - 1) / PageBytes;
             for (long first = start / PageBytes; first < end; first += PiecePages)
             {
                 int count = (int)Math.Min(PiecePages, end - first);
+                content = content.Length < count * PageBytes ? new byte[count * PageBytes] : content;
                 ReadImage(first, content.AsSpan(0, count * PageBytes));
                 Write(first, Hash(content, count));
                 read += count;
@@ -108,6 +109,11 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
     {
         const int Share = 256;
         var digests = new Digest[count];
+        if (count <= Share)
+        {
+            PageDigests.Of(content.AsSpan(0, count * PageBytes), digests);
+            return digests;
+        }
         Parallel.For(0, (count + Share - 1) / Share, share =>
         {
             int first = share * Share;

@@ -46,8 +46,8 @@ internal interface IStateDisk : IDisposable
     void ReplaceMeta(ReadOnlySpan<byte> meta);
 
     /// <summary>The image as memory whose changes do not reach the file.</summary>
-    MappedImage MapImage();
+    IImageMemory MapImage();
 
     /// <summary>The same of the digests.</summary>
-    MappedDigests MapDigests();
+    StoredDigests MapDigests();
 }

@@ -7,7 +7,7 @@ namespace BfsCore.Hosting.Storage;
 /// A sparse file of any length, in pieces that every file system takes (ext4's longest file has 16 TB): name, name.1,
 /// name.2 and so on. One process at a time.
 /// </summary>
-internal sealed unsafe class LongFile : IDisposable
+internal sealed unsafe class LongFile : ISparseFile
 {
     public const long UsualPieceBytes = 8L << 40;
 
@@ -91,13 +91,17 @@ internal sealed unsafe class LongFile : IDisposable
         }
     }
 
-    /// <summary>Fills the span; where the file has ended, it cannot be read.</summary>
+    public int ReadSome(long offset, Span<byte> bytes)
+    {
+        (SafeFileHandle piece, long at, long room) = Find(offset);
+        return RandomAccess.Read(piece, bytes[..(int)Math.Min(room, bytes.Length)], at);
+    }
+
     public void Read(long offset, Span<byte> bytes)
     {
         while (!bytes.IsEmpty)
         {
-            (SafeFileHandle piece, long at, long room) = Find(offset);
-            int count = RandomAccess.Read(piece, bytes[..(int)Math.Min(room, bytes.Length)], at);
+            int count = ReadSome(offset, bytes);
             if (count == 0)
             {
                 throw new EndOfStreamException($"{_path} has no byte {offset}");
@@ -107,7 +111,6 @@ internal sealed unsafe class LongFile : IDisposable
         }
     }
 
-    /// <summary>Makes a range read as zeros, without space on disk where that is possible.</summary>
     public void Punch(long offset, long length)
     {
         while (length > 0)
@@ -174,7 +177,6 @@ internal sealed unsafe class LongFile : IDisposable
         return end >= at + length;
     }
 
-    /// <summary>The next range from an offset on that may hold something else than zeros.</summary>
     public bool TryNextData(long from, out long start, out long end)
     {
         (start, end) = (-1, -1);
@@ -195,6 +197,10 @@ internal sealed unsafe class LongFile : IDisposable
         }
         return false;
     }
+
+    public IImageMemory MapImage() => new MappedImage(this, Length, MappedImage.UsualChunkPages);
+
+    public StoredDigests MapDigests() => new MappedDigests(this);
 
     /// <summary>Shows a range as private memory, in place of what is there; whole pages of the system.</summary>
     /// <returns>Whether that was possible; if not, <see cref="LibC.Error"/> says why.</returns>

@@ -6,7 +6,7 @@ namespace BfsCore.Hosting.Storage;
 /// state.digests in memory, copy-on-write like the image: what is not in use is not there, and what was computed anew
 /// belongs to this process until the file has it.
 /// </summary>
-internal sealed unsafe class MappedDigests : IDigestMemory
+internal sealed unsafe class MappedDigests : StoredDigests
 {
     /// <summary>So many pages of digests may be copies, each of 128 digests: 32 MB.</summary>
     private const int MostCopied = 8192;
@@ -14,42 +14,24 @@ internal sealed unsafe class MappedDigests : IDigestMemory
     private const int PageBytes = PagedState.PageBytes;
     private const int DigestsPerPage = PageBytes / Digest.SizeBytes;
 
-    private readonly LongFile _file;
     private readonly long _bytes;
     private readonly PageSet _copied;
 
     public MappedDigests(LongFile file)
+        : base(file)
     {
-        (_file, _bytes) = (file, file.Length);
+        _bytes = file.Length;
         void* start = LibC.MapPlain(null, _bytes, LibC.ProtNone);
         Memory = start == LibC.MapFailed || !file.TryMap((byte*)start, _bytes, 0)
             ? throw LibC.MappingError("mapping state.digests") : (byte*)start;
         _copied = new PageSet((_bytes + PageBytes - 1) / PageBytes);
     }
 
-    public byte* Memory { get; private set; }
-
-    public void Read(long offset, Span<byte> digests)
-    {
-        try
-        {
-            _file.Read(offset, digests);
-        }
-        catch (IOException e)
-        {
-            throw Reject(e.Message);
-        }
-    }
-
-    public IOException Reject() => Reject("it is not what was saved");
-
     /// <summary>
     /// The file has the digests of the pages that were saved: now and then the memory of those is given back that no
     /// page changed since. What is above the pages' is little, and stays.
     /// </summary>
-    /// <param name="modified">What differs from the image.</param>
-    /// <returns>After each piece of the work how long it took, as <see cref="MappedImage.ShowFile"/>.</returns>
-    public IEnumerable<int> ShowFile(PageSet saved, PageSet modified)
+    public override IEnumerable<int> ShowFile(PageSet saved, PageSet modified)
     {
         for (long page = saved.Next(0); page >= 0; page = saved.Next((page | (DigestsPerPage - 1)) + 1))
         {
@@ -73,7 +55,7 @@ internal sealed unsafe class MappedDigests : IDigestMemory
 
     private void ForgetCopy(long copy) => _ = LibC.Advise(Memory + (copy * PageBytes), PageBytes, LibC.MadvDontNeed);
 
-    public void Dispose()
+    public override void Dispose()
     {
         if (Memory != null)
         {
@@ -81,13 +63,5 @@ internal sealed unsafe class MappedDigests : IDigestMemory
             Memory = null;
             _copied.Dispose();
         }
-    }
-
-    /// <summary>The next start computes them anew, as their root is not the saved one.</summary>
-    private StateFileException Reject(string problem)
-    {
-        _file.Write(_bytes - TreeLayout.FamilyBytes, new byte[Digest.SizeBytes]);
-        return new StateFileException(
-            $"state.digests is damaged: {problem}; start the replica again, and it computes them anew");
     }
 }

@@ -14,7 +14,7 @@ namespace BfsCore.Hosting.Storage;
 /// at the start it is one hole; there the first modified page is enough, as nothing has to be copied, and the system
 /// would make pages of zeros for the file.
 /// </remarks>
-internal sealed unsafe class MappedImage : IPageMemory
+internal sealed unsafe class MappedImage : IImageMemory
 {
     /// <summary>2 MB: where the system has them, one large page.</summary>
     public const int UsualChunkPages = 512;
@@ -87,7 +87,6 @@ internal sealed unsafe class MappedImage : IPageMemory
     /// </summary>
     public void ExpectRandomAccess() => _ = LibC.Advise(Memory, (nuint)_bytes, LibC.MadvRandom);
 
-    /// <summary>The file and the memory are zero from a page on.</summary>
     public void ExpectHoleFrom(long page) => _firstHole = (page + _chunkPages - 1) / _chunkPages;
 
     public void BeforeModifying(long page, PageSet modified, PageSet saving)
@@ -175,12 +174,6 @@ internal sealed unsafe class MappedImage : IPageMemory
     /// cached pages are shown instead, at once: who reads them needs no page fault, and what is mapped stays in memory
     /// longer than what nobody seems to use.
     /// </summary>
-    /// <param name="saved">What the save changed in the file.</param>
-    /// <param name="modified">What differs from the file.</param>
-    /// <param name="isHole">Whether a page that is as saved is one of zeros.</param>
-    /// <returns>
-    /// After each piece of the work how long it took, in pages: between them pages may be modified.
-    /// </returns>
     public IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
     {
         for (long chunk = _plain.Next(0); chunk >= 0; chunk = _plain.Next(chunk + 1))

@@ -31,7 +31,7 @@ internal static class ReservedFile
         }
         try
         {
-            DurableFile.Replace(path, copy => Copy(file, copy), secret: true);
+            DurableFile.Replace(SystemStorage.Instance, path, copy => Copy(file, (SystemFile)copy), secret: true);
             return true;
         }
         catch (IOException)
@@ -42,12 +42,16 @@ internal static class ReservedFile
         }
     }
 
-    private static void Copy(FileStream file, FileStream copy)
+    private static void Copy(FileStream file, SystemFile copy)
     {
-        File.SetUnixFileMode(copy.SafeFileHandle, File.GetUnixFileMode(file.SafeFileHandle));
+        File.SetUnixFileMode(copy.Handle, File.GetUnixFileMode(file.SafeFileHandle));
         // Compression, which it may have of its directory, has to go first: the two exclude each other.
-        LibC.SetFlags(copy.SafeFileHandle, 0);
-        LibC.SetFlags(copy.SafeFileHandle, WrittenInPlace);
-        file.CopyTo(copy);
+        LibC.SetFlags(copy.Handle, 0);
+        LibC.SetFlags(copy.Handle, WrittenInPlace);
+        var piece = new byte[1 << 20];
+        for (int read; (read = file.Read(piece)) > 0;)
+        {
+            copy.Write(file.Position - read, piece.AsSpan(0, read));
+        }
     }
 }

@@ -1,5 +1,3 @@
-using Microsoft.Win32.SafeHandles;
-
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
@@ -9,28 +7,28 @@ internal sealed class StateDisk : IStateDisk
 {
     private const int MetaMaxBytes = 4096;
 
+    private readonly IStorageSystem _system;
     private readonly string _directory;
 
     /// <summary>By <see cref="StatePart"/>.</summary>
-    private readonly List<LongFile> _files = [];
+    private readonly List<ISparseFile> _files = [];
 
     /// <summary>
     /// Opens the files, creating what is missing; throws <see cref="IOException"/> when another process has them.
     /// </summary>
-    /// <param name="pieceBytes">See <see cref="LongFile"/>.</param>
-    public StateDisk(string directory, long pieceBytes = LongFile.UsualPieceBytes)
+    public StateDisk(IStorageSystem system, string directory)
     {
-        _directory = directory;
-        Directory.CreateDirectory(directory);
+        (_system, _directory) = (system, directory);
+        system.CreateDirectory(directory);
         try
         {
             // Who has the image has them all.
-            _files.Add(new LongFile(Path.Combine(directory, "state.image"), pieceBytes));
+            _files.Add(system.OpenSparse(Path.Combine(directory, "state.image")));
             string journal = Path.Combine(directory, "state.journal");
-            ReservedFile.Prepare(journal);
-            _files.Add(new LongFile(journal, pieceBytes));
-            _files.Add(new LongFile(Path.Combine(directory, "state.digests"), pieceBytes));
-            DurableFile.SyncDirectory(directory);
+            system.PrepareForOverwriting(journal);
+            _files.Add(system.OpenSparse(journal));
+            _files.Add(system.OpenSparse(Path.Combine(directory, "state.digests")));
+            system.SyncDirectory(directory);
         }
         catch
         {
@@ -60,24 +58,23 @@ internal sealed class StateDisk : IStateDisk
 
     public byte[] ReadMeta()
     {
-        if (!File.Exists(MetaPath))
+        if (!_system.Exists(MetaPath))
         {
             return [];
         }
-        using SafeFileHandle file = File.OpenHandle(MetaPath);
-        var bytes = new byte[(int)Math.Min(RandomAccess.GetLength(file), MetaMaxBytes)];
-        int n = RandomAccess.Read(file, bytes, 0);
+        using IStorageFile file = _system.Open(MetaPath, OpenMode.Read);
+        var bytes = new byte[(int)Math.Min(file.Length, MetaMaxBytes)];
+        int n = file.ReadSome(0, bytes);
         return bytes[..n];
     }
 
-    public void ReplaceMeta(ReadOnlySpan<byte> meta) => DurableFile.Replace(MetaPath, meta);
+    public void ReplaceMeta(ReadOnlySpan<byte> meta) => DurableFile.Replace(_system, MetaPath, meta);
 
-    public MappedImage MapImage() => MapImage(MappedImage.UsualChunkPages);
+    public IImageMemory MapImage() => _files[(int)StatePart.Image].MapImage();
 
-    public MappedImage MapImage(int chunkPages) =>
-        new(_files[(int)StatePart.Image], Length(StatePart.Image), chunkPages);
+    public StoredDigests MapDigests() => _files[(int)StatePart.Digests].MapDigests();
 
-    public MappedDigests MapDigests() => new MappedDigests(_files[(int)StatePart.Digests]);
+    public ISparseFile FileOf(StatePart part) => _files[(int)part];
 
     public void Dispose() => _files.ForEach(file => file.Dispose());
 }

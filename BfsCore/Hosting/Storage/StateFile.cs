@@ -50,8 +50,8 @@ public sealed unsafe partial class StateFile : IDisposable
     public const long LargeBytes = 64L << 20;
 
     private readonly IStateDisk _disk;
-    private readonly MappedImage _image;
-    private readonly MappedDigests _digests;
+    private readonly IImageMemory _image;
+    private readonly StoredDigests _digests;
     private StateMeta _meta;
 
     // What state.meta says; not yet _meta when a journal was replayed at the start.
@@ -114,12 +114,15 @@ public sealed unsafe partial class StateFile : IDisposable
         Open(directory, sizeBytes, new StateFileOptions(cluster));
 
     /// <summary>The same, with more to say.</summary>
-    public static StateFile Open(string directory, long sizeBytes, in StateFileOptions options)
+    public static StateFile Open(string directory, long sizeBytes, in StateFileOptions options) =>
+        Open(SystemStorage.Instance, directory, sizeBytes, options);
+
+    internal static StateFile Open(IStorageSystem system, string directory, long sizeBytes, in StateFileOptions options)
     {
         IStateDisk? disk = null;
         try
         {
-            disk = new StateDisk(directory);
+            disk = new StateDisk(system, directory);
             return Open(disk, sizeBytes, options);
         }
         catch (Exception e) when (e is not StateFileException and (IOException or UnauthorizedAccessException))
@@ -268,10 +271,12 @@ public sealed unsafe partial class StateFile : IDisposable
     /// <summary>What a save left that did not come to its end. A file system without holes has zeros there.</summary>
     private static void PunchUnused(IStateDisk disk, StatePart part, long from, long to)
     {
-        var piece = new byte[1 << 20];
+        const int MostBytes = 1 << 20;
+        byte[] piece = [];
         while (from < to && disk.TryNextData(part, from, out long start, out long end) && start < to)
         {
-            int length = (int)Math.Min(piece.Length, Math.Min(end, to) - start);
+            int length = (int)Math.Min(MostBytes, Math.Min(end, to) - start);
+            piece = piece.Length < length ? new byte[length] : piece;
             disk.Read(part, start, piece.AsSpan(0, length));
             if (piece.AsSpan(0, length).ContainsAnyExcept((byte)0))
             {

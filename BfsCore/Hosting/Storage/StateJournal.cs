@@ -123,7 +123,7 @@ internal sealed class StateJournal
         var digests = new DigestFile(disk, Target.Pages);
         bool hasDigests = digests.Exists;
         using PageSet? families = hasDigests ? digests.FamiliesIn(usedBefore, Target.Used) : null;
-        var chunk = new byte[ChunkPages * PageBytes];
+        var chunk = NewChunk();
         long content = ContentStart;
         for (int first = 0; first < Count;)
         {
@@ -172,6 +172,8 @@ internal sealed class StateJournal
         }
     }
 
+    private byte[] NewChunk() => GC.AllocateUninitializedArray<byte>(Math.Min(Count, ChunkPages) * PageBytes);
+
     private static byte[] TableOf(PagedState state, SeqNum n, long end)
     {
         var table = new byte[checked((int)(state.Saving.Count * EntryBytes))];
@@ -192,7 +194,7 @@ internal sealed class StateJournal
     public IEnumerable<int> Write(IStateDisk disk, PagedState state)
     {
         disk.Write(StatePart.Journal, PageBytes, _table);
-        var chunk = new byte[ChunkPages * PageBytes];
+        var chunk = NewChunk();
         long offset = ContentStart;
         int used = 0;
         for (int entry = 0; entry < Count; entry++)

@@ -4,16 +4,11 @@ namespace BfsCore.Hosting.Storage;
 // meanwhile is in the next round.
 public sealed partial class VoteLogFile
 {
-    /// <summary>
-    /// An event of the system's: its waiter sleeps. A semaphore of .NET first tries for a while, on the processors that
-    /// the replicas need.
-    /// </summary>
-    private readonly int _syncWanted = LinuxWaiting.NewEvent(waits: true);
-    private Thread? _syncing;
+    private IBackgroundWorker? _syncer;
     private long _requested;
     private long _synced;
     private volatile VoteLogPart? _toSync;
-    private volatile bool _closing;
+    private bool _syncHasFailed;
 
     /// <summary>Called by another thread when <see cref="Synced"/> has changed.</summary>
     public Action? SyncEnded { get; set; }
@@ -35,52 +30,33 @@ public sealed partial class VoteLogFile
         }
         _toSync = _parts[_current];
         long number = Interlocked.Increment(ref _requested);
-        if (_syncing is null)
-        {
-            _syncing = new Thread(SyncAsWanted) { IsBackground = true, Name = "vote log" };
-            _syncing.Start();
-        }
-        LinuxWaiting.Signal(_syncWanted);
+        (_syncer ??= _system.StartWorker("vote log", SyncRequested)).Wake();
         return number;
     }
 
-    private void SyncAsWanted()
+    /// <summary>One round is enough for all that was requested until now.</summary>
+    private void SyncRequested()
     {
-        while (true)
+        if (_syncHasFailed)
         {
-            // One round is enough for all that was asked for until now.
-            LinuxWaiting.TakeSignal(_syncWanted);
-            if (_closing)
-            {
-                return;
-            }
-            long number = Volatile.Read(ref _requested);
-            VoteLogPart part = _toSync!;
-            ulong generation = part.Generation;
-            try
-            {
-                part.Sync();
-            }
-            catch (IOException failure)
-            {
-                CountEndAsLost();
-                SyncFailed?.Invoke(failure);
-                return;
-            }
-            Volatile.Write(ref _syncedGeneration, generation);
-            Volatile.Write(ref _synced, number);
-            SyncEnded?.Invoke();
+            return;
         }
-    }
-
-    private void EndSyncing()
-    {
-        if (_syncing is { } thread)
+        long number = Volatile.Read(ref _requested);
+        VoteLogPart part = _toSync!;
+        ulong generation = part.Generation;
+        try
         {
-            _closing = true;
-            LinuxWaiting.Signal(_syncWanted);
-            thread.Join();
+            part.Sync();
         }
-        LinuxWaiting.CloseEvent(_syncWanted);
+        catch (IOException failure)
+        {
+            _syncHasFailed = true;
+            CountEndAsLost();
+            SyncFailed?.Invoke(failure);
+            return;
+        }
+        Volatile.Write(ref _syncedGeneration, generation);
+        Volatile.Write(ref _synced, number);
+        SyncEnded?.Invoke();
     }
 }

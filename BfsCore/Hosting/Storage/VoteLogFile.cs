@@ -1,5 +1,3 @@
-using Microsoft.Win32.SafeHandles;
-
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
@@ -25,9 +23,10 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// </summary>
     internal const long BusyBytes = 256L << 20;
 
+    private readonly IStorageSystem _system;
     private readonly string _directory;
     private readonly VoteLogPart[] _parts = new VoteLogPart[2];
-    private Guid _boot = ReadBootId();
+    private Guid _boot;
     private int _current;
     private int _before;
 
@@ -38,7 +37,8 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     // The last generation of which everything it began with is known to be on the disk.
     private ulong _syncedGeneration;
 
-    private VoteLogFile(string directory) => _directory = directory;
+    private VoteLogFile(IStorageSystem system, string directory) =>
+        (_system, _directory, _boot) = (system, directory, system.BootId);
 
     public long Bytes => _parts[_current].Bytes;
 
@@ -71,14 +71,16 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
 
     /// <summary>Opens the files in a directory, or makes them.</summary>
     /// <exception cref="StateFileException">They cannot be opened or made.</exception>
-    public static VoteLogFile Open(string directory)
+    public static VoteLogFile Open(string directory) => Open(SystemStorage.Instance, directory);
+
+    internal static VoteLogFile Open(IStorageSystem system, string directory)
     {
-        var log = new VoteLogFile(directory);
+        var log = new VoteLogFile(system, directory);
         try
         {
             for (int i = 0; i < 2; i++)
             {
-                log._parts[i] = VoteLogPart.Open(PathOf(directory, i), ReserveBytes);
+                log._parts[i] = VoteLogPart.Open(system, PathOf(directory, i), ReserveBytes);
             }
             log.FindEnd();
             return log;
@@ -119,20 +121,22 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// opening it.
     /// </summary>
     /// <exception cref="IOException">It cannot be read.</exception>
-    public static bool MayLackItsEnd(string directory)
+    public static bool MayLackItsEnd(string directory) => MayLackItsEnd(SystemStorage.Instance, directory);
+
+    internal static bool MayLackItsEnd(IStorageSystem system, string directory)
     {
         VoteLogHeader last = default;
         for (int i = 0; i < 2; i++)
         {
             string path = PathOf(directory, i);
-            if (File.Exists(path))
+            if (system.Exists(path))
             {
-                using SafeFileHandle file = File.OpenHandle(path, share: FileShare.ReadWrite);
+                using IStorageFile file = system.Open(path, OpenMode.Read);
                 VoteLogHeader header = VoteLogHeader.Read(file);
                 last = header.Generation > last.Generation ? header : last;
             }
         }
-        return last.MayLackItsEnd(ReadBootId());
+        return last.MayLackItsEnd(system.BootId);
     }
 
     /// <summary>
@@ -269,26 +273,10 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
 
     public void Dispose()
     {
-        EndSyncing();
+        _syncer?.Dispose();
         foreach (VoteLogPart? part in _parts)
         {
             part?.Dispose();
-        }
-    }
-
-    /// <summary>
-    /// Changes with every start of the system; what was written before that may have been lost with the power.
-    /// </summary>
-    private static Guid ReadBootId()
-    {
-        try
-        {
-            return Guid.Parse(File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim());
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or FormatException)
-        {
-            // Without it every start may be one after a power failure.
-            return Guid.NewGuid();
         }
     }
 }

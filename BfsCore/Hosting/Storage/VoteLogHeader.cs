@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting.Storage;
 
@@ -16,17 +15,17 @@ internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool 
     private const ulong Mark = 0x5345544F56534642;
     private const int Bytes = 48;
 
-    public static VoteLogHeader Read(SafeFileHandle file)
+    public static VoteLogHeader Read(IStorageFile file)
     {
         Span<byte> bytes = stackalloc byte[Bytes];
-        return RandomAccess.Read(file, bytes, 0) == Bytes && BinaryPrimitives.ReadUInt64LittleEndian(bytes) == Mark
+        return file.ReadSome(0, bytes) == Bytes && BinaryPrimitives.ReadUInt64LittleEndian(bytes) == Mark
             ? new VoteLogHeader(BinaryPrimitives.ReadUInt64LittleEndian(bytes[8..]), new Guid(bytes.Slice(16, 16)),
                 BinaryPrimitives.ReadUInt64LittleEndian(bytes[32..]) == 1,
                 BinaryPrimitives.ReadInt64LittleEndian(bytes[40..]))
             : default;
     }
 
-    public void Write(SafeFileHandle file)
+    public void Write(IStorageFile file)
     {
         Span<byte> bytes = stackalloc byte[Bytes];
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, Generation > 0 ? Mark : 0);
@@ -34,7 +33,7 @@ internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool 
         _ = Boot.TryWriteBytes(bytes[16..]);
         BinaryPrimitives.WriteUInt64LittleEndian(bytes[32..], IsClean ? 1UL : 0);
         BinaryPrimitives.WriteInt64LittleEndian(bytes[40..], BegunTo);
-        RandomAccess.Write(file, bytes, 0);
+        file.Write(0, bytes);
     }
 
     /// <summary>The power may have failed since it was written.</summary>

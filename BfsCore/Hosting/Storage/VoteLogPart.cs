@@ -1,7 +1,4 @@
 using System.Buffers.Binary;
-using System.Numerics;
-using System.Runtime.InteropServices;
-using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting.Storage;
 
@@ -17,8 +14,8 @@ namespace BfsCore.Hosting.Storage;
 internal sealed class VoteLogPart : IDisposable
 {
     private const int PageBytes = 4096;
-    private const int HeaderBytes = PageBytes;
-    private const int RecordHeaderBytes = 8;
+    private const int HeaderBytes = VoteLogPosition.FirstOffset;
+    private const int RecordHeaderBytes = VoteLogPosition.RecordHeaderBytes;
     private const long StepBytes = 4L << 20;
 
     /// <summary>Far more than there is between two checkpoints.</summary>
@@ -29,10 +26,10 @@ internal sealed class VoteLogPart : IDisposable
 
     private static readonly byte[] s_zeros = new byte[8 * PageBytes];
 
-    private readonly SafeFileHandle _file;
+    private readonly IStorageFile _file;
 
     /// <summary>The page that the next record begins in, as far as it is written, and room for the record.</summary>
-    private byte[] _pages = new byte[16 * PageBytes];
+    private byte[] _pages = new byte[2 * PageBytes];
 
     /// <summary>Where that page still lies in <see cref="_pages"/>: behind the last record's others.</summary>
     private int _begunAt;
@@ -43,10 +40,10 @@ internal sealed class VoteLogPart : IDisposable
     private long _writtenTo;
     private long _endAtSync;
 
-    /// <summary>The checksum of the last record, which the next one's begins with.</summary>
-    private uint _chain;
+    /// <summary>Where the next record goes.</summary>
+    private VoteLogPosition _next = VoteLogPosition.First(0);
 
-    private VoteLogPart(SafeFileHandle file, long length) => (_file, Length) = (file, length);
+    private VoteLogPart(IStorageFile file) => (_file, Length) = (file, file.Length);
 
     /// <summary>What the file says of its generation; none while that is being begun.</summary>
     public VoteLogHeader Header { get; private set; }
@@ -63,8 +60,7 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>Bytes that the file has on the disk.</summary>
     public long Length { get; private set; }
 
-    /// <summary>Where the next record goes.</summary>
-    private long End { get; set; } = HeaderBytes;
+    private long End => _next.Offset;
 
     /// <summary>The power failed before the disk had all that the generation began with.</summary>
     public bool IsTorn => End < Header.BegunTo;
@@ -74,17 +70,13 @@ internal sealed class VoteLogPart : IDisposable
 
     /// <summary>Opens a file, or makes it.</summary>
     /// <param name="reserve">Bytes that it should have on the disk; fewer if there is no room.</param>
-    public static VoteLogPart Open(string path, long reserve)
+    public static VoteLogPart Open(IStorageSystem system, string path, long reserve)
     {
-        bool inPlace = ReservedFile.Prepare(path);
-        SafeFileHandle file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
-        var part = new VoteLogPart(file, RandomAccess.GetLength(file)) { IsWrittenInPlace = inPlace };
+        bool inPlace = system.PrepareForOverwriting(path);
+        IStorageFile file = system.Open(path, OpenMode.UpdatePrivate);
+        var part = new VoteLogPart(file) { IsWrittenInPlace = inPlace };
         try
         {
-            if (!OperatingSystem.IsWindows())
-            {
-                File.SetUnixFileMode(file, UnixFileMode.UserRead | UnixFileMode.UserWrite);
-            }
             part.Grow(Math.Max(StepBytes, part.Length));
             part.TryGrow(reserve);
             part.TryRead(() => part.Header = VoteLogHeader.Read(file));
@@ -101,11 +93,11 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>Finds the last record.</summary>
     public void FindEnd() => TryRead(() =>
     {
-        _chain = First(Generation);
-        var records = new RecordReader(_file, Length);
-        while (Generation > 0 && records.TryFind(End, _chain, out int length, out uint crc))
+        _next = VoteLogPosition.First(Generation);
+        var records = new VoteLogReader(_file, _next, Length);
+        while (Generation > 0 && records.MoveNext())
         {
-            (End, _chain) = (Next(End, length), crc);
+            _next = records.Position;
         }
         int begun = (int)(End % PageBytes);
         records.Get(End - begun, begun).CopyTo(_pages);
@@ -125,23 +117,21 @@ internal sealed class VoteLogPart : IDisposable
 
     public void Read(LogRecordHandler handler)
     {
-        var records = new RecordReader(_file, End);
-        uint chain = First(Generation);
-        for (long at = HeaderBytes; at < End;)
+        var records = new VoteLogReader(_file, VoteLogPosition.First(Generation), End);
+        while (records.Position.Offset < End)
         {
-            if (!records.TryFind(at, chain, out int length, out chain))
+            if (!records.MoveNext())
             {
                 throw new StateFileException("the vote log has changed while it was read");
             }
-            handler(records.Get(at + RecordHeaderBytes, length));
-            at = Next(at, length);
+            handler(records.Current);
         }
     }
 
     /// <summary>Room for the next record, which counts once it was appended.</summary>
     public Span<byte> Reserve(int bytes)
     {
-        long end = Next(End, bytes) + RecordHeaderBytes;
+        long end = End + VoteLogPosition.SizeOf(bytes) + RecordHeaderBytes;
         if (end > Length)
         {
             Extend(end);
@@ -163,15 +153,15 @@ internal sealed class VoteLogPart : IDisposable
     {
         int begun = (int)(End % PageBytes), contentEnd = begun + RecordHeaderBytes + _reserved;
         ReadOnlySpan<byte> record = _pages.AsSpan(begun + RecordHeaderBytes, _reserved);
-        uint crc = Checksum(_chain, record);
+        VoteLogPosition next = _next.After(record);
         BinaryPrimitives.WriteInt32LittleEndian(_pages.AsSpan(begun), _reserved);
-        BinaryPrimitives.WriteUInt32LittleEndian(_pages.AsSpan(begun + 4), crc);
+        BinaryPrimitives.WriteUInt32LittleEndian(_pages.AsSpan(begun + 4), next.Chain);
         int whole = (contentEnd + PageBytes - 1) / PageBytes * PageBytes;
         _pages.AsSpan(contentEnd, whole - contentEnd).Clear();
-        RandomAccess.Write(_file, _pages.AsSpan(0, whole), End - begun);
+        _file.Write(End - begun, _pages.AsSpan(0, whole));
         _writtenTo = Math.Max(_writtenTo, End - begun + whole);
-        (End, _chain) = (Next(End, _reserved), crc);
-        _begunAt = (begun + RecordHeaderBytes + Rounded(_reserved)) / PageBytes * PageBytes;
+        _next = next;
+        _begunAt = (begun + VoteLogPosition.SizeOf(_reserved)) / PageBytes * PageBytes;
         return record;
     }
 
@@ -182,7 +172,7 @@ internal sealed class VoteLogPart : IDisposable
     public void Begin(ulong generation)
     {
         WriteHeader(default);
-        (Generation, End, _chain, _begunAt) = (generation, HeaderBytes, First(generation), 0);
+        (Generation, _next, _begunAt) = (generation, VoteLogPosition.First(generation), 0);
     }
 
     /// <summary>From now on the file is its generation, which begins with what was appended so far.</summary>
@@ -228,7 +218,7 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>Brings everything to the disk.</summary>
     /// <exception cref="IOException">The disk refuses. The system counts the data as written nevertheless, so that no
     /// later attempt tells.</exception>
-    public void Sync() => DurableFile.FlushContent(_file, "the vote log");
+    public void Sync() => _file.Sync();
 
     /// <summary>Gives back what the file has on the disk beyond so many bytes, and does not need.</summary>
     /// <param name="bytes">So much it may take again when it grows.</param>
@@ -238,7 +228,7 @@ internal sealed class VoteLogPart : IDisposable
         long length = InSteps(Math.Max(bytes, End + RecordHeaderBytes));
         if (Length > length)
         {
-            RandomAccess.SetLength(_file, length);
+            _file.Resize(length);
             (Length, _writtenTo) = (length, Math.Min(_writtenTo, length));
         }
     }
@@ -278,15 +268,13 @@ internal sealed class VoteLogPart : IDisposable
             throw new StateFileException(
                 $"the vote log has reached {MostBytes >> 20} MiB: no checkpoint became stable for too long");
         }
-        if (LibC.Allocate(_file, 0, 0, length) != 0)
+        try
         {
-            IOException error = LibC.Error("cannot extend the vote log");
-            if (Marshal.GetLastPInvokeError() != LibC.Eopnotsupp)
-            {
-                throw new StateFileException(error.Message + ": make room on the disk");
-            }
-            // Not every file system allocates without writing.
-            WriteZeros(RandomAccess.GetLength(_file), length);
+            _file.Reserve(length);
+        }
+        catch (IOException e)
+        {
+            throw new StateFileException($"cannot extend the vote log: {e.Message}: make room on the disk", e);
         }
         Length = length;
     }
@@ -295,87 +283,11 @@ internal sealed class VoteLogPart : IDisposable
     {
         for (; at < end; at += s_zeros.Length)
         {
-            RandomAccess.Write(_file, s_zeros.AsSpan(0, (int)Math.Min(s_zeros.Length, end - at)), at);
+            _file.Write(at, s_zeros.AsSpan(0, (int)Math.Min(s_zeros.Length, end - at)));
         }
     }
 
     public void Dispose() => _file.Dispose();
 
     private static long InSteps(long bytes) => (bytes + StepBytes - 1) / StepBytes * StepBytes;
-
-    private static int Rounded(int bytes) => (bytes + 7) & ~7;
-
-    private static long Next(long at, int bytes) => at + RecordHeaderBytes + Rounded(bytes);
-
-    private static uint First(ulong generation) => BitOperations.Crc32C(uint.MaxValue, generation);
-
-    private static uint Checksum(uint chain, ReadOnlySpan<byte> content) =>
-        Continue(BitOperations.Crc32C(chain, (uint)content.Length), content);
-
-    /// <summary>The checksum of a record whose beginning, a multiple of 8 bytes, has this one.</summary>
-    private static uint Continue(uint crc, ReadOnlySpan<byte> content)
-    {
-        for (; content.Length >= 8; content = content[8..])
-        {
-            crc = BitOperations.Crc32C(crc, BinaryPrimitives.ReadUInt64LittleEndian(content));
-        }
-        foreach (byte b in content)
-        {
-            crc = BitOperations.Crc32C(crc, b);
-        }
-        return crc;
-    }
-
-    /// <summary>Reads records one after the other.</summary>
-    private sealed class RecordReader(SafeFileHandle file, long end)
-    {
-        private const int WindowBytes = 256 * 1024;
-
-        private byte[] _window = new byte[WindowBytes];
-        private long _from;
-        private int _filled;
-
-        /// <summary>Whether the record at a place is whole and follows the one before.</summary>
-        public bool TryFind(long at, uint chain, out int length, out uint crc)
-        {
-            (length, crc) = (0, 0);
-            if (at + RecordHeaderBytes > end)
-            {
-                return false;
-            }
-            ulong header = BinaryPrimitives.ReadUInt64LittleEndian(Get(at, RecordHeaderBytes));
-            at += RecordHeaderBytes;
-            if ((uint)header == 0 || (uint)header > end - at)
-            {
-                return false;
-            }
-            length = (int)(uint)header;
-            crc = BitOperations.Crc32C(chain, (uint)length);
-            // What looks like a length may be anything: no more is read at once than of most records.
-            for (int done = 0; done < length; done += WindowBytes)
-            {
-                crc = Continue(crc, Get(at + done, Math.Min(WindowBytes, length - done)));
-            }
-            return crc == (uint)(header >> 32);
-        }
-
-        /// <summary>Bytes of the file, until the next call.</summary>
-        public ReadOnlySpan<byte> Get(long at, int bytes)
-        {
-            if (at < _from || at + bytes > _from + _filled)
-            {
-                if (_window.Length < bytes)
-                {
-                    _window = new byte[bytes];
-                }
-                (_from, _filled) = (at, 0);
-                while (_filled < bytes)
-                {
-                    int read = RandomAccess.Read(file, _window.AsSpan(_filled), at + _filled);
-                    _filled += read > 0 ? read : throw new EndOfStreamException("the vote log ends too early");
-                }
-            }
-            return _window.AsSpan((int)(at - _from), bytes);
-        }
-    }
 }

@@ -8,7 +8,7 @@ namespace BfsTests.State;
 /// </summary>
 internal sealed class FaultyDisk(string directory) : IStateDisk
 {
-    private readonly StateDisk _inner = new(directory);
+    private readonly StateDisk _inner = new(SystemStorage.Instance, directory);
     private readonly Dictionary<StatePart, byte[]> _synced = [];
     private readonly List<(StatePart Part, Func<byte[], byte[]> Change)> _unsynced = [];
 
@@ -72,9 +72,10 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
     public byte[] ReadMeta() => _inner.ReadMeta();
 
     /// <summary>In chunks of which even a small state has some.</summary>
-    public MappedImage MapImage() => _inner.MapImage(chunkPages: 64);
+    public IImageMemory MapImage() =>
+        new MappedImage((LongFile)_inner.FileOf(StatePart.Image), Length(StatePart.Image), chunkPages: 64);
 
-    public MappedDigests MapDigests() => _inner.MapDigests();
+    public StoredDigests MapDigests() => _inner.MapDigests();
 
     public void Dispose() => _inner.Dispose();
 

@@ -16,7 +16,7 @@ public sealed class MappedImageTests : IDisposable
     private static MappedImage MapHole(StateDisk disk, long pages)
     {
         disk.Resize(StatePart.Image, pages * PagedState.PageBytes);
-        MappedImage image = disk.MapImage(ChunkPages);
+        var image = new MappedImage((LongFile)disk.FileOf(StatePart.Image), disk.Length(StatePart.Image), ChunkPages);
         image.ExpectHoleFrom(0);
         return image;
     }
@@ -28,7 +28,7 @@ public sealed class MappedImageTests : IDisposable
     public unsafe void What_is_beyond_the_bound_stays_when_there_is_room_again()
     {
         const long Pages = Chunks * ChunkPages;
-        using var disk = new StateDisk(_directory);
+        using var disk = new StateDisk(SystemStorage.Instance, _directory);
         using MappedImage image = MapHole(disk, Pages);
         using var modified = new PageSet(Pages);
         using var saved = new PageSet(Pages);
@@ -60,7 +60,7 @@ public sealed class MappedImageTests : IDisposable
     public unsafe void Memory_that_was_saved_holds_nothing_where_it_is_used_again()
     {
         const long Pages = 40 * ChunkPages;
-        using var disk = new StateDisk(_directory);
+        using var disk = new StateDisk(SystemStorage.Instance, _directory);
         using MappedImage image = MapHole(disk, Pages);
         using var modified = new PageSet(Pages);
         using var saved = new PageSet(Pages);

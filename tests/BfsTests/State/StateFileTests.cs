@@ -71,7 +71,7 @@ public sealed class StateFileTests : IDisposable
             long length = new FileInfo(PathOf("state.journal")).Length;
             Assert.True(checkpoint == 4 ? length == 0 : length >= journalBytes && length > 0);
             journalBytes = length;
-            using var disk = new StateDisk(_directory);
+            using var disk = new StateDisk(SystemStorage.Instance, _directory);
             Assert.Null(StateJournal.Read(disk));
         }
     }

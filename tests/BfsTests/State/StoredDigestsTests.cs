@@ -97,7 +97,7 @@ public sealed class StoredDigestsTests : IDisposable
     public void Pages_that_cannot_be_read_are_repaired()
     {
         Digest root = Save(7);
-        using (var disk = new StateDisk(_directory))
+        using (var disk = new StateDisk(SystemStorage.Instance, _directory))
         using (StateFile file = StateFile.Open(disk, SizeBytes))
         {
             disk.Resize(StatePart.Image, 290 * PageBytes);

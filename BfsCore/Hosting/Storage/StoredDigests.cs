@@ -1,0 +1,36 @@
+using BfsCore.State;
+
+namespace BfsCore.Hosting.Storage;
+
+/// <summary>state.digests as memory whose changes do not reach the file.</summary>
+internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
+{
+    public byte* Memory { get; protected set; }
+
+    public void Read(long offset, Span<byte> digests)
+    {
+        try
+        {
+            file.Read(offset, digests);
+        }
+        catch (IOException e)
+        {
+            throw Reject(e.Message);
+        }
+    }
+
+    public IOException Reject() => Reject("it is not what was saved");
+
+    /// <summary>As <see cref="IImageMemory.ShowFile"/>, for the digests of the pages that were saved.</summary>
+    public abstract IEnumerable<int> ShowFile(PageSet saved, PageSet modified);
+
+    public abstract void Dispose();
+
+    /// <summary>The next start computes them anew, as their root is not the saved one.</summary>
+    private StateFileException Reject(string problem)
+    {
+        file.Write(file.Length - TreeLayout.FamilyBytes, new byte[Digest.SizeBytes]);
+        return new StateFileException(
+            $"state.digests is damaged: {problem}; start the replica again, and it computes them anew");
+    }
+}
