@@ -139,7 +139,8 @@ internal sealed class ReplicaStorage : IDisposable
     public bool MayHaveLostVotes => _votes!.IsEmpty || _votes.MayHaveLostItsEnd;
 
     /// <summary>Lets the replica take up its log.</summary>
-    public void RestoreLog(Replica replica)
+    /// <returns>What is wrong with the log, or null; it was logged.</returns>
+    public string? RestoreLog(Replica replica)
     {
         _replica = replica;
         if (MayHaveLostVotes)
@@ -161,7 +162,11 @@ internal sealed class ReplicaStorage : IDisposable
         // Before the first vote: a clean stop of before must not seem to be the last that happened.
         _votes.Sync();
         _quiet.Saved(replica.LastExecuted.Value);
+        return problem;
     }
+
+    /// <summary>What the start found, in words.</summary>
+    public string StatusText => _file.StatusText;
 
     /// <summary>How many pages a start found in use and checked.</summary>
     public long PagesChecked => _file.PagesChecked;

@@ -51,7 +51,6 @@ public sealed class MemoryVoteLog : IVoteLog
     {
         (_valid, _begun, _both) = (_begun!, null, false);
         _onDisk = _valid.Count;
-        _switches++;
         Measure();
     }
 
@@ -78,18 +77,10 @@ public sealed class MemoryVoteLog : IVoteLog
     /// <summary>A process that starts brings what it finds to the disk first.</summary>
     public void SyncAll() => _onDisk = _valid.Count;
 
-    public IEnumerable<byte[]> OnDisk => _valid.Take(_onDisk);
-
-    public long DiskVersion => (_switches << 32) + _onDisk;
-
-    private long _switches;
-
-    public void Unsync(int records) => _onDisk = Math.Max(Math.Min(_onDisk, 1), _onDisk - records);
-
     /// <summary>The power failed before the last records were on the disk.</summary>
     public void LoseEnd(int records)
     {
-        int kept = Math.Max(_valid.Count - records, Math.Min(Math.Max(_onDisk, 1), _valid.Count));
+        int kept = Math.Max(_valid.Count - records, Math.Min(_onDisk, _valid.Count));
         _valid.RemoveRange(kept, _valid.Count - kept);
         Measure();
     }

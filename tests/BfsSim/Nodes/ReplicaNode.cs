@@ -1,79 +1,88 @@
 using BfsCore;
+using BfsCore.Crypto;
+using BfsCore.Hosting.Replicas;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Network;
+using BfsSim.Storage;
 
 namespace BfsSim.Nodes;
 
 /// <summary>
-/// A replica process: the engine as it is compiled, its memory, its service and its files. It may end and start again.
+/// A replica process: the engine and the host's storage code as they are compiled, its service, and its disk. It may
+/// end and start again.
 /// </summary>
 public sealed class ReplicaNode : SimNode, IDisposable
 {
-    private const int LongestSaveMicros = 300_000;
+    private const int SecondMicros = 1_000_000;
+    private const int LongestPostMicros = 2_000;
+    private const int LongestFullMicros = 3_000_000;
 
     private readonly ClusterConfig _config;
+    private readonly EventQueue _events;
     private readonly SimRandom _random;
+    private readonly SimOptions _options;
     private readonly VirtualNetwork _network;
     private readonly Func<IKeyExchange> _newKeys;
-    private IKeyExchange _keys;
     private readonly Func<IService> _service;
     private readonly IReplicaObserver _observer;
-    private readonly int _savesPerMille;
-    private readonly long _slowestDiskMicros;
-    private readonly bool _diskFills;
-    private readonly bool _tellsVersion;
-    private readonly EventQueue _events;
-    private bool _readsOldLog;
+
+    /// <summary>The period of what a host does every second: often shorter, as runs are short.</summary>
+    private readonly int _timerMicros;
+
+    private IKeyExchange _keys;
     private NodePort _port = null!;
+    private SimProcess _process = null!;
+    private ReplicaStorage _storage = null!;
+
+    /// <summary>The member changes that the machine was installed with.</summary>
+    private IReadOnlyList<MemberChange> _installed = [];
+    private long _earlierViewChanges;
+    private bool _readsOldLog;
 
     public ReplicaNode(int address, ClusterConfig config, EventQueue events, SimRandom random, SimOptions options,
         VirtualNetwork network, Func<IKeyExchange> keys, Func<IService> service, IReplicaObserver observer)
         : base(address, events, random, options.ClockSkewMillis)
     {
-        (_config, _random, _network, _newKeys, _service, _observer) = (config, random.Fork(), network, keys, service,
-            observer);
+        (_config, _events, _random, _options) = (config, events, random.Fork(), options);
+        (_network, _newKeys, _service, _observer) = (network, keys, service, observer);
         _keys = keys();
-        Disk = new SimDisk(new SimRandom((ulong)address + (ulong)options.Operations));
-        (_events, _slowestDiskMicros) = (events, options.SlowestDiskMicros);
-        (_savesPerMille, _diskFills) = (options.ImageSavesPerMille, options.DisksFill);
-        _logsOutliveImages = options.LogsOutliveImages;
-        _tellsVersion = options.TellVersions;
-        Begin();
+        _timerMicros = _random.Choose(SecondMicros, SecondMicros / 4, SecondMicros / 10);
+        Disk = new ReplicaDisk(config, events, _random.Fork(), options);
+        _process = Disk.StartProcess(() => !Crashed);
+        Open(recover: false);
+        _storage.RestoreLog(Replica);
     }
 
     public Replica Replica { get; private set; } = null!;
 
-    /// <summary>It was started to recover and has not ended that.</summary>
-    public bool IsRecovering => Replica.Recovery.Phase is not (RecoveryPhase.None or RecoveryPhase.Recovered);
+    public PagedState State => _storage.Pages;
 
-    public PagedState State { get; private set; } = null!;
-
-    public SimDisk Disk { get; private set; }
+    public ReplicaDisk Disk { get; }
 
     /// <summary>The protocol version that it speaks from its next start on.</summary>
     public int Speaks { get; set; } = ProtocolVersion.Latest;
 
-    public long? SpaceBytes { get; set; }
-
-    private IReadOnlyList<MemberChange> _installed = [];
-
-    public void LoseDisk()
+    /// <summary>About so much of the state its disk can take; null for all.</summary>
+    public long? SpaceBytes
     {
-        Disk.Lose(keepMembers: false);
-        foreach (MemberChange change in _installed)
-        {
-            Disk.KeepMember(change);
-        }
+        get => Disk.SpaceBytes;
+        set => Disk.SpaceBytes = value;
     }
 
-    /// <summary>A clean stop.</summary>
-    public void Stop()
-    {
-        Crash();
-        Disk.Votes.SyncAll();
-        Disk.IsClean = true;
-    }
+    /// <summary>It was started to recover and has not ended that.</summary>
+    public bool IsRecovering => Replica.Recovery.Phase is not (RecoveryPhase.None or RecoveryPhase.Recovered);
+
+    /// <summary>
+    /// It votes for nothing: what it does may rest on what the others no longer have, as the power failed.
+    /// </summary>
+    public bool IsSilent => _readsOldLog || Replica?.IsSilent == true;
+
+    /// <summary>Views that this replica left, in all its lives.</summary>
+    public long ViewChanges => _earlierViewChanges + Replica.Counters.ViewChanges;
+
+    /// <summary>Nobody has damaged its memory or its files, so that any damage is the storage code's fault.</summary>
+    private bool MustBeIntact => _options.Intrusions == 0 && !Disk.WasTamperedWith;
 
     /// <summary>Another process with the same identity, in which nothing has happened yet.</summary>
     public ReplicaNode Twin(EventQueue events, SimOptions options) =>
@@ -82,72 +91,51 @@ public sealed class ReplicaNode : SimNode, IDisposable
             Speaks = Speaks,
         };
 
-    /// <summary>Views that this replica left, in all its lives.</summary>
-    public long ViewChanges => _earlierViewChanges + Replica.Counters.ViewChanges;
-
-    private long _earlierViewChanges;
-    private readonly bool _logsOutliveImages;
-    private bool _beginsLog;
-
     public void Start()
     {
         Replica.Start(Now);
+        _process.Later(_random.Below(_timerMicros), OnTimer);
         WakeUpSoon();
     }
 
-    /// <summary>
-    /// It votes for nothing: what it does may rest on what the others no longer have, as the power failed.
-    /// </summary>
-    public bool IsSilent => _readsOldLog || Replica?.IsSilent == true;
+    /// <summary>A clean stop, where <see cref="SimNode.Crash"/> kills the process.</summary>
+    public void Stop()
+    {
+        ReplicaStorage stopping = _storage;
+        Guard(() => stopping.SaveForStop(Replica));
+        Crash();
+    }
 
-    /// <summary>Starts again with what its files hold, after <see cref="SimNode.Crash"/>.</summary>
+    /// <summary>
+    /// Starts again with what its files hold, after <see cref="SimNode.Crash"/>. Now and then a first attempt is killed
+    /// half way. On a full disk it may stay down, and tries again by itself.
+    /// </summary>
     /// <param name="recover">Its monitor starts it, to recover (§4.3.2).</param>
+    /// <param name="votesAnyway">See <see cref="Replica.VoteAnyway"/>.</param>
     public void Restart(bool recover = false, bool votesAnyway = false)
     {
         SimulationException.Require(Crashed, "a replica was started twice");
-        _earlierViewChanges += Replica.Counters.ViewChanges;
-        State.Dispose();
-        Disk.ForgetSave();
+        _process = Disk.StartProcess(() => !Crashed);
+        bool afterPowerFailure = Disk.MayLackVotes(_process);
         try
         {
-            Begin();
-        }
-        catch (Exception e) when (recover && e is BfsAssertException or UnknownVersionException)
-        {
-            Disk.LoseAll();
-            State.Dispose();
-            Begin();
-        }
-        (_observer as IRestartObserver)?.OnRestarted(Replica.Id, State.LastCheckpoint);
-        if (Disk.VotesMayLackTheirEnd)
-        {
-            Disk.VotesMayLackTheirEnd = false;
-            Replica.RejoinSilently();
-            _readsOldLog = true;
-        }
-        if (recover)
-        {
-            if (Disk.VotesLost)
+            if (_process.Interrupt(() => Restore(recover, votesAnyway),
+                _random.PerMille(150) ? _random.Below(40) : int.MaxValue))
             {
-                Disk.VotesLost = false;
-                Replica.RejoinSilently();
+                if (afterPowerFailure)
+                {
+                    Disk.RepeatPowerFailure();
+                }
+                Restart(recover, votesAnyway);
+                return;
             }
-            Replica.BeginRecovery();
         }
-        if (votesAnyway)
+        catch (IOException e) when (IsDiskFull(e))
         {
-            Replica.VoteAnyway();
+            RestartLater(recover, votesAnyway);
+            return;
         }
-        Disk.IsClean = false;
-        Disk.Votes.SyncAll();
-        string? problem = Replica.RestoreLog();
-        _readsOldLog = false;
-        SimulationException.Require(problem is null, $"replica {Address}: {problem}");
         Revive();
-        if (Disk.SavedCheckpoint == Replica.StableCheckpoint)
-        {
-            Replica.RestartLog();
-        }
         Start();
     }
 
@@ -163,6 +151,15 @@ public sealed class ReplicaNode : SimNode, IDisposable
         Restart();
     }
 
+    /// <summary>While it is down: an empty disk, with the members that the machine was installed with.</summary>
+    public void LoseDisk() => Disk.Replace(_installed);
+
+    public void Dispose()
+    {
+        _process.ChangesLeft = -1;
+        _storage.Dispose();
+    }
+
     protected override long NextDeadlineMicros => Replica.NextDeadlineMicros;
 
     protected override void Step(byte[] message, SourceAddress source)
@@ -176,30 +173,34 @@ public sealed class ReplicaNode : SimNode, IDisposable
     {
         _port.HandlingBytes = 0;
         Guard(() => Replica.Tick(now));
-        if (_tellsVersion)
-        {
-            // Hosts do every second, but nothing takes so long here, and there may be chores.
-            Guard(() => Replica.TellSpace(Disk.IsFull ? 0 : SpaceBytes ?? _config.ServiceStateBytes));
-        }
         CheckInvariants();
     }
 
     /// <summary>Whoever was owned by an attacker is whole again when it has recovered.</summary>
     private void CheckInvariants()
     {
-        string? broken = IsRecovering ? null : Replica.FirstBrokenInvariant();
+        string? broken = IsRecovering || Crashed ? null : Replica.FirstBrokenInvariant();
         SimulationException.Require(broken is null, $"replica {Address}: {broken}");
     }
 
     /// <summary>
-    /// A state that an attacker left may be such that its service cannot go on. Then the monitor puts it aside and
-    /// starts the replica with nothing.
+    /// A process may end because its disk is full. And a state that an attacker left may be such that its service
+    /// cannot go on: then the monitor puts it aside and starts the replica with nothing.
     /// </summary>
     private void Guard(Action action)
     {
+        if (Crashed)
+        {
+            return;
+        }
         try
         {
             action();
+        }
+        catch (IOException e) when (IsDiskFull(e))
+        {
+            Crash();
+            RestartLater(IsRecovering, votesAnyway: false);
         }
         catch (Exception e) when (IsRecovering && e is not SimulationException)
         {
@@ -209,27 +210,91 @@ public sealed class ReplicaNode : SimNode, IDisposable
         }
     }
 
-    public void Dispose() => State.Dispose();
+    private bool IsDiskFull(IOException e) => Disk.IsFull && e is not DamagedStateException;
 
-    private void Begin()
+    private void RestartLater(bool recover, bool votesAnyway)
     {
-        _port = new NodePort(_network, this, _config.N);
-        State = Disk.Load(Replica.StateBytes(_config), ReplyTable.SizeFor(_config));
-        ClusterConfig members = Disk.Members.Count > 0 ? _config.After(Disk.Members) : _config;
-        LoadKeys(members);
-        Replica = new Replica(new ReplicaId(Address), members, State, _service(), _port, _random.Fork(), _keys,
-            Disk.Counters, Disk.Votes, _observer, Speaks)
+        SimProcess ended = _process;
+        _events.After(SecondMicros, () =>
         {
-            MembersChanged = Disk.KeepMember,
+            if (Crashed && _process == ended)
+            {
+                Restart(recover, votesAnyway);
+            }
+        });
+    }
+
+    /// <summary>The steps of a host's start, in its order.</summary>
+    private void Restore(bool recover, bool votesAnyway)
+    {
+        try
+        {
+            Open(recover);
+        }
+        catch (Exception e) when (recover && e is BfsAssertException or UnknownVersionException)
+        {
+            Disk.LoseAll();
+            _process = Disk.StartProcess(() => !Crashed);
+            Open(recover);
+        }
+        (_observer as IRestartObserver)?.OnRestarted(Replica.Id, State.LastCheckpoint);
+        if (recover)
+        {
+            Replica.BeginRecovery();
+        }
+        if (votesAnyway)
+        {
+            Replica.VoteAnyway();
+        }
+        _readsOldLog = _storage.MayHaveLostVotes;
+        string? problem = _storage.RestoreLog(Replica);
+        _readsOldLog = false;
+        SimulationException.Require(problem is null, $"replica {Address}: {problem}");
+    }
+
+    /// <summary>If it fails, checkers still find the memory of the last process.</summary>
+    private void Open(bool recover)
+    {
+        SimProcess process = _process;
+        ReplicaStorage storage = Disk.OpenStorage(process, recover,
+            action => process.Later(_random.Below(_random.PerMille(100) ? LongestPostMicros : 1), () => Run(action)));
+        Replica replica;
+        try
+        {
+            SimulationException.Require(!(storage.WasDamaged && MustBeIntact), $"replica {Address}: {storage.StatusText}");
+            replica = NewReplica(storage);
+        }
+        catch
+        {
+            storage.Dispose();
+            throw;
+        }
+        _earlierViewChanges += Replica?.Counters.ViewChanges ?? 0;
+        _storage?.Dispose();
+        (_storage, Replica, storage.Engine) = (storage, replica, replica);
+    }
+
+    private Replica NewReplica(ReplicaStorage storage)
+    {
+        ClusterConfig members = Disk.Members is { Count: > 0 } changes ? _config.After(changes) : _config;
+        LoadKeys(members);
+        _port = new NodePort(_network, this, _config.N);
+        return new Replica(new ReplicaId(Address), members, storage.Pages, _service(), _port, _random.Fork(), _keys,
+            Disk.OpenCounters(_process), storage.Votes!, _observer, Speaks)
+        {
             CheckpointBecameStable = OnStable,
+            HoldsCheckpointsBack = storage.MustWaitForSave,
+            StateDistrusted = storage.OnDistrusted,
+            MembersChanged = Disk.KeepMember,
+            DamagedPageFound = page =>
+                SimulationException.Require(!MustBeIntact, $"replica {Address}: page {page} is not what was saved"),
         };
-        Disk.Votes.SyncWanted = _slowestDiskMicros == 0 ? null : Sync;
     }
 
     /// <summary>A process knows the keys that its files name. Its own stays, with its counter.</summary>
     private void LoadKeys(ClusterConfig members)
     {
-        byte[] founding = new byte[BfsCore.Crypto.PublicKeys.PointBytes];
+        byte[] founding = new byte[PublicKeys.PointBytes];
         foreach (int principal in _config.Replicas.Select(r => r.Id.Value)
             .Concat(_config.Clients.Select(c => c.Id.Value)).Where(p => p != Address))
         {
@@ -238,103 +303,50 @@ public sealed class ReplicaNode : SimNode, IDisposable
         }
     }
 
-    /// <summary>
-    /// What is on its way to the disk when the process ends arrives there or not; nobody hears of it.
-    /// </summary>
-    private void Sync(Action end)
+    /// <summary>What the host's event loop does beside messages.</summary>
+    private void Run(Action action)
     {
-        Replica waiting = Replica;
-        _events.After(_random.Below(_slowestDiskMicros), () =>
+        Guard(action);
+        WakeUpSoon();
+    }
+
+    private void OnTimer()
+    {
+        _process.Later(_timerMicros, OnTimer);
+        Run(() =>
         {
-            if (!Crashed && waiting == Replica)
-            {
-                end();
-                WakeUpSoon();
-            }
+            _storage.OnSecond(Replica);
+            TellVersion();
         });
     }
 
-    /// <summary>
-    /// Every other save takes until the next checkpoint is stable, or for ever if the process ends before that.
-    /// </summary>
     private void OnStable(SeqNum stable)
     {
-        if (Disk.IsSaving && !Replica.ImageNeeded)
+        if (_options.DisksFill && _random.PerMille(300))
         {
-            EndSave();
+            ChangeSpace();
         }
-        bool wanted = _random.PerMille(_savesPerMille);
-        if (_diskFills && _random.PerMille(300))
-        {
-            Replica.TellSpace(_random.Below((int)_config.ServiceStateBytes));
-        }
-        if (_tellsVersion)
+        TellVersion();
+        _storage.OnStable(stable);
+    }
+
+    private void TellVersion()
+    {
+        if (_options.TellVersions)
         {
             Replica.TellVersion();
         }
-        if (Replica.ImageNeeded)
-        {
-            SaveFetched();
-        }
-        else if ((Disk.IsFull || (_diskFills && Address == 0)) && Replica.HasLeastSpace)
-        {
-            // No more than one at a time, of four, may have nothing to start from.
-            Replica.GoOnWithoutImage();
-        }
-        else if (wanted && !Disk.IsFull)
-        {
-            long number = stable.Value / _config.CheckpointPeriod;
-            BeginSave(stable, beginsLog: !_logsOutliveImages || number % 3 == 0);
-            if (number % 2 == 0)
-            {
-                EndSave();
-            }
-        }
     }
 
-    /// <param name="beginsLog">Otherwise the log goes on, and begins before the image.</param>
-    private void BeginSave(SeqNum stable, bool beginsLog = true)
+    /// <summary>Only one disk fills up: no more than one replica of four may have nothing to start from.</summary>
+    private void ChangeSpace()
     {
-        Disk.BeginSave(State, stable);
-        _beginsLog = beginsLog;
-        if (beginsLog)
+        SpaceBytes = _random.Below(_config.ServiceStateBytes);
+        if (Address == 0 && !Disk.IsFull)
         {
-            Replica.BeginLog();
+            Disk.IsFull = true;
+            _events.After(_random.Below(LongestFullMicros), () => Disk.IsFull = false);
         }
-    }
-
-    private void EndSave()
-    {
-        Disk.EndSave(State);
-        if (_beginsLog)
-        {
-            Replica.EndLog(saved: true);
-        }
-    }
-
-    /// <summary>
-    /// A state that was fetched is saved while the replica goes on: before that its process may end, or it may fetch
-    /// another one.
-    /// </summary>
-    private void SaveFetched()
-    {
-        if (!Disk.IsSaving && State.IsTrusted)
-        {
-            BeginSave(Replica.StableCheckpoint);
-        }
-        Replica saving = Replica;
-        _events.After(_random.Below(LongestSaveMicros), () =>
-        {
-            if (!Crashed && saving == Replica && Disk.IsSaving)
-            {
-                EndSave();
-                if (Replica.ImageNeeded)
-                {
-                    SaveFetched();
-                }
-                WakeUpSoon();
-            }
-        });
     }
 }
 

@@ -1,4 +1,4 @@
-namespace BfsSim.Nodes;
+namespace BfsSim.Storage;
 
 /// <summary>What a disk loses when the power fails.</summary>
 public enum PowerLoss
@@ -11,7 +11,4 @@ public enum PowerLoss
 
     /// <summary>Everything that was not synced.</summary>
     All,
-
-    /// <summary>The disk goes back to an earlier moment, although it has confirmed later syncs.</summary>
-    Lying,
 }

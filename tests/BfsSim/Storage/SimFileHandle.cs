@@ -1,0 +1,137 @@
+using BfsCore.Hosting.Storage;
+using BfsCore.State;
+
+namespace BfsSim.Storage;
+
+/// <summary>A simulated file that a process has open. Its mappings are copies, made of the pages that are in use.</summary>
+internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : ISparseFile
+{
+    private const int PageBytes = SimFile.PageBytes;
+
+    public long Length => file.Length;
+
+    public void Resize(long bytes) => Changing().Resize(bytes);
+
+    public void Reserve(long bytes) => Changing().Reserve(bytes);
+
+    public void Write(long offset, ReadOnlySpan<byte> bytes) => Changing().Write(offset, bytes);
+
+    public void Punch(long offset, long length) => Changing().Punch(offset, length);
+
+    public void Sync() => process.Sync(file);
+
+    public int ReadSome(long offset, Span<byte> bytes) => file.Read(offset, bytes);
+
+    public void Read(long offset, Span<byte> bytes)
+    {
+        if (file.Read(offset, bytes) < bytes.Length)
+        {
+            throw new IOException($"cannot read {bytes.Length} bytes at {offset}");
+        }
+    }
+
+    public bool TryNextData(long from, out long start, out long end) => file.TryNextData(from, out start, out end);
+
+    public IImageMemory MapImage() => new Image(this, file);
+
+    public StoredDigests MapDigests() => new Digests(this, Load(file));
+
+    public void Dispose()
+    {
+    }
+
+    private SimFile Changing()
+    {
+        process.BeforeChange();
+        return file;
+    }
+
+    private static SparseMemory Load(SimFile file)
+    {
+        var memory = new SparseMemory(file.Length + PageBytes);
+        foreach (long page in file.UsedPages)
+        {
+            file.PageAt(page).CopyTo(PageOf(memory, page));
+        }
+        return memory;
+    }
+
+    private static Span<byte> PageOf(SparseMemory memory, long page) => new(memory.Start + (page * PageBytes), PageBytes);
+
+    private sealed class Image(SimFileHandle handle, SimFile file) : IImageMemory
+    {
+        private readonly SparseMemory _memory = Load(file);
+        private readonly HashSet<long> _replaced = [];
+
+        public byte* Memory => _memory.Start;
+
+        public bool ShowsFile(long page) => !_replaced.Contains(page);
+
+        public bool TryRead(long firstPage, Span<byte> content)
+        {
+            try
+            {
+                handle.Read(firstPage * PageBytes, content);
+                return true;
+            }
+            catch (IOException)
+            {
+                return false;
+            }
+        }
+
+        public void ReplaceUnreadable(long page)
+        {
+            PageOf(_memory, page).Clear();
+            _replaced.Add(page);
+        }
+
+        /// <summary>As with a real mapping, the process goes on with what the file has, be that right or not.</summary>
+        public IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
+        {
+            for (long page = saved.Next(0); page >= 0; page = saved.Next(page + 1))
+            {
+                if (!modified.Contains(page))
+                {
+                    file.PageAt(page).CopyTo(PageOf(_memory, page));
+                    _replaced.Remove(page);
+                }
+                // As if pages were large, so that the replica runs between the steps of a small save too.
+                yield return PageCost;
+            }
+        }
+
+        private const int PageCost = 64;
+
+        public void BeforeModifying(long page, PageSet modified, PageSet saving)
+        {
+        }
+
+        public void ExpectRandomAccess()
+        {
+        }
+
+        public void ExpectHoleFrom(long page)
+        {
+        }
+
+        public void Dispose() => _memory.Dispose();
+    }
+
+    private sealed class Digests : StoredDigests
+    {
+        private readonly SparseMemory _memory;
+
+        public Digests(ISparseFile file, SparseMemory memory)
+            : base(file)
+        {
+            _memory = memory;
+            Memory = memory.Start;
+        }
+
+        /// <summary>A real mapping keeps its copies too until they are many.</summary>
+        public override IEnumerable<int> ShowFile(PageSet saved, PageSet modified) => [];
+
+        public override void Dispose() => _memory.Dispose();
+    }
+}
