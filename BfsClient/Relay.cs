@@ -72,18 +72,21 @@ public sealed class Relay : IDisposable
         long Now() => _loop.Now.MonotonicMicros;
         _drive = new KnownDrive(recalling, lease, options.Mount.Strict ? 0 : fileOptions.AttributeMicros, Now);
         _files = new RemoteFileSystem(_drive, fileOptions, Now, _loop.AddTimer);
+        LossLog losses = new(line => Warn?.Invoke(line));
         if (invoker is ClusterInvoker cluster)
         {
+            _files.TrackUnsynced();
+            cluster.OperationsLost = () => losses.NoteRollback(_files.NoteRollback());
             _files.RoundTripMicros = () => cluster.RoundTripMicros;
         }
-        _files.LocksLost = file => Warn?.Invoke($"locks on the file with inode number {file.Inode} were lost: the "
-            + "replicas had not heard from this machine for half a minute, and another one took them");
+        _files.LocksLost = file => Warn?.Invoke($"locks on the file with inode number {file.Inode} were lost, and "
+            + "its holders get EIO: another machine took them after a power failure of the replicas, or when these had "
+            + "not heard from this one for half a minute");
         if (lease is not null && !options.Mount.Synchronous)
         {
             _drive.ChangeAhead(asker, Now, _loop.AddTimer);
             _files.IsAlone = () => _drive.HasDelegation;
             _drive.BeforeSharing = _files.ShareLocksAsync;
-            LossLog losses = new(line => Warn?.Invoke(line));
             _drive.Lost = lost =>
             {
                 _files.LoseChange(lost?.File);
@@ -192,7 +195,7 @@ public sealed class Relay : IDisposable
     {
         bool late = false;
         _loop.AddTimer(s_diskPatience, () => late = true);
-        ValueTask<Errno> syncing = _files.SyncAllAsync();
+        ValueTask<Errno> syncing = _files.WriteBackAsync();
         while (!syncing.IsCompleted && !late)
         {
             _loop.RunOnce();

@@ -130,6 +130,12 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
         (_sent, _givenNanos) = (0, givenNanos);
     }
 
+    /// <summary>
+    /// The state in which the delegation was given may be undone, so its time says nothing about what others changed
+    /// since: late changes are refused for every file that another mount changed last.
+    /// </summary>
+    public void NoteRollback() => _givenNanos = 0;
+
     /// <summary>A result tells how many blocks are free.</summary>
     public void NoteAvailable(ulong blocks) => (BlocksAvailable, KnowsBlocksAvailable) = (blocks, true);
 

@@ -19,6 +19,9 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     // Of the lease, when somebody was told of changes last: it also ends while nothing comes in.
     private long _toldStamp;
 
+    // The client is in the midst of a reply: operations queue until it is done.
+    private bool _isReportingLoss;
+
     /// <param name="transport">Of a client; used, not owned.</param>
     /// <param name="timeoutMicros">After this an operation ends with EIO; 0: it waits for ever.</param>
     public ClusterInvoker(EventLoop loop, ClusterConfig config, ClientId id, UdpTransport transport,
@@ -28,6 +31,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     {
         (_loop, _config, _transport) = (loop, config, transport);
         _client = new BftClient(id, config, transport, new SystemEntropy(), exchange, this);
+        _client.OperationsLost = ReportLoss;
         _client.Start(loop.Now);
         loop.AddReader(transport.Descriptor, () => transport.Receive(this));
         loop.AddClient(this);
@@ -40,6 +44,9 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         get => _client.MembersChanged;
         set => _client.MembersChanged = value;
     }
+
+    /// <inheritdoc cref="BftClient.OperationsLost"/>
+    internal Action? OperationsLost { get; set; }
 
     /// <summary>The view that the replicas are in, as far as replies tell.</summary>
     public View View => _client.View;
@@ -109,5 +116,12 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     }
 
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
-        _client.TryInvoke(operation, kind, tag);
+        !_isReportingLoss && _client.TryInvoke(operation, kind, tag);
+
+    private void ReportLoss()
+    {
+        _isReportingLoss = true;
+        OperationsLost?.Invoke();
+        _isReportingLoss = false;
+    }
 }

@@ -61,6 +61,7 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     private bool _isReturning;
     private bool _isClosed;
     private int _changes;
+    private int _rollbacks;
     private long _notBeforeMicros = long.MinValue;
     private long _pauseMicros = UnleasedMicros;
 
@@ -74,6 +75,9 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
 
     /// <summary>Told each time that it is given whether there are limits to keep to.</summary>
     public Action<bool> Given { get; set; } = _ => { };
+
+    /// <summary>By how much the times of changes are ahead of their dates.</summary>
+    public long ShiftNanos { get; private set; }
 
     /// <summary>What the replicas do not know of yet.</summary>
     public ChangeQueue Changes { get; } = new(inner, caller, settled, late, after);
@@ -134,11 +138,32 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     {
         if (_isGiven)
         {
-            (_isGiven, _isReturning) = (false, true);
-            if (!_isAsking)
-            {
-                _work.Start(ReturnAsync());
-            }
+            BeginReturn();
+        }
+    }
+
+    /// <summary>
+    /// A power failure has undone operations: the delegation and the reservation of inodes may be among them, and so
+    /// may its return.
+    /// </summary>
+    public void NoteRollback()
+    {
+        _inodes.Clear();
+        _rollbacks++;
+        Changes.NoteRollback();
+        _notBeforeMicros = nowMicros() + RefusedMicros;
+        if (!_isReturning)
+        {
+            BeginReturn();
+        }
+    }
+
+    private void BeginReturn()
+    {
+        (_isGiven, _isReturning) = (false, true);
+        if (!_isAsking)
+        {
+            _work.Start(ReturnAsync());
         }
     }
 
@@ -161,10 +186,12 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     {
         // Those of an earlier delegation are still reserved.
         int inodes = Math.Min(FileLimits.MaxReserved, WantedInodes - _inodes.Count);
-        const byte knowsQuotas = 1;
-        byte[] operation = [.. caller.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas];
+        const byte knowsQuotas = 1, knowsShift = 1;
+        byte[] operation = [.. caller.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas, knowsShift];
         byte[] body = new byte[Limits.MaxResultBytes];
-        long stamp = lease.TakeStamp();
+        (long stamp, int rollbacks) = (lease.TakeStamp(), _rollbacks);
+        // Times predicted under an earlier delegation may be from a clock that has been set back since.
+        _lastNanos = _isGiven ? _lastNanos : 0;
         InvokeResult result = await inner.InvokeAsync(operation, readOnly: false, body);
         _isAsking = false;
         if (result.Status != Errno.Ok)
@@ -184,6 +211,11 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
         if (result.Status == Errno.Ok)
         {
             bool hasQuotas = Learn(new WireReader(body.AsSpan(0, result.BodyBytes)));
+            if (rollbacks != _rollbacks)
+            {
+                // The reply may be from before the power failure.
+                _inodes.Clear();
+            }
             if (!_isGiven && !_isReturning)
             {
                 (_isGiven, _stamp) = (true, result.MayBeKept ? stamp : -1);
@@ -209,7 +241,8 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
         (_agreedNanos, _agreedMicros) = (body.I64(), nowMicros());
         Saw(_agreedNanos);
         ulong available = body.U64();
-        Changes.NoteAvailable(available & ~FileLimits.HasQuotas);
+        Changes.NoteAvailable(available & ~(FileLimits.HasQuotas | FileLimits.HasShift));
+        ShiftNanos = (available & FileLimits.HasShift) != 0 ? body.I64() : 0;
         while (body.Remaining > 0)
         {
             _inodes.Enqueue(body.Handle());

@@ -22,7 +22,8 @@ internal static class Foresight
     private const int SectorsPerBlock = FileRules.BlockBytes / 512;
 
     /// <returns>Whether it is known what writing does.</returns>
-    public static bool TryWrite(ref FileAttributes file, ref KnownHoles? known, ulong offset, int bytes, long timeNanos)
+    public static bool TryWrite(ref FileAttributes file, ref KnownHoles? known, ulong offset, int bytes,
+        ChangeTime time)
     {
         BigInteger holes = known?.CtimeNanos == file.CtimeNanos ? known.Blocks : 0;
         ulong end = offset + (ulong)bytes;
@@ -36,8 +37,8 @@ internal static class Foresight
         bool stays = file.Blocks512 == 0 && end <= FileRules.InlineBytes;
         file.SizeBytes = Math.Max(file.SizeBytes, end);
         file.Blocks512 = stays ? 0 : SectorsOf(file.SizeBytes, holes);
-        file.MtimeNanos = file.CtimeNanos = timeNanos;
-        known = holes.IsZero ? null : new KnownHoles(timeNanos, holes);
+        time.SetCtimeAndMtime(ref file);
+        known = holes.IsZero ? null : new KnownHoles(time.Nanos, holes);
         return true;
     }
 

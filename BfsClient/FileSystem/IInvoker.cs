@@ -21,6 +21,9 @@ public class CallToken
     /// <summary>The result comes when no power failure can take the change any more, nor anything before it.</summary>
     public static readonly CallToken Durable = new();
 
+    /// <summary>Durable, and sent only for that: it recalls no delegation, as any result will do.</summary>
+    internal static readonly CallToken Barrier = new();
+
     /// <summary>Whether the caller gave up: operations that were not sent yet end with EINTR.</summary>
     public bool Interrupted { get; set; }
 

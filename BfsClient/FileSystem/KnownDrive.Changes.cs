@@ -162,6 +162,9 @@ internal sealed partial class KnownDrive
         second?.EndChange(_changes, change.Result.Of(second.Handle), isPromised);
         if (status == Errno.Ok)
         {
+            NoteUnsynced(change.File);
+            NoteUnsynced(change.SecondDirectory);
+            NoteUnsynced(change.Result.Made.Handle);
             _users.Add(change.By.Uid);
             _rootIsItself |= change.By.Uid == 0 && NobodyMayNot(change);
             FileAttributes made = change.Result.Made;
@@ -172,6 +175,14 @@ internal sealed partial class KnownDrive
         else
         {
             _contents.Drop(first);
+        }
+    }
+
+    private void NoteUnsynced(FileHandle file)
+    {
+        if (file != default)
+        {
+            Unsynced?.Add(UnsyncedKind.Change, file);
         }
     }
 
@@ -197,11 +208,11 @@ internal sealed partial class KnownDrive
     private void Follow(Change change, in UnderWay underWay, bool isPromised, KnownNames? first, KnownNames? second)
     {
         ChangeResult result = change.Result;
-        long ctimeNanos = isPromised ? result.First.CtimeNanos : 0;
+        ChangeTime time = isPromised ? ChangeTime.Of(result.First) : default;
         if (result.Lost != default)
         {
             _ = result.IsOrphaned && _orphans.Add(result.Lost);
-            FollowName(result.Lost, links: -1, ctimeNanos);
+            FollowName(result.Lost, links: -1, time);
         }
         switch (change)
         {
@@ -213,7 +224,7 @@ internal sealed partial class KnownDrive
                 first?.Set(removed.Name, default);
                 break;
             case Renaming renamed:
-                FollowRename(renamed, underWay, first, second, ctimeNanos);
+                FollowRename(renamed, underWay, first, second, time);
                 break;
             case Linking linked:
                 _orphans.Remove(linked.File);
@@ -298,18 +309,20 @@ internal sealed partial class KnownDrive
     }
 
     /// <summary>A file lost a name, or has another one: its change time is that of the directory.</summary>
-    /// <param name="ctimeNanos">0 if that is not known.</param>
-    private void FollowName(FileHandle handle, int links, long ctimeNanos)
+    /// <param name="time">Zero if that is not known.</param>
+    private void FollowName(FileHandle handle, int links, ChangeTime time)
     {
+        NoteUnsynced(handle);
         KnownFile file = FileOf(handle);
-        if (ctimeNanos == 0 || !file.TryAmend(_changes, links, ctimeNanos))
+        if (time == default || !file.TryAmend(_changes, links, time))
         {
             file.Forget(_changes);
             _contents.Drop(file);
         }
     }
 
-    private void FollowRename(Renaming change, in UnderWay underWay, KnownNames? from, KnownNames? to, long ctimeNanos)
+    private void FollowRename(Renaming change, in UnderWay underWay, KnownNames? from, KnownNames? to,
+        ChangeTime time)
     {
         FileHandle moved = default, replaced = default;
         if ((change.Flags & RenameFlags.Whiteout) != 0 || from is null || to is null
@@ -324,10 +337,10 @@ internal sealed partial class KnownDrive
             // Two names of one file both stay.
             from.Set(change.Name, (change.Flags & RenameFlags.Exchange) != 0 ? replaced : default);
             to.Set(change.NewName, moved);
-            FollowName(moved, links: 0, ctimeNanos);
+            FollowName(moved, links: 0, time);
             if (replaced != default && (change.Flags & RenameFlags.Exchange) != 0)
             {
-                FollowName(replaced, links: 0, ctimeNanos);
+                FollowName(replaced, links: 0, time);
             }
         }
     }

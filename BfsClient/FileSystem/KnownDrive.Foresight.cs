@@ -129,7 +129,7 @@ internal sealed partial class KnownDrive
             return false;
         }
         FileHandle made = default;
-        long time = _delegation.NextTime();
+        ChangeTime time = new(_delegation.NextTime(), _delegation.ShiftNanos);
         ChangeResult? result = change switch
         {
             NewFile file => Make(file, time, out made),
@@ -142,7 +142,7 @@ internal sealed partial class KnownDrive
             _ => null,
         };
         change.Result = result ?? default;
-        foreseen = new ForeseenChange(time, made);
+        foreseen = new ForeseenChange(time.Nanos, made);
         return result is not null;
     }
 
@@ -173,13 +173,13 @@ internal sealed partial class KnownDrive
     private static bool IsFree(KnownNames names, ReadOnlySpan<byte> name) =>
         names.TryFind(name, out FileHandle handle) && handle == default;
 
-    private static void ChangeDirectory(ref FileAttributes directory, int names, long time)
+    private static void ChangeDirectory(ref FileAttributes directory, int names, ChangeTime time)
     {
         directory.SetNames((uint)(directory.Names + names));
-        directory.MtimeNanos = directory.CtimeNanos = time;
+        time.SetCtimeAndMtime(ref directory);
     }
 
-    private ChangeResult? Make(NewFile change, long time, out FileHandle made)
+    private ChangeResult? Make(NewFile change, ChangeTime time, out FileHandle made)
     {
         made = default;
         if ((change.Op == FileOp.Mknod && (change.Mode & ModeBits.TypeMask) != ModeBits.Regular)
@@ -199,16 +199,15 @@ internal sealed partial class KnownDrive
         {
             Handle = made,
             SizeBytes = (ulong)change.Target.Length,
-            AtimeNanos = time,
-            MtimeNanos = time,
-            CtimeNanos = time,
-            BtimeNanos = time,
+            AtimeNanos = time.DateNanos,
+            BtimeNanos = time.DateNanos,
             Mode = mode,
             Tree = directory.Tree,
             Nlink = 1,
             Uid = change.By.Uid,
             Gid = group,
         };
+        time.SetCtimeAndMtime(ref file);
         ChangeDirectory(ref directory, 1, time);
         if (IsDirectory(file))
         {
@@ -219,7 +218,7 @@ internal sealed partial class KnownDrive
         return new ChangeResult(file, default, IsOrphaned: false, directory, default);
     }
 
-    private ChangeResult? Remove(NameRemoval change, long time)
+    private ChangeResult? Remove(NameRemoval change, ChangeTime time)
     {
         if (!TryGetDirectory(change.File, change.By, out FileAttributes directory, out KnownNames names))
         {
@@ -259,7 +258,7 @@ internal sealed partial class KnownDrive
     /// <summary>
     /// A file gets another name, maybe that of another file. Directories have parents, and are left to the replicas.
     /// </summary>
-    private ChangeResult? Rename(Renaming change, long time)
+    private ChangeResult? Rename(Renaming change, ChangeTime time)
     {
         if (change.Flags != RenameFlags.None
             || !TryGetDirectory(change.File, change.By, out FileAttributes from, out KnownNames fromNames)
@@ -288,7 +287,7 @@ internal sealed partial class KnownDrive
             isSame ? from : to);
     }
 
-    private ChangeResult? Link(Linking change, long time)
+    private ChangeResult? Link(Linking change, ChangeTime time)
     {
         if (!TryGetUnprotected(change.File, out FileAttributes file) || IsDirectory(file)
             || file.Nlink is 0 or >= FileRules.MaxLinks
@@ -299,7 +298,7 @@ internal sealed partial class KnownDrive
             return null;
         }
         file.Nlink++;
-        file.CtimeNanos = time;
+        time.SetCtime(ref file);
         ChangeDirectory(ref directory, 1, time);
         return new ChangeResult(default, default, IsOrphaned: false, file, directory);
     }
@@ -312,7 +311,7 @@ internal sealed partial class KnownDrive
         FileRules.ModeOnceGiven(file.Mode) == FileRules.ModeOnceGiven(file.Mode, by.Uid, by.IsIn(file.Gid))
             && (file.Flags & AttributeFlags.HasCapabilities) == 0;
 
-    private ChangeResult? Write(DataWriting change, long time)
+    private ChangeResult? Write(DataWriting change, ChangeTime time)
     {
         if (!TryGetUnprotected(change.File, out FileAttributes file) || !IsRegular(file)
             || !AreRightsSure(file, change.By)
@@ -326,10 +325,11 @@ internal sealed partial class KnownDrive
         foreach (WritePiece piece in change.Bundle.Pieces)
         {
             ulong offset = piece.Appends ? file.SizeBytes : piece.Offset;
-            if (!Foresight.TryWrite(ref file, ref holes, offset, piece.DataBytes, time++))
+            if (!Foresight.TryWrite(ref file, ref holes, offset, piece.DataBytes, time))
             {
                 return null;
             }
+            time = time with { Nanos = time.Nanos + 1 };
         }
         long blocks = Foresight.BlocksBetween(sectorsBefore, file.Blocks512);
         // The room that is kept for answered changes goes by their bytes; scattered ones would take far more.
@@ -347,7 +347,7 @@ internal sealed partial class KnownDrive
         return new ChangeResult(default, default, IsOrphaned: false, file, default);
     }
 
-    private ChangeResult? SetAttributes(AttributeSetting change, long time)
+    private ChangeResult? SetAttributes(AttributeSetting change, ChangeTime time)
     {
         AttributeChange what = change.What;
         SetAttrMask mask = what.Mask;
@@ -378,12 +378,12 @@ internal sealed partial class KnownDrive
         file.Mode = (mask & (SetAttrMask.Uid | SetAttrMask.Gid)) != 0 ? FileRules.ModeOnceGiven(file.Mode) : file.Mode;
         file.Mode = (mask & SetAttrMask.Mode) != 0
             ? FileRules.ModeOnceSet(file.Mode, what.Mode, by.Uid, by.IsIn(file.Gid)) : file.Mode;
-        file.AtimeNanos = (mask & SetAttrMask.AtimeNow) != 0 ? time : (mask & SetAttrMask.Atime) != 0
+        file.AtimeNanos = (mask & SetAttrMask.AtimeNow) != 0 ? time.DateNanos : (mask & SetAttrMask.Atime) != 0
             ? what.AtimeNanos : file.AtimeNanos;
-        file.MtimeNanos = (mask & (SetAttrMask.Size | SetAttrMask.MtimeNow)) != 0 ? time : file.MtimeNanos;
+        file.MtimeNanos = (mask & (SetAttrMask.Size | SetAttrMask.MtimeNow)) != 0 ? time.DateNanos : file.MtimeNanos;
         file.MtimeNanos = (mask & (SetAttrMask.Mtime | SetAttrMask.MtimeNow)) == SetAttrMask.Mtime
             ? what.MtimeNanos : file.MtimeNanos;
-        file.CtimeNanos = time;
+        time.SetCtime(ref file);
         return new ChangeResult(default, default, IsOrphaned: false, file, default);
     }
 }

@@ -38,17 +38,43 @@ internal sealed partial class KnownDrive
         return (result.Status, haveOthers);
     }
 
-    /// <summary>Waits until all that was changed so far is on the disks.</summary>
+    /// <summary>What a power failure of the replicas may undo; null where nothing would tell of one.</summary>
+    public UnsyncedLog? Unsynced { get; set; }
+
+    /// <summary>Waits until all that was changed so far is on the disks, or known to be lost.</summary>
     public async ValueTask<Errno> SyncAsync(Asker by, FileHandle file)
     {
-        if (!IsDrained && await _delegation!.Changes.SyncAsync())
+        long last = Unsynced?.Last ?? 0;
+        Errno status = !IsDrained && await _delegation!.Changes.SyncAsync()
+            ? Errno.Ok : await SendFsyncAsync(by, file, CallToken.Durable);
+        if (status == Errno.Ok)
         {
-            return Errno.Ok;
+            Unsynced?.MarkSynced(last);
         }
+        return status;
+    }
+
+    /// <summary>The same without holding up later changes, or another mount that has the delegation.</summary>
+    public async ValueTask SyncInBackgroundAsync(Asker by)
+    {
+        long last = Unsynced!.Last;
+        if (!IsDrained)
+        {
+            await _delegation!.Changes.DrainAsync();
+        }
+        // EIO is the timeout of a soft mount; any other status is a durable reply.
+        if (await SendFsyncAsync(by, FileHandle.Root, CallToken.Barrier) != Errno.EIO)
+        {
+            Unsynced.MarkSynced(last);
+        }
+    }
+
+    private async ValueTask<Errno> SendFsyncAsync(Asker by, FileHandle file, CallToken call)
+    {
         OpBuffer buffer = Rent();
         WireWriter writer = buffer.Begin(FileOp.Fsync, by, file);
-        InvokeResult result = await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: false,
-            buffer.Body, CallToken.Durable);
+        InvokeResult result =
+            await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: false, buffer.Body, call);
         Return(buffer);
         return result.Status;
     }

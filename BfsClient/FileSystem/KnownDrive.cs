@@ -151,4 +151,19 @@ internal sealed partial class KnownDrive
     /// Contents stay: each counts again when the replicas say that the file was changed last when it became that.
     /// </summary>
     public void ForgetAll() => _validity.Forgotten = ++_changes;
+
+    /// <summary>
+    /// A power failure has undone operations. Contents go too: one with a lost write in it would get the change time
+    /// of the next write.
+    /// </summary>
+    /// <returns>Where files were before, for the log.</returns>
+    public KnownPaths NoteRollback()
+    {
+        KnownPaths paths = _paths = new KnownPaths(_files.Values);
+        ForgetAll();
+        _contents.DropAll();
+        _orphans.Clear();
+        _delegation?.NoteRollback();
+        return paths;
+    }
 }

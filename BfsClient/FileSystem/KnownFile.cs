@@ -157,7 +157,7 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// <summary>A change of ours in a directory was one of this file too.</summary>
     /// <returns>Whether it is known how it is now: false if too little was, and of directories, which have parents, and
     /// of what lost its last name.</returns>
-    public bool TryAmend(long change, int links, long ctimeNanos)
+    public bool TryAmend(long change, int links, ChangeTime time)
     {
         if (!TryGetAttributes(out FileAttributes known) || (known.Mode & ModeBits.TypeMask) == ModeBits.Directory
             || known.Nlink + links == 0)
@@ -165,13 +165,13 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
             return false;
         }
         LastChange = change;
-        if (known.CtimeNanos >= ctimeNanos)
+        if (known.CtimeNanos >= time.Nanos)
         {
             // They were asked for after the change, whose result took longer.
             return true;
         }
         _attributes.Nlink = (uint)(known.Nlink + links);
-        _attributes.CtimeNanos = ctimeNanos;
+        time.SetCtime(ref _attributes);
         FollowWithContent();
         return true;
     }

@@ -30,6 +30,12 @@ internal sealed class LockedFile
     /// <summary>What it takes of the <see cref="LockRoom"/>.</summary>
     public int Room { get; set; }
 
+    /// <summary>The entry of the <see cref="UnsyncedLog"/> for the last change of the locks.</summary>
+    public long LastEntry { get; set; }
+
+    /// <summary>The file's change time as it was known at the first unsynced change of the locks.</summary>
+    public long CtimeNanos { get; set; }
+
     /// <summary>Nobody holds a lock, or is about to.</summary>
     public bool IsIdle => !_isTaken && !IsAhead && Locks.Held.Count == 0;
 

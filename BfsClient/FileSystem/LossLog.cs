@@ -8,6 +8,18 @@ internal sealed class LossLog(Action<string> log)
 
     private readonly HashSet<string> _paths = [];
 
+    /// <param name="paths">Of what was changed since the last sync.</param>
+    public void NoteRollback(IEnumerable<string> paths)
+    {
+        log("the replicas lost power before their disks had the last operations of this mount, and have undone them");
+        foreach ((int index, string path) in paths.Take(MostPaths + 1).Index())
+        {
+            log(index == MostPaths ? "more files may have lost changes, which are not listed here"
+                : $"{path}: changes since the last sync may be lost, and the next fsync gives EIO; check it or write "
+                    + "it again");
+        }
+    }
+
     public void Note(LostChange lost)
     {
         if (_paths.Count < MostPaths && _paths.Add(lost.Path))

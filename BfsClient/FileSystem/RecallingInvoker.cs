@@ -27,7 +27,7 @@ internal sealed class RecallingInvoker(IInvoker inner, Asker caller, Action<Time
         CallToken? call = null)
     {
         InvokeResult result = await inner.InvokeAsync(operation, readOnly, body, call);
-        while (result.Status == Errno.EDELEGATED)
+        while (result.Status == Errno.EDELEGATED && call != CallToken.Barrier)
         {
             Errno error = await WhenRecalledAsync(call);
             if (error != Errno.Ok)

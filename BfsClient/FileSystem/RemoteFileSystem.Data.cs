@@ -8,14 +8,6 @@ public sealed partial class RemoteFileSystem
 {
     private const int PieceBytes = FileLimits.MaxTransferBytes;
 
-    /// <summary>Files that nobody has open whose lost changes are remembered until somebody has.</summary>
-    private const int MostLost = 4096;
-
-    private readonly HashSet<ulong> _lost = new(HandleComparer.Instance);
-
-    // What the count of changes was after the last that was lost.
-    private long _lostAfter = -1;
-
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
     {
         // Who reads past the kernel's pages wants to know what is there now.
@@ -36,6 +28,10 @@ public sealed partial class RemoteFileSystem
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends = false)
     {
+        if (file.HasLostLocks)
+        {
+            return new(Errno.EIO);
+        }
         byte flags = keepSetId ? WriteQueue.KeepSetIdFlag : (byte)0;
         appends &= _options.Strict || file.Appends;
         if (appends)
@@ -78,7 +74,7 @@ public sealed partial class RemoteFileSystem
 
     private ValueTask<Errno> FlushDataAsync(OpenFile file) =>
         !file.IsWritable ? new(Errno.Ok)
-            : _options.SyncsOnClose ? FsyncAsync(file)
+            : _options.SyncsOnClose ? SyncThenTakeErrorAsync(file)
             : file.Node.Writes.IsEmpty ? new(TakeError(file))
             : DrainThenTakeErrorAsync(file);
 
@@ -143,40 +139,6 @@ public sealed partial class RemoteFileSystem
         }
         file.SeenErrors = queue.ErrorCount;
         return queue.LastError;
-    }
-
-    /// <summary>
-    /// A change that a program was told of was not made, which takes another mount that did not wait for this one. Who
-    /// has the file open is told by the next close, fsync or write; if nobody has, who opens it next to write. What is
-    /// known of files is asked for anew.
-    /// </summary>
-    /// <param name="lost">
-    /// The file, or the directory if it was to change names; nothing if it was made, but what was known of it is wrong.
-    /// </param>
-    public void LoseChange(FileHandle? lost)
-    {
-        if (lost is { } file)
-        {
-            if (_nodes.TryGetValue(file.Packed, out Node? open))
-            {
-                open.Writes.Fail(Errno.EIO);
-            }
-            else if (_lost.Count < MostLost)
-            {
-                _lost.Add(file.Packed);
-            }
-        }
-        if (_lostAfter == _drive.LastChange)
-        {
-            // Nothing has been learned since the last.
-            return;
-        }
-        _drive.ForgetAll();
-        _lostAfter = _drive.LastChange;
-        foreach (Node node in _nodes.Values)
-        {
-            AttributesOutdated?.Invoke(node.Handle);
-        }
     }
 
     private void OnWriteSettled(Node node, uint setIdBefore)

@@ -15,8 +15,8 @@ public sealed partial class RemoteFileSystem
     private long _sharings;
 
     /// <summary>
-    /// Told of a file whose locks were lost: the replicas did not hear from this mount for so long that another one got
-    /// them.
+    /// Told of a file whose locks were lost: another mount got them, as the replicas did not hear from this one for
+    /// long, or forgot them in a power failure.
     /// </summary>
     public Action<FileHandle>? LocksLost { get; set; }
 
@@ -29,7 +29,7 @@ public sealed partial class RemoteFileSystem
         {
             IsOurs = file.Node.MadeAlone is { } made && SharingsIfAlone() == made,
         };
-        locked.User = file;
+        (locked.User, file.SeenLockLosses) = (file, file.Node.LockLosses);
         if (wanted.Kind != LockKind.None)
         {
             await AwaitReleasesAsync(file);
@@ -165,7 +165,21 @@ public sealed partial class RemoteFileSystem
         // What was given up stays so: the replicas forget what is not confirmed.
         locked.Locks = status == Errno.Ok || wanted == LockKind.None ? next : locked.Locks;
         SettleRoom(locked);
+        if (status == Errno.Ok)
+        {
+            NoteUnsyncedLocks(node);
+        }
         return status;
+    }
+
+    private void NoteUnsyncedLocks(Node node)
+    {
+        if (_drive.Unsynced is { } unsynced)
+        {
+            LockedFile locked = node.Locked!;
+            locked.CtimeNanos = unsynced.Contains(locked.LastEntry) ? locked.CtimeNanos : node.Known.Last.CtimeNanos;
+            locked.LastEntry = unsynced.Add(UnsyncedKind.Locks, node.Handle);
+        }
     }
 
     private void SettleRoom(LockedFile locked) =>
@@ -248,13 +262,44 @@ public sealed partial class RemoteFileSystem
     {
         LockedFile locked = node.Locked!;
         await locked.TakeTurnAsync();
+        bool wasAhead = locked.IsAhead;
         if (await TellOfLocksAsync(node, locked.Locks) == Errno.EAGAIN)
         {
             locked.Locks = ProgramLocks.None;
+            node.LockLosses++;
+            FailOpenings(node);
             LocksLost?.Invoke(node.Handle);
+        }
+        else if (wasAhead)
+        {
+            NoteUnsyncedLocks(node);
         }
         SettleRoom(locked);
         locked.EndTurn();
         DropIfUnused(node, Housekeeping);
+    }
+
+    /// <summary>
+    /// After a rollback the replicas may lack locks that are held here, and have others that were released.
+    /// </summary>
+    private async ValueTask RestoreLocksAsync(FileHandle file)
+    {
+        // As an opening, so that it takes its turn with programs that lock the file meanwhile.
+        OpenFile open = Use(_options.Housekeeping, file, OpenMode.Read);
+        LockedFile locked = open.Node.Locked ??= new LockedFile();
+        locked.User ??= open;
+        (bool wasHeld, long ctimeNanos) = (locked.Locks.Held.Count > 0, locked.CtimeNanos);
+        await ConfirmLocksAsync(open.Node);
+        if (wasHeld && locked.Locks.Held.Count > 0)
+        {
+            Outcome<FileAttributes> now = await _drive.AskForAttributesAsync(locked.User.Opener, file, call: null);
+            if (now.Failed || now.Value.CtimeNanos != ctimeNanos)
+            {
+                // Another mount may have locked, changed and unlocked it in between.
+                FailOpenings(open.Node);
+            }
+            NoteUnsyncedLocks(open.Node);
+        }
+        Release(open);
     }
 }

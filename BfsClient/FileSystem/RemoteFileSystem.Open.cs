@@ -111,7 +111,7 @@ public sealed partial class RemoteFileSystem
         node.OpenCount++;
         OpenFile open = new(node, AskerOf(caller), mode);
         node.MappableCount += open.IsMappable ? 1 : 0;
-        if (_lost.Count > 0 && open.IsWritable && _lost.Remove(file.Packed))
+        if (open.IsWritable && _losses.TakeForClose(file))
         {
             node.Writes.Fail(Errno.EIO);
         }

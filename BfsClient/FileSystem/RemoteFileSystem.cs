@@ -85,6 +85,7 @@ public sealed partial class RemoteFileSystem : IFileOperations
             status = await _drive.TellAsync(buffer.Written(writer), call: null);
         }
         while (status == Errno.EAGAIN);
+        _drive.Unsynced?.Add(UnsyncedKind.Mounting, FileHandle.Root);
         if (status == Errno.Ok && _options.Housekeeping.Uid == 0)
         {
             await _drive.LearnOfRootAsync();
@@ -195,6 +196,10 @@ public sealed partial class RemoteFileSystem : IFileOperations
         if (status != Errno.Ok)
         {
             return status;
+        }
+        if (change is AttributeSetting { Reshapes: true, What.SizeBytes: 0 })
+        {
+            _losses.NoteEmptied(change.File);
         }
         FileAttributes newest = _drive.Newest(change.Result.First);
         return newest.Nlink == 0 && !_nodes.ContainsKey(newest.Handle.Packed) && call is not { TakesRemoved: true }

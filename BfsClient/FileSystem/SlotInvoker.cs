@@ -91,7 +91,9 @@ public abstract class SlotInvoker : IInvoker
         SendQueued();
     }
 
-    private static bool IsHurried(CallToken? call) => call != CallToken.Nobody && call != CallToken.Durable;
+    private static bool IsHurried(CallToken? call) => call != CallToken.Nobody && !IsDurable(call);
+
+    private static bool IsDurable(CallToken? call) => call == CallToken.Durable || call == CallToken.Barrier;
 
     private static InvokeResult Read(ReadOnlySpan<byte> result, Memory<byte> body)
     {
@@ -206,8 +208,7 @@ public abstract class SlotInvoker : IInvoker
             CallToken? call)
         {
             (Operation, Body, Call) = (operation, body, call);
-            Kind = readOnly ? RequestKind.ReadOnly
-                : call == CallToken.Durable ? RequestKind.Durable : RequestKind.Ordered;
+            Kind = readOnly ? RequestKind.ReadOnly : IsDurable(call) ? RequestKind.Durable : RequestKind.Ordered;
             SlotIndex = -1;
             Life++;
             Ended = false;

@@ -1,12 +1,13 @@
 using System.Runtime.Versioning;
 using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
 namespace BfsClient.Fuse;
 
 /// <summary>The drive as a FUSE file system of Linux.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayOptions options, Action<string> warn)
+internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, RelayOptions options, Action<string> warn)
     : IFrontEnd
 {
     /// <summary>Most requests taken from the kernel before other descriptors get their turn.</summary>
@@ -40,6 +41,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
         _session = new FuseSession(files, _rings, SessionOptions(), ProcessStatus.IsKilled,
             action => loop.AddTimer(TimeSpan.FromSeconds(1), action))
         { Started = OnStarted, TakesRings = OpenRings, IsSignalled = ProcessStatus.IsSignalled };
+        files.InvalidateCaches = InvalidateCachesAsync;
         _isServing = true;
         loop.AddReader(descriptor, OnReadable);
         loop.MayLinger = _session.ExpectsCall;
@@ -60,6 +62,12 @@ internal sealed class FuseFrontEnd(EventLoop loop, IFileOperations files, RelayO
             _device.Dispose();
             _device = null;
         }
+    }
+
+    private ValueTask InvalidateCachesAsync(FileHandle[] inodes)
+    {
+        _session!.NoteRollback();
+        return IsServing ? PageInvalidation.RunAsync(loop, _device!, inodes) : default;
     }
 
     private FuseSessionOptions SessionOptions() => new()

@@ -18,6 +18,9 @@ internal sealed partial class FuseSession
     private const uint OpenTruncate = 0x200;
     private const uint OpenAppend = 0x400;
 
+    /// <summary>O_DSYNC, which is part of O_SYNC.</summary>
+    private const uint OpenSync = 0x1000;
+
     /// <summary>
     /// O_DIRECT, 0x4000 on x86 and 0x10000 on ARM; each is O_DIRECTORY on the other, with which no file is opened.
     /// </summary>
@@ -142,13 +145,17 @@ internal sealed partial class FuseSession
         {
             InvalidateAttributes(file.Handle);
         }
-        // Who appends does not put pages where the kernel believes that the file ends: another mount may have appended
-        // too.
-        uint flags = _options.Strict || file.Appends ? FuseConstants.OpenDirectIo : 0;
+        uint flags = BypassesPages(file) ? FuseConstants.OpenDirectIo : 0;
         flags |= pagesHold && !_options.Strict ? FuseConstants.OpenKeepCache : 0;
         // Closing is to be told of whatever the file was opened for: a program's locks end with it.
         return new FuseOpenOut { FileHandle = _handles.Add(file), OpenFlags = flags };
     }
+
+    /// <summary>
+    /// An appending writer does not put pages where the kernel believes that the file ends: another mount may have
+    /// appended too.
+    /// </summary>
+    private bool BypassesPages(OpenFile file) => _options.Strict || file.Appends;
 
     /// <summary>
     /// Another mount has made the file longer. For sendfile, splice and copy_file_range it would end where the kernel
@@ -183,16 +190,8 @@ internal sealed partial class FuseSession
     /// </summary>
     private void InvalidateAttributes(FileHandle file)
     {
-        Notification message = new()
-        {
-            Header = new FuseOutHeader
-            {
-                Length = (uint)Unsafe.SizeOf<Notification>(),
-                Error = FuseConstants.NotifyInvalidateInode,
-            },
-            Body = new FuseNotifyInvalidateInodeOut { NodeId = file.Packed, Offset = -1 },
-        };
-        _replies.Send(MemoryMarshal.AsBytes(new ReadOnlySpan<Notification>(in message)));
+        FuseInvalidation message = new(file.Packed, offset: -1);
+        _replies.Send(MemoryMarshal.AsBytes(new ReadOnlySpan<FuseInvalidation>(in message)));
     }
 
     private ValueTask Read(FuseRequest request, ref FuseReader reader)
@@ -238,9 +237,20 @@ internal sealed partial class FuseSession
         bool keepSetId = (write.WriteFlags & FuseConstants.WriteKillSuidSgid) == 0;
         // As the descriptor is now: fcntl may have changed it since it was opened.
         bool appends = (write.Flags & OpenAppend) != 0 && (write.WriteFlags & FuseConstants.WriteCache) == 0;
-        return _handles.Find(write.FileHandle) is { } file
-            ? ReplyWrittenAsync(request, write.Size, _files.WriteAsync(file, write.Offset, data, keepSetId, appends))
-            : Refuse(request, Errno.EBADF);
+        if (_handles.Find(write.FileHandle) is not { } file)
+        {
+            return Refuse(request, Errno.EBADF);
+        }
+        ValueTask<Errno> written = _files.WriteAsync(file, write.Offset, data, keepSetId, appends);
+        // The kernel follows an O_SYNC write with an fsync only if the write went through its pages.
+        bool syncs = (write.Flags & OpenSync) != 0 && BypassesPages(file);
+        return ReplyWrittenAsync(request, write.Size, syncs ? ThenSyncAsync(written, file) : written);
+    }
+
+    private async ValueTask<Errno> ThenSyncAsync(ValueTask<Errno> written, OpenFile file)
+    {
+        Errno error = await written;
+        return error != Errno.Ok ? error : await _files.FsyncAsync(file);
     }
 
     private ValueTask Copy(FuseRequest request, ref FuseReader reader)
@@ -379,13 +389,6 @@ internal sealed partial class FuseSession
     {
         public FuseEntryOut Entry;
         public FuseOpenOut Open;
-    }
-
-    [StructLayout(LayoutKind.Sequential)]
-    private struct Notification
-    {
-        public FuseOutHeader Header;
-        public FuseNotifyInvalidateInodeOut Body;
     }
 
     [StructLayout(LayoutKind.Sequential, Pack = 1)]

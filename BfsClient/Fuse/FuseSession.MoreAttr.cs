@@ -34,7 +34,7 @@ internal sealed partial class FuseSession
             Blocks = file.Blocks512,
             Atime = TimeOf(file.AtimeNanos),
             Btime = TimeOf(file.BtimeNanos),
-            Ctime = TimeOf(file.CtimeNanos),
+            Ctime = TimeOf(file.CtimeDateNanos),
             Mtime = TimeOf(file.MtimeNanos),
             // As the kernel packs both into one number: 12 bits of the major one amid the minor.
             RdevMajor = (file.Rdev >> 8) & 0xfff,

@@ -87,6 +87,9 @@ internal sealed partial class FuseSession
         return expects;
     }
 
+    /// <summary>The replicas have undone operations: the next open of a file drops its pages and attributes.</summary>
+    public void NoteRollback() => _kernel.InvalidateAll();
+
     /// <summary>One message from the device. Data that is too short or contradicts itself is refused.</summary>
     public void Receive(ReadOnlySpan<byte> message)
     {

@@ -41,6 +41,7 @@ internal sealed class KernelView
         {
             Told = ctime,
             Attributes = ctime < entry.Attributes ? 0 : entry.Attributes,
+            Pages = ctime < entry.Told ? 0 : entry.Pages,
             Size = attributes.SizeBytes,
             Lookups = entry.Lookups + lookups,
             Rights = rights,
@@ -92,6 +93,11 @@ internal sealed class KernelView
         ulong node = attributes.Handle.Packed;
         long ctime = attributes.CtimeNanos;
         _entries.TryGetValue(node, out Entry entry);
+        if (ctime < entry.Told)
+        {
+            // A power failure may have undone a change that the kernel has seen.
+            (entry.Attributes, entry.Pages) = (0, 0);
+        }
         attributesHold = entry.Attributes == ctime;
         Keep(node, entry with
         {
@@ -145,6 +151,15 @@ internal sealed class KernelView
         if (_entries.TryGetValue(node, out Entry entry))
         {
             _entries[node] = entry with { Pages = 0, Size = Math.Max(entry.Size, end) };
+        }
+    }
+
+    /// <summary>No attributes or pages that the kernel has are current any more.</summary>
+    public void InvalidateAll()
+    {
+        foreach (ulong node in _entries.Keys.ToArray())
+        {
+            _entries[node] = _entries[node] with { Attributes = 0, Pages = 0 };
         }
     }
 

@@ -17,6 +17,7 @@ internal static unsafe partial class Native
 
     public const int SetDescriptorFlags = 2;
     public const int DescriptorCloseOnExec = 1;
+    public const int DuplicateCloseOnExec = 1030;
     public const int GetStatusFlags = 3;
     public const int SetStatusFlags = 4;
 

@@ -24,7 +24,7 @@ internal sealed class SyncListener : IDisposable
     private static readonly TimeSpan s_quietTime = TimeSpan.FromSeconds(2);
 
     private readonly EventLoop _loop;
-    private readonly IFileOperations _files;
+    private readonly RemoteFileSystem _files;
     private readonly Action<string> _warn;
     private readonly LoopDevice _blockDevice;
     private readonly BackgroundWork _work = new();
@@ -34,7 +34,7 @@ internal sealed class SyncListener : IDisposable
     private string _failure = "";
 
     /// <exception cref="IOException">The system has no loop device for this process.</exception>
-    public SyncListener(EventLoop loop, IFileOperations files, Action<string> warn)
+    public SyncListener(EventLoop loop, RemoteFileSystem files, Action<string> warn)
     {
         (_loop, _files, _warn) = (loop, files, warn);
         _blockDevice = LoopDevice.Make("bfs-sync");
@@ -104,7 +104,7 @@ internal sealed class SyncListener : IDisposable
 
     private async ValueTask EndIfQuietAsync(long seen)
     {
-        bool isSynced = _changes == seen && await _files.SyncAllAsync() == Errno.Ok;
+        bool isSynced = _changes == seen && await _files.WriteBackAsync() == Errno.Ok;
         _loop.Defer(() =>
         {
             if (isSynced && _changes == seen)
@@ -165,7 +165,7 @@ internal sealed class SyncListener : IDisposable
     private async ValueTask SyncAsync(HiddenFileSystem hidden, ulong unique)
     {
         // sync(2) has no errors.
-        _ = await _files.SyncAllAsync();
+        _ = await _files.WriteBackAsync();
         if (_hidden == hidden)
         {
             Reply(hidden, unique, init: null);

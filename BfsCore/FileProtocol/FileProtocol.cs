@@ -262,6 +262,19 @@ public struct FileAttributes
         set => Reserved1 = value;
     }
 
+    /// <summary>
+    /// By how much <see cref="CtimeNanos"/> is ahead of the date of the change; 0 unless the replicas' clocks were set
+    /// back. Also in <see cref="Reserved2"/>.
+    /// </summary>
+    public long CtimeShiftNanos
+    {
+        readonly get => (long)Reserved2;
+        set => Reserved2 = (ulong)value;
+    }
+
+    /// <summary>The change time that programs are shown.</summary>
+    public readonly long CtimeDateNanos => CtimeNanos - CtimeShiftNanos;
+
     /// <summary>Names in a directory, without <c>.</c> and <c>..</c>.</summary>
     public readonly uint Names => (uint)(SizeBytes / BytesPerName) - 2;
 }
@@ -449,6 +462,9 @@ public static class FileLimits
     /// Added to the free blocks in the result of a Delegate: there are limits, to which the client has to keep.
     /// </summary>
     public const ulong HasQuotas = 1UL << 63;
+
+    /// <summary>Added to them too: the <see cref="FileAttributes.CtimeShiftNanos"/> of new changes follows.</summary>
+    public const ulong HasShift = 1UL << 62;
 
     /// <summary>Most open handles named in a KeepOpen.</summary>
     public const int MaxOpenHandles = 512;

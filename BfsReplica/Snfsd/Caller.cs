@@ -18,12 +18,14 @@ internal ref struct Caller
     /// <summary>Says which users the client may act as.</summary>
     private ClientInfo _client;
 
-    /// <summary>The agreed time.</summary>
-    public long TimeNanos;
+    /// <summary>Agreed elapsed time, for timeouts.</summary>
+    public long ElapsedNanos;
+
+    /// <summary>Agreed wall-clock time, which may step back.</summary>
+    public long ClockNanos;
 
     /// <summary>
-    /// When what the operation changes is to happen: now, unless the client has shown it to its programs with another
-    /// time.
+    /// The change time that the client has shown to its programs already; 0: the operation takes the present one.
     /// </summary>
     public long ChangeNanos;
 
@@ -126,7 +128,7 @@ internal ref struct Caller
         caller.Uid = reader.U32();
         caller.Gid = reader.U32();
         caller.Groups = reader.Bytes(groupCount * 4);
-        caller.TimeNanos = caller.ChangeNanos = context.TimeNanos;
+        (caller.ElapsedNanos, caller.ClockNanos) = (context.ElapsedNanos, context.ClockNanos);
         caller.RestsOnNanos = long.MaxValue;
         caller.Client = config.ClientIndex(context.Client);
         if (!reader.Ok || groupCount > FileLimits.MaxGroups || caller.Client < 0)

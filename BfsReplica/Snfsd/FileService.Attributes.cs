@@ -68,7 +68,7 @@ public sealed partial class FileService
                 uint before = inode.Blocks;
                 Resize(number, ref inode, size);
                 CountKept(inode, before);
-                inode.MtimeNanos = now;
+                inode.MtimeNanos = DateOf(now);
                 inode.Mode = keeps ? inode.Mode : caller.ModeOnceWritten(inode);
             }
             if ((mask & (SetAttrMask.Size | SetAttrMask.Uid | SetAttrMask.Gid)) != 0 && !(keeps && caller.IsPrivileged))
@@ -85,7 +85,7 @@ public sealed partial class FileService
             {
                 FollowMode(inode);
             }
-            SetTimes(ref inode, mask, atime, mtime, now);
+            SetTimes(ref inode, mask, atime, mtime, DateOf(now));
             inode.Change(now, caller);
         }
         WriteAttributes(number, ref body);

@@ -17,7 +17,7 @@ public sealed partial class FileService
 
     /// <summary>
     /// Most bytes of one change in the result: status, length, and the largest body, which is Delegate's. 64 of them
-    /// take 34 176 of the 63 488 bytes that a result can have.
+    /// take 34 688 of the 63 488 bytes that a result can have.
     /// </summary>
     private const int MaxChangeBytes = sizeof(int) + sizeof(ushort) + MaxDelegateBytes;
 
@@ -114,7 +114,7 @@ public sealed partial class FileService
         }
         (caller.Made, caller.RestsOnNanos, caller.Rules) = (change.Made, restsOnNanos, _volume.Super.Rules);
         (caller.WasAnswered, caller.Volume) = (true, _volume);
-        if (change.TimeNanos > _volume.Super.LastChangeNanos && change.TimeNanos <= context.TimeNanos + MaxAheadNanos)
+        if (change.TimeNanos > _volume.Super.LastChangeNanos && change.TimeNanos <= NowNanos(caller) + MaxAheadNanos)
         {
             caller.ChangeNanos = change.TimeNanos;
         }

@@ -201,8 +201,8 @@ public sealed partial class FileService
     private void NoteWritten(uint number, ref Inode inode, uint blocksBefore, scoped in Caller caller)
     {
         CountKept(inode, blocksBefore);
-        inode.MtimeNanos = ChangeTime(caller);
-        inode.Change(inode.MtimeNanos, caller);
+        inode.Change(ChangeTime(caller), caller);
+        inode.MtimeNanos = DateOf(inode.CtimeNanos);
         LoseCapabilities(number, inode, caller);
     }
 

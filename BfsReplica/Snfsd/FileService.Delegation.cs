@@ -30,8 +30,8 @@ public sealed partial class FileService
     /// <summary>Free inodes that are never reserved, unless a quarter of all is less.</summary>
     private const uint UnreservedInodes = 1024;
 
-    /// <summary>Of Delegate's result: time, blocks and handles.</summary>
-    private const int MaxDelegateBytes = sizeof(long) + sizeof(ulong) + (FileLimits.MaxReserved * FileHandle.SizeBytes);
+    /// <summary>Of Delegate's result: time, blocks, shift and handles.</summary>
+    private const int MaxDelegateBytes = (3 * sizeof(long)) + (FileLimits.MaxReserved * FileHandle.SizeBytes);
 
     private bool HasDelegation(scoped in Caller caller) => _volume.Super.DelegatedTo == caller.Client + 1;
 
@@ -47,15 +47,17 @@ public sealed partial class FileService
     {
         int count = reader.U16();
         bool knowsQuotas = reader.Remaining > 0 && reader.U8() != 0;
+        bool knowsShift = reader.Remaining > 0 && reader.U8() != 0;
         if (!reader.Ok || count > FileLimits.MaxReserved)
         {
             return Errno.EINVAL;
         }
         ref readonly Superblock super = ref _volume.Super;
         bool isShared = HasDelegation(caller) ? super.RecalledNanos != 0
-            : caller.TimeNanos < super.UndelegatedUntilNanos;
-        // Who has it must keep to the limits, which earlier builds know nothing of.
-        if (isShared || _quotas.IsCounting || (_quotas.IsUsed && !knowsQuotas))
+            : caller.ElapsedNanos < super.UndelegatedUntilNanos;
+        long shift = super.Clock.ShiftNanos;
+        // The holder must keep to quotas and predict dates, which earlier builds cannot.
+        if (isShared || _quotas.IsCounting || (_quotas.IsUsed && !knowsQuotas) || (shift != 0 && !knowsShift))
         {
             return Errno.EAGAIN;
         }
@@ -63,16 +65,22 @@ public sealed partial class FileService
         {
             ref Superblock changed = ref _volume.ChangeSuper();
             (changed.DelegatedTo, changed.DelegatedChanges) = ((uint)caller.Client + 1, 0);
+            changed.DelegatedNanos = _volume.Version >= 8 ? NowNanos(caller) : 0;
             // What others know counts no longer: they will not be told what the holder does.
             _volume.Touched?.ChangeAll();
         }
         // The holder's changes come later than this.
-        body.I64(Math.Max(caller.TimeNanos, super.LastChangeNanos));
-        body.U64((ulong)_volume.BlocksPromised | (_quotas.IsUsed ? FileLimits.HasQuotas : 0));
+        body.I64(Math.Max(NowNanos(caller), super.LastChangeNanos));
+        body.U64((ulong)_volume.BlocksPromised | (_quotas.IsUsed ? FileLimits.HasQuotas : 0)
+            | (shift != 0 ? FileLimits.HasShift : 0));
+        if (shift != 0)
+        {
+            body.I64(shift);
+        }
         uint keep = Math.Min(super.InodeCount / 4, UnreservedInodes);
         for (int i = 0; i < count && super.InodesFree > keep; i++)
         {
-            body.Handle(Reserve(caller.Client));
+            body.Handle(Reserve(caller));
         }
         return Errno.Ok;
     }
@@ -80,22 +88,22 @@ public sealed partial class FileService
     /// <summary>
     /// An empty file without a name. It has no times: the holder's next change may have an earlier one than now.
     /// </summary>
-    private FileHandle Reserve(int client)
+    private FileHandle Reserve(scoped in Caller caller)
     {
         uint number = _volume.AllocateInode();
         ref Inode inode = ref _volume.ChangeInode(number);
         inode = default;
-        inode.Generation = _volume.ChangeSuper().NextGeneration++;
+        inode.Generation = NextGeneration(caller);
         inode.Mode = ModeBits.Regular;
         inode.Flags = InodeFlags.Inline;
-        AddOrphan(number, ref inode, client);
+        AddOrphan(number, ref inode, caller.Client);
         return new FileHandle(number, inode.Generation);
     }
 
     /// <summary>Whether an inode is one that a file can be made of, as it was when the client got it.</summary>
     private bool IsReserved(FileHandle handle, int client)
     {
-        if (Resolve(handle, out uint number) != Errno.Ok)
+        if (ResolveInode(handle, out uint number) != Errno.Ok)
         {
             return false;
         }
@@ -116,9 +124,9 @@ public sealed partial class FileService
     {
         if (HasDelegation(caller))
         {
-            long recalled = _volume.Super.RecalledNanos, waited = caller.TimeNanos - recalled;
+            long recalled = _volume.Super.RecalledNanos, waited = caller.ElapsedNanos - recalled;
             long shared = caller.Rules > 0 ? Math.Max(SharedNanos, SharedPerWait * waited) : SharedNanos;
-            EndDelegation(caller.TimeNanos, recalled != 0 ? caller.TimeNanos + shared : 0);
+            EndDelegation(caller.ElapsedNanos, recalled != 0 ? caller.ElapsedNanos + shared : 0);
         }
         return Errno.Ok;
     }
@@ -132,15 +140,15 @@ public sealed partial class FileService
         }
         if (super.RecalledNanos == 0)
         {
-            _volume.ChangeSuper().RecalledNanos = caller.TimeNanos;
+            _volume.ChangeSuper().RecalledNanos = caller.ElapsedNanos;
             _volume.Touched?.Change(DelegationPart);
             return Errno.EDELEGATED;
         }
-        if (caller.TimeNanos - super.RecalledNanos < RecallNanos)
+        if (caller.ElapsedNanos - super.RecalledNanos < RecallNanos)
         {
             return Errno.EDELEGATED;
         }
-        EndDelegation(caller.TimeNanos, caller.TimeNanos + RevokedNanos);
+        EndDelegation(caller.ElapsedNanos, caller.ElapsedNanos + RevokedNanos);
         return Errno.Ok;
     }
 

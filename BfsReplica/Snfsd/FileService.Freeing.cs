@@ -44,7 +44,7 @@ public sealed partial class FileService
     private int DoChores(in ExecutionContext context)
     {
         _volume.Touched = context.Parts;
-        _volume.ChangeSuper().LastFreedNanos = context.TimeNanos;
+        _volume.ChangeSuper().LastFreedNanos = context.ElapsedNanos;
         BeginChange();
         FreeRemains(MostFreedAtOnce);
         _usage.Settle();
@@ -62,10 +62,10 @@ public sealed partial class FileService
     {
         _mayFree = 0;
         FreeKept(caller);
-        long due = Math.Min((caller.TimeNanos - _volume.Super.LastFreedNanos) / NanosPerFreed, MostFreedBefore);
+        long due = Math.Min((caller.ElapsedNanos - _volume.Super.LastFreedNanos) / NanosPerFreed, MostFreedBefore);
         if (_volume.Super.FirstRemains != 0 && due > 0)
         {
-            _volume.ChangeSuper().LastFreedNanos = caller.TimeNanos;
+            _volume.ChangeSuper().LastFreedNanos = caller.ElapsedNanos;
             FreeRemains((int)due);
         }
         _mayFree = MostFreedAtOnce;

@@ -38,7 +38,7 @@ public sealed partial class FileService
         {
             return Errno.EINVAL;
         }
-        NoteUser((uint)caller.Client + 1, caller.TimeNanos);
+        NoteUser((uint)caller.Client + 1, caller.ElapsedNanos);
         while (handles.Remaining > 0)
         {
             if (Resolve(handles.Handle(), out uint number) == Errno.Ok && _volume.GetInode(number).IsKept)
@@ -75,7 +75,7 @@ public sealed partial class FileService
     private bool OthersMayHaveOpenFiles(scoped in Caller caller)
     {
         ref readonly Superblock super = ref _volume.Super;
-        return caller.TimeNanos < (super.LastUser == caller.Client + 1 ? super.OtherUserUntilNanos
+        return caller.ElapsedNanos < (super.LastUser == caller.Client + 1 ? super.OtherUserUntilNanos
             : super.LastUserUntilNanos);
     }
 
@@ -97,7 +97,7 @@ public sealed partial class FileService
 
     private void Keep(uint number, ref Inode inode, scoped in Caller caller)
     {
-        inode.KeepUntil(caller.TimeNanos + KeptNanos);
+        inode.KeepUntil(caller.ElapsedNanos + KeptNanos);
         // It counts for no limited directory, whose number may soon be that of another one.
         inode.Tree = 0;
         ref KeptFiles kept = ref KeptWith(inode);
@@ -191,5 +191,5 @@ public sealed partial class FileService
     }
 
     private bool IsOver(uint number, bool isNeeded, scoped in Caller caller) =>
-        number != 0 && (isNeeded || _volume.GetInode(number).KeptUntilNanos <= caller.TimeNanos);
+        number != 0 && (isNeeded || _volume.GetInode(number).KeptUntilNanos <= caller.ElapsedNanos);
 }

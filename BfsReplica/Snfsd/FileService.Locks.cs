@@ -106,8 +106,8 @@ public sealed partial class FileService
                 continue;
             }
             held.UnconfirmedNanos += held.WantedNanos == 0 ? 0
-                : Math.Min(caller.TimeNanos - held.WantedNanos, ConfirmNanos);
-            held.WantedNanos = caller.TimeNanos;
+                : Math.Min(caller.ElapsedNanos - held.WantedNanos, ConfirmNanos);
+            held.WantedNanos = caller.ElapsedNanos;
             if (held.UnconfirmedNanos < ForsakenNanos)
             {
                 _locks[i] = held;

@@ -203,7 +203,7 @@ public sealed partial class FileService
         Initialize(ref inode, directory, mode, caller);
         (inode.Rdev, inode.Tree) = (rdev, tree);
         InheritAccessList(number, directory, mode, caller);
-        inode.AtimeNanos = inode.MtimeNanos = inode.BtimeNanos = directory.MtimeNanos = now;
+        inode.AtimeNanos = inode.MtimeNanos = inode.BtimeNanos = directory.MtimeNanos = DateOf(now);
         inode.Change(now, caller);
         directory.Change(now, caller);
         if (inode.IsDirectory)
@@ -223,7 +223,7 @@ public sealed partial class FileService
 
     private void Initialize(ref Inode inode, in Inode directory, uint mode, scoped in Caller caller)
     {
-        uint generation = caller.Made == default ? _volume.ChangeSuper().NextGeneration++ : TakeReserved(ref inode);
+        uint generation = caller.Made == default ? NextGeneration(caller) : TakeReserved(ref inode);
         inode = default;
         inode.Generation = generation;
         (inode.Mode, inode.Gid) = FileRules.OfNew(mode & ~ModeBits.Withheld, caller.Uid, caller.Gid, directory.Mode,
@@ -284,7 +284,7 @@ public sealed partial class FileService
         inode.Nlink++;
         BelongWith(ref inode, parent);
         long now = ChangeTime(caller);
-        directory.MtimeNanos = now;
+        directory.MtimeNanos = DateOf(now);
         inode.Change(now, caller);
         directory.Change(now, caller);
         WriteAttributes(number, ref body);

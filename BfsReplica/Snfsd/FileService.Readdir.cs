@@ -102,7 +102,7 @@ public sealed partial class FileService
         }
         listing.LastEntryStart = listing.Body.Length;
         listing.Body.U64(nextCookie);
-        listing.Body.Attributes(AttributesOf(inode, listing.Service._volume.GetInode(inode)));
+        listing.Body.Attributes(listing.Service.AttributesOf(inode, listing.Service._volume.GetInode(inode)));
         listing.Body.Name(name);
     }
 

@@ -45,7 +45,7 @@ public sealed partial class FileService
         long now = ChangeTime(caller);
         ref Inode directory = ref _volume.ChangeInode(parent);
         _directories.Remove(ref directory, name);
-        directory.MtimeNanos = now;
+        directory.MtimeNanos = DateOf(now);
         directory.Change(now, caller);
         WriteLoss(number, LoseName(parent, number, now, held, keepAny, caller), ref body);
         WriteAttributes(parent, ref body);
@@ -170,7 +170,7 @@ public sealed partial class FileService
         {
             return Errno.EINVAL;
         }
-        Errno status = Resolve(handle, out uint number);
+        Errno status = ResolveInode(handle, out uint number);
         if (status != Errno.Ok)
         {
             return status;
@@ -193,7 +193,7 @@ public sealed partial class FileService
         Return(caller);
         FollowRules(ref reader);
         ReclaimLocks(caller);
-        NoteUser((uint)caller.Client + 1, caller.TimeNanos);
+        NoteUser((uint)caller.Client + 1, caller.ElapsedNanos);
         for (int i = 0; i < MaxReclaimed; i++)
         {
             uint number = _volume.OrphanHead(caller.Client);

@@ -220,7 +220,7 @@ public sealed partial class FileService
         _directories.Remove(ref from, a.Name);
         long now = ChangeTime(caller);
         ref Inode source = ref _volume.ChangeInode(a.Source);
-        from.MtimeNanos = to.MtimeNanos = now;
+        from.MtimeNanos = to.MtimeNanos = DateOf(now);
         source.Change(now, caller);
         from.Change(now, caller);
         to.Change(now, caller);
@@ -246,7 +246,7 @@ public sealed partial class FileService
         long now = ChangeTime(caller);
         ref Inode source = ref _volume.ChangeInode(a.Source);
         ref Inode target = ref _volume.ChangeInode(a.Target);
-        from.MtimeNanos = to.MtimeNanos = now;
+        from.MtimeNanos = to.MtimeNanos = DateOf(now);
         source.Change(now, caller);
         target.Change(now, caller);
         from.Change(now, caller);

@@ -49,8 +49,8 @@ public sealed partial class FileService
         InheritAccessList(number, directory, mode, caller);
         (inode.Nlink, inode.Tree) = (0, tree);
         inode.Flags |= InodeFlags.Unnamed;
-        inode.AtimeNanos = inode.MtimeNanos = inode.BtimeNanos = ChangeTime(caller);
-        inode.Change(inode.MtimeNanos, caller);
+        inode.Change(ChangeTime(caller), caller);
+        inode.AtimeNanos = inode.MtimeNanos = inode.BtimeNanos = DateOf(inode.CtimeNanos);
         AddOrphan(number, ref inode, caller.Client);
         WriteAttributes(number, ref body);
         WriteAttributes(parent, ref body);

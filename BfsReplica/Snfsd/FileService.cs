@@ -96,6 +96,7 @@ public sealed partial class FileService(ClusterConfig config) : IService
             return Dispatch(op, ref reader, caller, context, ref body);
         }
         BeginChange();
+        FollowClock(caller);
         FreeForOthers(caller);
         Errno status = Dispatch(op, ref reader, caller, context, ref body);
         EndChange();
@@ -149,8 +150,19 @@ public sealed partial class FileService(ClusterConfig config) : IService
 
     private BlockMap MapOf(in Inode inode) => _volume.MapOf(inode.Flags);
 
-    /// <summary>The inode of a handle, if it is still that file.</summary>
+    /// <summary>
+    /// The inode of a handle, if it is still that file. A file whose creation a power failure has undone may be a
+    /// reserved inode again: writes to it must not succeed.
+    /// </summary>
     private Errno Resolve(FileHandle handle, out uint number)
+    {
+        Errno status = ResolveInode(handle, out number);
+        return status == Errno.Ok && _volume.Version >= 8 && _volume.GetInode(number).IsReserved
+            ? Errno.ESTALE : status;
+    }
+
+    /// <summary>The same, or a reserved inode.</summary>
+    private Errno ResolveInode(FileHandle handle, out uint number)
     {
         number = handle.Inode;
         if (!_volume.InodeExists(number))
@@ -164,7 +176,7 @@ public sealed partial class FileService(ClusterConfig config) : IService
     /// <summary>The same to change the file, which a late change may not if others have.</summary>
     private Errno ResolveToChange(FileHandle handle, scoped in Caller caller, out uint number)
     {
-        Errno status = Resolve(handle, out number);
+        Errno status = caller.IsLate ? ResolveInode(handle, out number) : Resolve(handle, out number);
         return status == Errno.Ok && IsOutdated(_volume.GetInode(number), caller) ? Errno.EOUTDATED : status;
     }
 
@@ -173,7 +185,7 @@ public sealed partial class FileService(ClusterConfig config) : IService
     /// made one.
     /// </summary>
     private static bool IsOutdated(in Inode inode, scoped in Caller caller) =>
-        caller.IsLate && (inode.IsChangedByOthers(caller) || (inode.Nlink == 0 && inode.CtimeNanos == 0));
+        caller.IsLate && (inode.IsChangedByOthers(caller) || inode.IsReserved);
 
     /// <summary>A directory that the caller may search.</summary>
     private Errno ResolveDirectory(FileHandle handle, scoped in Caller caller, uint wanted, out uint number)
@@ -195,11 +207,33 @@ public sealed partial class FileService(ClusterConfig config) : IService
     private static bool IsDots(scoped ReadOnlySpan<byte> name) =>
         name.SequenceEqual("."u8) || name.SequenceEqual(".."u8);
 
+    /// <summary>Keeps change times increasing, and dates right, when the clock has stepped.</summary>
+    private void FollowClock(scoped in Caller caller)
+    {
+        ref readonly Superblock super = ref _volume.Super;
+        long shift = super.Clock.ShiftFor(caller.ClockNanos, Math.Max(super.LastChangeNanos, super.DelegatedNanos));
+        if (_volume.Version >= 8 && shift != super.Clock.ShiftNanos)
+        {
+            _volume.ChangeSuper().Clock.BeginPeriod(super.LastChangeNanos + 1, shift);
+        }
+    }
+
+    /// <summary>The agreed time on the scale of change times.</summary>
+    private long NowNanos(scoped in Caller caller) => caller.ClockNanos + _volume.Super.Clock.ShiftNanos;
+
+    /// <summary>What the clock said at a change time.</summary>
+    private long DateOf(long changeNanos) => changeNanos - _volume.Super.Clock.ShiftAt(changeNanos);
+
+    private uint NextGeneration(scoped in Caller caller) => _volume.Version >= 8
+        ? _volume.ChangeSuper().Generations.Next(caller.ClockNanos) : _volume.ChangeSuper().NextGeneration++;
+
     /// <summary>The time of a change: the caller's, and later than every change before.</summary>
     private long ChangeTime(scoped in Caller caller)
     {
         ref Superblock super = ref _volume.ChangeSuper();
-        super.LastChangeNanos = Math.Max(caller.ChangeNanos, super.LastChangeNanos + 1);
+        long wanted = caller.ChangeNanos != 0 ? caller.ChangeNanos
+            : Math.Max(NowNanos(caller), super.DelegatedNanos + 1);
+        super.LastChangeNanos = Math.Max(wanted, super.LastChangeNanos + 1);
         return super.LastChangeNanos;
     }
 
@@ -209,7 +243,7 @@ public sealed partial class FileService(ClusterConfig config) : IService
         body.Attributes(AttributesOf(number, inode));
     }
 
-    private static FileAttributes AttributesOf(uint number, in Inode inode)
+    private FileAttributes AttributesOf(uint number, in Inode inode)
     {
         var attributes = new FileAttributes
         {
@@ -219,6 +253,7 @@ public sealed partial class FileService(ClusterConfig config) : IService
             AtimeNanos = inode.AtimeNanos,
             MtimeNanos = inode.MtimeNanos,
             CtimeNanos = inode.CtimeNanos,
+            CtimeShiftNanos = _volume.Super.Clock.ShiftAt(inode.CtimeNanos),
             BtimeNanos = inode.BtimeNanos,
             Mode = inode.Mode,
             Tree = inode.Tree,

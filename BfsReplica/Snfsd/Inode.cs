@@ -158,6 +158,9 @@ internal struct Inode
     public readonly bool IsDevice => (Mode & ModeBits.TypeMask) is ModeBits.CharDevice or ModeBits.BlockDevice;
     public readonly bool IsSymlink => (Mode & ModeBits.TypeMask) == ModeBits.Symlink;
 
+    /// <summary>Of an inode in use: it came with a delegation, and no file was made of it yet.</summary>
+    public readonly bool IsReserved => Nlink == 0 && CtimeNanos == 0;
+
     /// <summary>It has lost its last name, and stays for a while for clients that have it open.</summary>
     public readonly bool IsKept => OrphanOwner > Volume.MaxClients;
 

@@ -29,7 +29,7 @@ internal struct Superblock
     public uint InodeTablePage;
     public uint DataPage;
 
-    /// <summary>The generation of the next inode that is used again.</summary>
+    /// <summary>The next <see cref="Inode.Shortened"/>; before version 8 also the next generation.</summary>
     public uint NextGeneration;
 
     /// <summary>The time of the last change to any inode: times are strictly increasing per change.</summary>
@@ -103,6 +103,16 @@ internal struct Superblock
     private uint _unclaimedBlocksHigh;
     private uint _claimedBlocksHigh;
     private LaterZones _laterZones;
+
+    // Zero before version 8.
+    public Generations Generations;
+    public ChangeClock Clock;
+
+    /// <summary>
+    /// When the last delegation was given, as a change time. Late changes recognize those of others by a later one, so
+    /// it counts like a change when the clock steps back.
+    /// </summary>
+    public long DelegatedNanos;
 
     /// <summary>Whether it has what version 5 adds.</summary>
     public readonly bool HasZones => InodesEnd != 0;

@@ -71,6 +71,21 @@ public sealed class FuseSessionTests : IDisposable
         Assert.Equal([(3ul, 4, (byte)2)], _fixture.Drive.Writes);
     }
 
+    /// <summary>The kernel sends no fsync after a write that bypasses its pages.</summary>
+    [Fact]
+    public void AnAppendWithSyncWaitsForTheDisks()
+    {
+        const uint flags = 1 | 0x400 | 0x1000;
+        (_, byte[] created) = Ask(FuseOpcode.Create, 1, Bytes(new FuseCreateIn { Flags = flags, Mode = 0x81A4 }),
+            Name("log"));
+        ulong handle = MemoryMarshal.Read<FuseOpenOut>(created.AsSpan(128)).FileHandle;
+        (_, byte[] written) = Ask(FuseOpcode.Write, MemoryMarshal.Read<FuseEntryOut>(created).NodeId,
+            Bytes(new FuseWriteIn { FileHandle = handle, Size = 4, Flags = flags }), "data"u8.ToArray());
+        Assert.Equal(4u, MemoryMarshal.Read<FuseWriteOut>(written).Size);
+        Assert.Single(_fixture.Drive.Writes);
+        Assert.Equal(_fixture.Invoker.Submitted.Count, _fixture.Invoker.Durable);
+    }
+
     [Fact]
     public void SyncBringsOpenFilesToTheDisksAndAsksNobodyIfNothingIsNew()
     {

@@ -30,6 +30,19 @@ public class KernelViewTests
     }
 
     [Fact]
+    public void PagesDoNotHoldAfterAChangeWasUndone()
+    {
+        _view.Told(Of(5, ctime: 1), lookups: 1);
+        _view.PagesDropped(Of(5, ctime: 1));
+        Assert.True(_view.Opened(Of(5, ctime: 1), out _));
+        _view.Told(Of(5, ctime: 2));
+        Assert.False(_view.Opened(Of(5, ctime: 1), out bool attributesHold) || attributesHold);
+        _view.PagesDropped(Of(5, ctime: 1));
+        _view.InvalidateAll();
+        Assert.False(_view.Opened(Of(5, ctime: 1), out attributesHold) || attributesHold);
+    }
+
+    [Fact]
     public void WhatWasDroppedForWantOfRoomIsNotTakenForNew()
     {
         _view.Told(Of(5, ctime: 1), lookups: 1);

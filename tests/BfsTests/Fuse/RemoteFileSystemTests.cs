@@ -622,7 +622,7 @@ public class RemoteFileSystemTests
     }
 
     [Fact]
-    public void Who_opens_a_file_next_to_write_is_told_that_a_change_was_lost_while_nobody_had_it_open()
+    public void Who_syncs_a_file_next_is_told_that_a_change_was_lost_while_nobody_had_it_open()
     {
         using var fixture = new FileSystemFixture();
         OpenFile file = fixture.Create("f");
@@ -630,8 +630,8 @@ public class RemoteFileSystemTests
         fixture.Files.LoseChange(file.Handle);
         Errno Sync(OpenMode mode) => fixture.Wait(fixture.Files.FsyncAsync(
             fixture.Wait(fixture.Files.OpenAsync(FileSystemFixture.Root, file.Handle, mode)).Value));
-        Assert.Equal([Errno.Ok, Errno.EIO, Errno.Ok],
-            new[] { OpenMode.Read, OpenMode.Write, OpenMode.Write }.Select(Sync));
+        Assert.Equal([Errno.EIO, Errno.Ok, Errno.Ok],
+            new[] { OpenMode.Read, OpenMode.Write, OpenMode.Read }.Select(Sync));
     }
 
     /// <summary>

@@ -62,7 +62,7 @@ public sealed class ChangesTests : IDisposable
             new Change(0, default, Create("f", _reserved[3])),
             new Change(0, default, Create("g", uid: 1000)),
             new Change(0, default, Create("h")));
-        Assert.Equal([Errno.Ok, Errno.Ok, Errno.Ok, Errno.ENOTDIR, Errno.EACCES, Errno.Ok],
+        Assert.Equal([Errno.Ok, Errno.Ok, Errno.Ok, Errno.ESTALE, Errno.EACCES, Errno.Ok],
             replies.Select(r => r.Status));
         Assert.Equal([192, 193, 96, 0, 0, 193], replies.Select(r => r.Body.Length));
         Assert.Equal((ulong)_volume.Service.Volume.BlocksAvailable, blocks);
@@ -106,7 +106,10 @@ public sealed class ChangesTests : IDisposable
         FileHandle fifo = _volume.Mknod(Root, "fifo", 0x1000).Handle;
         _volume.Remove(FileOp.Rmdir, Root, "directory", directory);
         _volume.Unlink(Root, "fifo", fifo);
+        // Only earlier versions let a reserved inode be written.
+        _volume.Version = 7;
         _volume.Write(_reserved[0], 0, [1]);
+        _volume.Version = 8;
         Alone(Create("used"), _reserved[1]);
         _volume.ReleaseOrphan(_reserved[2]);
         FileHandle other = _reserved[3] with { Generation = _reserved[3].Generation + 1 };
@@ -176,7 +179,7 @@ public sealed class ChangesTests : IDisposable
             Assert.Equal((op, Errno.ENOSYS), (op, Alone(TestVolume.Operation(op, TestVolume.NoArguments)).Status));
         }
         Assert.Equal(Errno.EINVAL, Alone([]).Status);
-        Assert.Equal(Errno.Ok, _volume.GetAttr(_reserved[0]).Status);
+        Assert.Equal(Errno.Ok, Alone(Create("new"), _reserved[0]).Status);
         Assert.Equal(Errno.Ok, _volume.Execute(TestVolume.ChangesOperation()).Status);
     }
 

@@ -63,7 +63,11 @@ public sealed class DelegationTests : IDisposable
         Assert.Equal(FileLimits.MaxReserved, reserved.Length);
         foreach (FileHandle handle in reserved)
         {
+            _volume.Version = 7;
             Assert.Equal(new FileAttributes { Handle = handle, Mode = 0x8000 }, _volume.GetAttr(handle).Attributes());
+            _volume.Version = 8;
+            Assert.Equal((Errno.ESTALE, Errno.ESTALE),
+                (_volume.GetAttr(handle).Status, _volume.Write(handle, 0, [1]).Status));
         }
         Assert.Equal(2, _volume.ListAll(Root).Count);
         Assert.Equal(Errno.Ok, _volume.ReleaseOrphan(reserved[3]).Status);

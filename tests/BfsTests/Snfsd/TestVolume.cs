@@ -76,6 +76,9 @@ internal sealed class TestVolume : IDisposable
         set => _time = value - 1;
     }
 
+    /// <summary>By how much the wall clock is ahead of that.</summary>
+    public long ClockOffsetNanos { get; set; }
+
     /// <summary>What the hosts' disks can take.</summary>
     public long? SpaceLimit { get; set; }
 
@@ -120,7 +123,8 @@ internal sealed class TestVolume : IDisposable
         {
             SpaceLimit = SpaceLimit,
             Rights = Rights,
-            Version = Version
+            Version = Version,
+            ClockNanos = _time + ClockOffsetNanos,
         };
         Pages.ReadOnlyGuard = readOnly;
         ResultPages.Clear();

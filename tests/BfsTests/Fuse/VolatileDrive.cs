@@ -1,0 +1,166 @@
+using BfsClient.FileSystem;
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsCore.State;
+using BfsReplica.Snfsd;
+using ExecutionContext = BfsCore.ExecutionContext;
+
+namespace BfsTests.Fuse;
+
+/// <summary>
+/// The real file service for two mounts, with a clock that can be set and a power failure that undoes all operations
+/// since the last durable one. As with a cluster, a mount learns of its loss from its next ordered operation.
+/// </summary>
+internal sealed class VolatileDrive : IDisposable
+{
+    private const long SizeBytes = 1 << 27;
+
+    private readonly List<(ExecutionContext Context, byte[] Operation)> _log = [];
+    private readonly List<Connection> _connections = [];
+    private readonly byte[] _result = new byte[Limits.MaxResultBytes];
+    private readonly ManualTimers _timers;
+    private PagedState _state = null!;
+    private FileService _service = null!;
+    private int _durable;
+    private long _elapsedNanos = 1;
+    private long _clockOffsetNanos = 1_700_000_000_000_000_000;
+
+    public VolatileDrive()
+    {
+        LeasingService.RunContinuationsHere();
+        _timers = new ManualTimers(() => _elapsedNanos);
+        Replay();
+    }
+
+    public long ClockNanos => _elapsedNanos + _clockOffsetNanos;
+
+    public void Dispose() => _state.Dispose();
+
+    /// <summary>Put together as a relay does it.</summary>
+    /// <param name="delegates">False: as with <c>-o sync</c>.</param>
+    public (RemoteFileSystem Files, KnownDrive Drive) Mount(bool delegates)
+    {
+        long Now() => _elapsedNanos / 1000;
+        Asker root = new(0, 0, []);
+        Connection connection = new(this, new ClientId(Limits.FirstClientId + _connections.Count));
+        _connections.Add(connection);
+        KnownDrive drive = new(new RecallingInvoker(connection, root, _timers.After), connection, 1_000_000, Now);
+        RemoteFileSystem files =
+            new(drive, new FileSystemOptions(1_000_000, false, FileSystemFixture.Root), Now, _timers.After);
+        files.TrackUnsynced();
+        connection.OperationsLost = () => files.NoteRollback();
+        if (delegates)
+        {
+            drive.ChangeAhead(root, Now, _timers.After);
+            files.IsAlone = () => drive.HasDelegation;
+            drive.BeforeSharing = files.ShareLocksAsync;
+            drive.Lost = lost => files.LoseChange(lost?.File);
+        }
+        Assert.Equal(Errno.Ok, Wait(files.StartAsync()));
+        return (files, drive);
+    }
+
+    /// <summary>Lets time pass until a call has its result.</summary>
+    public T Wait<T>(ValueTask<T> call)
+    {
+        for (int i = 0; !call.IsCompleted; i++)
+        {
+            Assert.True(i < 60_000, "the call never ends");
+            Pass(TimeSpan.FromMilliseconds(1));
+        }
+        return call.Result;
+    }
+
+    public void Pass(TimeSpan time)
+    {
+        _elapsedNanos += time.Ticks * TimeSpan.NanosecondsPerTick;
+        _timers.Run();
+    }
+
+    public void MoveClock(TimeSpan by) => _clockOffsetNanos += by.Ticks * TimeSpan.NanosecondsPerTick;
+
+    /// <summary>The replicas are back a second later, and no lease holds.</summary>
+    public void LosePower()
+    {
+        foreach (Connection connection in _connections)
+        {
+            connection.HasLost |= _log.Skip(_durable).Any(entry => entry.Context.Client == connection.Id);
+        }
+        _log.RemoveRange(_durable, _log.Count - _durable);
+        _state.Dispose();
+        Replay();
+        _elapsedNanos += 1_000_000_000;
+        _connections.ForEach(connection => connection.Stamp++);
+    }
+
+    private void Replay()
+    {
+        _state = new PagedState(SizeBytes);
+        IEnumerable<ClientInfo> clients = Enumerable.Range(0, 2).Select(i =>
+            new ClientInfo(new ClientId(Limits.FirstClientId + i), $"client {i}", default, RootSquash: false, []));
+        _service = new FileService(new ClusterConfig { Replicas = [], Clients = [.. clients] });
+        _service.Open(_state.Window(0, SizeBytes));
+        _log.ForEach(entry => _service.Execute(entry.Context, entry.Operation, _result));
+    }
+
+    private InvokeResult Execute(Connection from, ReadOnlySpan<byte> operation, bool readOnly, Span<byte> body,
+        bool durable)
+    {
+        _elapsedNanos += 1000;
+        ExecutionContext context = new(from.Id, ClockNanos, readOnly)
+        {
+            Version = ProtocolVersion.Latest,
+            ElapsedNanos = _elapsedNanos,
+        };
+        TouchedParts parts = new();
+        int length = _service.Execute(context with { Parts = parts }, operation, _result);
+        _result.AsSpan(sizeof(int), length - sizeof(int)).CopyTo(body);
+        InvokeResult result = new((Errno)BitConverter.ToInt32(_result), length - sizeof(int), MayBeKept: true);
+        if (!readOnly)
+        {
+            _log.Add((context, operation.ToArray()));
+            _durable = durable ? _log.Count : _durable;
+        }
+        foreach (Connection other in _connections.Where(c => c != from && (parts.IsAll || parts.AnyChanged)))
+        {
+            other.Stamp++;
+            _timers.After(TimeSpan.Zero, () => other.Changed?.Invoke());
+        }
+        return result;
+    }
+
+    /// <summary>Executes an operation at once, and gives the result when time passes next.</summary>
+    private sealed class Connection(VolatileDrive drive, ClientId id) : IInvoker, IResultLease
+    {
+        public ClientId Id => id;
+        public bool HasLost { get; set; }
+        public long Stamp { get; set; }
+        public Action? OperationsLost { get; set; }
+        public Action? Changed { get; set; }
+        public int Outstanding => 0;
+
+        public long TakeStamp() => Stamp;
+
+        public bool Holds(uint part, long stamp) => stamp == Stamp;
+
+        public void CancelQueued(CallToken call)
+        {
+        }
+
+        public async ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly,
+            Memory<byte> body, CallToken? call = null)
+        {
+            bool durable = call == CallToken.Durable || call == CallToken.Barrier;
+            InvokeResult result = drive.Execute(this, operation.Span, readOnly, body.Span, durable);
+            var arrived = Signal.Rent();
+            drive._timers.After(TimeSpan.Zero, arrived.Set);
+            await arrived.Task;
+            if (HasLost && !readOnly)
+            {
+                HasLost = false;
+                OperationsLost!();
+            }
+            return result;
+        }
+    }
+}

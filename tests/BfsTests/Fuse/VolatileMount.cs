@@ -1,0 +1,87 @@
+using System.Text;
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+
+namespace BfsTests.Fuse;
+
+/// <summary>System calls on a mount of a <see cref="VolatileDrive"/>.</summary>
+internal sealed class VolatileMount
+{
+    private static readonly Caller s_root = FileSystemFixture.Root;
+
+    private readonly VolatileDrive _drive;
+
+    public VolatileMount(VolatileDrive drive, bool delegates)
+    {
+        _drive = drive;
+        (Files, Cache) = drive.Mount(delegates);
+    }
+
+    public RemoteFileSystem Files { get; }
+    public KnownDrive Cache { get; }
+
+    public static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
+
+    /// <summary>Works until it has the delegation, if it asks for that.</summary>
+    public void WarmUp()
+    {
+        Find("missing");
+        for (int i = 0; i < 8; i++)
+        {
+            Files.Release(Create($"warm{i}"));
+        }
+    }
+
+    public FileHandle Mkdir(string name) =>
+        Succeeded(Files.MkdirAsync(s_root, FileHandle.Root, Bytes(name), 0x1ed)).Handle;
+
+    public OpenFile Create(string name, FileHandle? directory = null)
+    {
+        Find(name, directory);
+        return Succeeded(Files.CreateAsync(s_root, directory ?? FileHandle.Root, Bytes(name), 0x1a4,
+            OpenMode.ReadWrite | OpenMode.WithContent));
+    }
+
+    public Outcome<FileAttributes> Find(string name, FileHandle? directory = null) =>
+        _drive.Wait(Files.LookupAsync(s_root, directory ?? FileHandle.Root, Bytes(name)));
+
+    public OpenFile Open(FileHandle file, OpenMode mode = OpenMode.ReadWrite) =>
+        Succeeded(Files.OpenAsync(s_root, file, mode));
+
+    public FileAttributes Stat(FileHandle file) => Succeeded(Files.GetAttrAsync(s_root, file));
+
+    /// <summary>The replicas have executed it afterwards, whatever came of it.</summary>
+    public Errno Write(OpenFile file, ulong offset, string text)
+    {
+        Errno status = _drive.Wait(Files.WriteAsync(file, offset, Bytes(text), keepSetId: false));
+        for (int i = 0; i < 15; i++)
+        {
+            _drive.Pass(TimeSpan.FromMilliseconds(10));
+        }
+        return status;
+    }
+
+    public string Read(OpenFile file)
+    {
+        byte[] data = new byte[100];
+        return Encoding.UTF8.GetString(data, 0, Succeeded(Files.ReadAsync(file, 0, data, call: null)));
+    }
+
+    public Errno Fsync(OpenFile file) => _drive.Wait(Files.FsyncAsync(file));
+
+    public Errno FsyncDirectory(FileHandle directory) => Fsync(Files.OpenDirectory(s_root, directory));
+
+    /// <summary>One descriptor of the opening is closed.</summary>
+    public Errno Flush(OpenFile file) => _drive.Wait(Files.FlushAsync(file));
+
+    public Errno Lock(OpenFile file, LockKind kind = LockKind.Exclusive) => _drive.Wait(Files.SetLockAsync(file,
+        new FileLock(kind, OfWhole: true, Owner: 7, First: 0, Last: ulong.MaxValue), waits: false, call: null));
+
+    private T Succeeded<T>(ValueTask<Outcome<T>> call)
+    {
+        Outcome<T> outcome = _drive.Wait(call);
+        Assert.Equal(Errno.Ok, outcome.Error);
+        return outcome.Value;
+    }
+}

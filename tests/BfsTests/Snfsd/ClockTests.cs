@@ -1,0 +1,95 @@
+using BfsCore.FileProtocol;
+using BfsReplica.Snfsd;
+using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+
+namespace BfsTests.Snfsd;
+
+/// <summary>Timeouts go by elapsed time, dates by the clock, and change times always increase.</summary>
+public sealed class ClockTests : IDisposable
+{
+    private const long Second = 1_000_000_000;
+    private const long Hour = 3600 * Second;
+
+    private readonly TestVolume _volume = new();
+
+    public void Dispose() => _volume.Dispose();
+
+    private long Clock => _volume.NextTime + _volume.ClockOffsetNanos;
+
+    private FileAttributes Make(string name) => _volume.Create(FileHandle.Root, name).Attributes(1);
+
+    private Errno Recall() => _volume.Call(FileOp.Recall, TestVolume.NoArguments).Status;
+
+    [Fact]
+    public void Each_file_keeps_the_date_of_its_change_through_steps_of_the_clock()
+    {
+        List<(FileHandle File, long Date)> made = [];
+        long last = 0;
+        foreach (long hours in (long[])[0, 2, 0, -5, -4, 0, 30, 31])
+        {
+            _volume.ClockOffsetNanos = hours * Hour;
+            long date = Clock;
+            FileAttributes file = Make($"f{made.Count}");
+            Assert.Equal((date, date, true), (file.MtimeNanos, file.BtimeNanos, file.CtimeNanos > last));
+            last = file.CtimeNanos;
+            made.Add((file.Handle, date));
+        }
+        Assert.All(made, m => Assert.Equal(m.Date, _volume.GetAttr(m.File).Attributes().CtimeDateNanos));
+        Assert.Equal(made[^1].Date, last);
+    }
+
+    [Fact]
+    public void Dates_stay_right_after_more_steps_than_are_recorded()
+    {
+        for (int i = 0; i < 2 * ChangeClock.MaxPeriods; i++)
+        {
+            _volume.ClockOffsetNanos -= Hour;
+            Assert.Equal(Clock, Make($"f{i}").CtimeDateNanos);
+        }
+    }
+
+    [Fact]
+    public void A_drive_that_an_earlier_version_dated_ahead_returns_to_the_clock()
+    {
+        (_volume.Version, _volume.ClockOffsetNanos) = (7, 2 * Hour);
+        FileAttributes ahead = Make("ahead");
+        _volume.ClockOffsetNanos = 0;
+        Assert.Equal(ahead.MtimeNanos + 1, Make("still ahead").MtimeNanos);
+        _volume.Version = 8;
+        Assert.Equal(Clock, Make("right").MtimeNanos);
+    }
+
+    [Theory]
+    [InlineData(-2)]
+    [InlineData(2)]
+    public void A_recall_takes_two_seconds_however_the_clock_is_set(int hours)
+    {
+        Assert.Equal(Errno.Ok, _volume.Delegate().Status);
+        _volume.Client = 1;
+        Assert.Equal(Errno.EDELEGATED, Recall());
+        _volume.ClockOffsetNanos = hours * Hour;
+        _volume.NextTime += Second;
+        Assert.Equal(Errno.EDELEGATED, Recall());
+        _volume.NextTime += Second;
+        Assert.Equal(Errno.Ok, Recall());
+    }
+
+    [Fact]
+    public void A_mount_that_would_predict_wrong_dates_gets_no_delegation()
+    {
+        Make("before");
+        _volume.ClockOffsetNanos = -Hour;
+        Assert.Equal(Errno.EAGAIN, _volume.Delegate().Status);
+        _volume.NextTime += 2 * Hour;
+        Assert.Equal(Errno.Ok, _volume.Delegate().Status);
+    }
+
+    [Fact]
+    public void No_generation_is_zero_or_given_twice_in_a_burst()
+    {
+        Generations generations = default;
+        const long beforeWrap = ((1L << 32) - 50) * 8192;
+        uint[] given = [.. Enumerable.Range(0, 100).Select(_ => generations.Next(beforeWrap))];
+        Assert.Equal(100, given.Where(generation => generation != 0).Distinct().Count());
+    }
+}
