@@ -95,7 +95,7 @@ public sealed partial class BftClient
     /// <returns>Whose replies make the certificate, one bit for each replica; zero while there is none.</returns>
     private ulong FindCertificate(ClientSlot slot, in Digest digest)
     {
-        if (slot.Kind == RequestKind.Durable)
+        if (slot.Kind == RequestKind.Durable && _config.Durability == Durability.Disk)
         {
             return slot.WhoProvesDurable(digest, _config.Quorum);
         }

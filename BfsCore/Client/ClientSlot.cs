@@ -141,14 +141,22 @@ internal sealed class ClientSlot(int n)
     }
 
     /// <summary>
-    /// Whose replies to a durable request show that no power failure can undo it: a quorum knows that, or all have it
-    /// on their own disks, in one view (docs/protocol.md, "What is on the disks"). Zero while they do not.
+    /// Whose replies to a durable request show that no power failure can undo it: in one view, a quorum knows that, or
+    /// all have it on their own disks (docs/protocol.md, "What is on the disks"). Zero while they do not.
     /// </summary>
     public ulong WhoProvesDurable(in Digest digest, int quorum)
     {
-        ulong safe = WhoAgrees(digest) & ~_onOwnDisk, stored = WhoSaid(digest) & LikeThatOf(0);
-        return BitOperations.PopCount(safe) >= quorum ? safe
-            : BitOperations.PopCount(stored) == _digests.Length ? stored : 0;
+        ulong said = WhoSaid(digest) & _final;
+        for (ulong rest = said; rest != 0; rest &= rest - 1)
+        {
+            ulong alike = said & LikeThatOf(BitOperations.TrailingZeroCount(rest));
+            if (BitOperations.PopCount(alike & ~_onOwnDisk) >= quorum
+                || BitOperations.PopCount(alike) == _digests.Length)
+            {
+                return alike;
+            }
+        }
+        return 0;
     }
 
     /// <summary>The verifier in a certificate for an ordered request, given as one bit for each replica.</summary>

@@ -13,7 +13,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     private readonly bool _waits = config.Durability == Durability.Disk;
 
     /// <summary>The request to the log that is under way, and what is on the disk once it is fulfilled.</summary>
-    private (long Number, SeqNum Committed, SeqNum Remembered)? _sync;
+    private (long Number, SeqNum Committed, SeqNum Remembered, bool HasView)? _sync;
 
     /// <summary>The first and the last number that somebody waits for, and that no request to the log covers.</summary>
     private (SeqNum First, SeqNum Last) _wanted;
@@ -29,6 +29,9 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
 
     /// <summary>2f+1 replicas, this one among them perhaps, say that they have all through this number.</summary>
     public SeqNum Quorum => Nth(config.Quorum);
+
+    /// <summary>The log on the disk says that the present view was entered.</summary>
+    public bool HasView { get; private set; } = true;
 
     public bool IsSyncing => _sync is not null;
 
@@ -72,7 +75,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     /// Whether it is time to bring the log to the disk: what somebody waits for has committed. Before that a write
     /// would be in vain.
     /// </summary>
-    public bool IsDue(SeqNum committed) => _wanted.Last > Covered && _wanted.First <= committed;
+    public bool IsDue(SeqNum committed) => !HasView || (_wanted.Last > Covered && _wanted.First <= committed);
 
     /// <summary>Brings the log to the disk; nothing if that is under way.</summary>
     /// <param name="remembered">The last number that the log says 2f+1 replicas have.</param>
@@ -80,7 +83,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     {
         if (_sync is null)
         {
-            _sync = (_waits ? log.RequestSync() : 0, committed, remembered);
+            _sync = (_waits ? log.RequestSync() : 0, committed, remembered, true);
             // Of what is wanted between the two it is not known: it comes with the last.
             _wanted.First = _wanted.First <= committed ? _wanted.Last : _wanted.First;
         }
@@ -95,23 +98,19 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         }
         _sync = null;
         Own = _claims[self.Value] = sync.Committed;
-        Remembered = sync.Remembered;
+        (Remembered, HasView) = (sync.Remembered, sync.HasView);
         Assure();
         return true;
     }
 
     /// <summary>What another replica says of its disk.</summary>
-    /// <returns>Whether that is news.</returns>
-    public bool Claim(ReplicaId replica, SeqNum committed)
+    public void Claim(ReplicaId replica, SeqNum committed)
     {
-        ref SeqNum known = ref _claims[replica.Value];
-        if (committed <= known)
+        if (committed > _claims[replica.Value])
         {
-            return false;
+            _claims[replica.Value] = committed;
+            Assure();
         }
-        known = committed;
-        Assure();
-        return true;
     }
 
     /// <summary>Who has not said that it has all through a number, one bit for each.</summary>
@@ -125,13 +124,19 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         return lacking;
     }
 
-    /// <summary>
-    /// Others may have begun anew with less than they had: what they said in the view before counts no longer.
-    /// </summary>
-    public void EnterView()
+    /// <summary>The next view may begin with less than this one had: what was said in this one counts no more.</summary>
+    public void LeaveView()
     {
         Array.Clear(_claims);
         _claims[self.Value] = Own;
+        ForgetAssuredAbove(default);
+        Assure();
+    }
+
+    public void EnterView()
+    {
+        HasView = false;
+        _sync = _sync is { } sync ? sync with { HasView = false } : null;
     }
 
     private void Assure()

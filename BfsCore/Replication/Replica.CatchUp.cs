@@ -41,7 +41,21 @@ public sealed partial class Replica
             {
                 SendBatch(status.Replica, entry);
             }
+            else if (!prepared && _oldBatches.Find(seq, digest) is { } batch)
+            {
+                // It was replayed or learned here, and is not in the log of this view.
+                SendBatch(status.Replica, batch);
+            }
             Counters.Retransmitted++;
+        }
+    }
+
+    private void SendBatch(ReplicaId to, OldBatch batch)
+    {
+        if (BatchMessage.HeaderBytes + batch.WholeBytes <= _batch.Length)
+        {
+            int size = BatchMessage.Write(_batch, batch.Seq, batch.PrePrepare, batch.Bodies);
+            _outbox.PassOnAgain(to, _batch.AsSpan(0, size));
         }
     }
 

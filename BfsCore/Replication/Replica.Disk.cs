@@ -51,8 +51,11 @@ public sealed partial class Replica
     private SeqNum _awaitedOfAll;
     private long _laggardsDeadlineMicros = long.MaxValue;
 
-    /// <summary>What others say of their disks was said in this view or later.</summary>
-    private View _claimedSince;
+    /// <summary>
+    /// The mark, if it is of the present view. An earlier one binds new views, but makes no batch safe: in the views
+    /// since, a faulty primary may have had another one pre-prepared in its place.
+    /// </summary>
+    private SeqNum AssuredInView => _viewActive && _assuredInView == _view ? _assuredInLog : default;
 
     /// <summary>
     /// Whether the host cannot save as much as is executed. Then no checkpoint is announced: once more than f replicas
@@ -60,11 +63,7 @@ public sealed partial class Replica
     /// </summary>
     public Func<bool> HoldsCheckpointsBack { get; set; } = () => false;
 
-    private void StartDisk()
-    {
-        _claimedSince = _view;
-        _disk.Begin(_announced = LastCommitted, _assuredInLog);
-    }
+    private void StartDisk() => _disk.Begin(_announced = LastCommitted, AssuredInView);
 
     /// <summary>
     /// Whether the reply to a request has to wait for disks; then it leaves by itself when they are ready.
@@ -90,6 +89,8 @@ public sealed partial class Replica
     /// <summary>Has the disks of all replicas brought up to a number, for a slot that waits.</summary>
     private void AwaitDurability(int place, SeqNum seq)
     {
+        // A mark of this view replaces that of an earlier one, so it must reach as far.
+        seq = Last(seq, _assuredInLog);
         if (_durable.TryGetValue(place, out (SeqNum Seq, long) waiting) && waiting.Seq == seq)
         {
             return;
@@ -121,22 +122,23 @@ public sealed partial class Replica
         // A state that was fetched is not what the log leads to: its image comes first.
         while (!IsRestoring && !ImageNeeded)
         {
+            bool hadView = _disk.HasView;
             if (_disk.TryEndSync())
             {
                 moved = true;
                 _clock.SyncEnded(_now.MonotonicMicros);
                 _laggards &= ~(1UL << Id.Value);
                 ReplyDurably();
-                TellOfDisk(asks: _laggards != 0);
+                TellOfDisk(asks: _laggards != 0 || !hadView);
             }
             AnnounceCheckpoints();
             // A diverged replica may hold batches that the others went on without.
             SeqNum committed = Diverged ? First(LastCommitted, _disk.Own) : LastCommitted;
-            if (_disk.IsSyncing || !(_disk.IsDue(committed) || _assuredInLog > _disk.Remembered))
+            if (_disk.IsSyncing || !(_disk.IsDue(committed) || AssuredInView > _disk.Remembered))
             {
                 return moved;
             }
-            _disk.Sync(committed, _assuredInLog);
+            _disk.Sync(committed, AssuredInView);
             _clock.SyncBegan(_now.MonotonicMicros);
         }
         return moved;
@@ -165,9 +167,9 @@ public sealed partial class Replica
 
     /// <summary>
     /// ON-DISK names a number and no batch, so it counts only within a view: between views this replica does not know
-    /// yet whether the next one has the same batches.
+    /// yet whether the next one has the same batches. Whoever counts on it also counts on the view being remembered.
     /// </summary>
-    private bool MayTellOfDisk => _viewActive && !IsSilent;
+    private bool MayTellOfDisk => _viewActive && !IsSilent && _disk.HasView;
 
     /// <summary>Tells others how far this disk is, as far as one of them waits for that.</summary>
     /// <param name="asks">Clients have waited for the others: all of it, which asks them for as much.</param>
@@ -201,9 +203,9 @@ public sealed partial class Replica
             Drop(DropReason.WrongView);
             return;
         }
-        if (VerifyReplica(claim.Replica, claim.Header, claim.Authenticator, source)
-            && _disk.Claim(claim.Replica, claim.Seq))
+        if (VerifyReplica(claim.Replica, claim.Header, claim.Authenticator, source))
         {
+            _disk.Claim(claim.Replica, claim.Seq);
             _laggards &= claim.Seq >= _disk.Own ? ~(1UL << claim.Replica.Value) : ulong.MaxValue;
             // Its sender waits for the others' disks, which this replica may have no reason to.
             _askedOfDisk = Last(_askedOfDisk, First(claim.Seq, LastCommitted));
@@ -219,9 +221,12 @@ public sealed partial class Replica
     private void EnterViewWithDisk()
     {
         _disk.EnterView();
-        _claimedSince = _view;
         _toldOfDisk = First(_toldOfDisk, First(_stable, _disk.Own));
-        TellOfDisk(asks: true);
+        foreach ((int place, (SeqNum seq, _)) in _durable.ToArray())
+        {
+            _durable.Remove(place);
+            AwaitDurability(place, seq);
+        }
     }
 
     /// <summary>
@@ -299,7 +304,7 @@ public sealed partial class Replica
         {
             (_awaitedOfAll, _laggardsDeadlineMicros) = (next, long.MaxValue);
         }
-        if (next > quorum || _assuredInLog >= next)
+        if (next > quorum || quorum < _assuredInLog || AssuredInView >= next || !_viewActive)
         {
             _laggardsDeadlineMicros = long.MaxValue;
             return;
@@ -312,7 +317,7 @@ public sealed partial class Replica
         }
         _laggards |= lacking;
         _laggardsDeadlineMicros = long.MaxValue;
-        (_assuredInLog, _assuredInView) = (quorum, _claimedSince);
+        (_assuredInLog, _assuredInView) = (quorum, _view);
         _outbox.Log.Mark(VoteRecordKind.Assured, _assuredInLog, _assuredInView, default);
     }
 

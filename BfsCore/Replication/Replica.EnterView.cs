@@ -7,6 +7,9 @@ public sealed partial class Replica
 {
     private SeqNum _newViewLast;
 
+    /// <summary>The last view that was active here: what is held as committed is part of its history.</summary>
+    private View _lastEntered;
+
     // What the last new view starts from. f+1 replicas named it, one of them correct; a liar among them that says
     // otherwise afterwards changes nothing.
     private (SeqNum Seq, Digest Digest) _newViewStart;
@@ -16,7 +19,7 @@ public sealed partial class Replica
     /// </summary>
     private void Enter(in NewView newView, List<ViewChangeFacts> s)
     {
-        _viewActive = true;
+        (_viewActive, _lastEntered) = (true, _view);
         NoteEntered();
         _clock.Enter(_view, _now.MonotonicMicros);
         GiveUpUndone(newView);

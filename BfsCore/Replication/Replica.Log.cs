@@ -81,6 +81,10 @@ public sealed partial class Replica
         // Without the state that earlier votes were for, the log begins above them.
         LogMark(VoteRecordKind.Base, LowWaterMark, LowWaterMark == _stable
             ? StableDigest : CertifiedDigest, StableCertificate(LowWaterMark));
+        if (!_viewActive)
+        {
+            _outbox.Log.Mark(VoteRecordKind.LastEntered, default, _lastEntered, default);
+        }
         foreach (MemberChange change in _members.Known)
         {
             LogChange(change);

@@ -295,6 +295,8 @@ public sealed partial class Replica
     private void TakeView(View view)
     {
         _view = _retreatedTo = view;
+        _lastEntered = _lastEntered < view ? _lastEntered : view;
+        _disk.LeaveView();
         _viewActive = view.Value == 0;
         _newView = null;
         _newViewLast = default;

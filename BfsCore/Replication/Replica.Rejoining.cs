@@ -37,9 +37,6 @@ public sealed partial class Replica
     /// <summary>What it voted for before the power failed binds no new view alone.</summary>
     private bool _doubtsVotes;
 
-    /// <summary>The last view that its log and its store remembered.</summary>
-    private View _viewAtStart;
-
     /// <summary>Where it was when it last learned something, and when that was.</summary>
     private (SeqNum Committed, long Micros) _learnedLast;
 
@@ -127,7 +124,7 @@ public sealed partial class Replica
 
     private void Listen()
     {
-        if (LastCommitted != _learnedLast.Committed || !StateIsWhole)
+        if (LastCommitted != _learnedLast.Committed || !_execution.IsReady)
         {
             _learnedLast = (LastCommitted, _now.MonotonicMicros);
         }
@@ -180,20 +177,40 @@ public sealed partial class Replica
     }
 
     /// <summary>
-    /// The replicas that had it on their disks remember the view in which they said so, or a later one. In silence this
-    /// one may have followed others into views that nobody else's log knows.
+    /// The replicas that said in a view that they had it on their disks remember that they entered that view. Views that
+    /// were only left for do not count: the others may have gone on without the batch there.
     /// </summary>
     private void AddCommitted(SeqNum seq, in Digest digest)
     {
-        if (!HasBatch(seq, digest))
+        if (HasBatch(seq, digest))
         {
-            return;
+            _sets.AddCommitted(new ViewChangeEntry(seq, digest, _lastEntered), binds: false);
+            _sets.Unbind(seq);
+            BindIfAssured(seq, digest);
         }
-        bool binds = seq <= _assuredInLog;
-        _sets.AddCommitted(new ViewChangeEntry(seq, digest, _viewAtStart), binds);
-        if (binds && _assuredInView < _viewAtStart)
+    }
+
+    /// <summary>
+    /// Batches that it learned of without voting for them are on its disk like others, and clients may count on that
+    /// when others lose their power.
+    /// </summary>
+    private void NameLearnedBatches()
+    {
+        for (SeqNum seq = LowWaterMark.Next; seq <= LastCommitted && !_format.Signed; seq = seq.Next)
         {
-            _sets.BindSince(seq, _assuredInView);
+            if (_execution.TryFindCommitted(seq, out Digest digest) && HasBatch(seq, digest))
+            {
+                _sets.Vouch(new ViewChangeEntry(seq, digest, _lastEntered));
+                BindIfAssured(seq, digest);
+            }
+        }
+    }
+
+    private void BindIfAssured(SeqNum seq, in Digest digest)
+    {
+        if (seq <= _assuredInLog)
+        {
+            _sets.Bind(new ViewChangeEntry(seq, digest, _assuredInView));
         }
     }
 
@@ -349,7 +366,7 @@ public sealed partial class Replica
         _knowsBound = true;
         _queryDeadlineMicros = _now.MonotonicMicros + HelpIntervalMicros;
         _outbox.FallSilent(bound);
-        LogMark(VoteRecordKind.Silent, bound, default);
+        LogMark(VoteRecordKind.SilentThrough, bound, default);
         EndSilenceIfSafe();
     }
 

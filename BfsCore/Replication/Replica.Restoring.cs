@@ -81,7 +81,6 @@ public sealed partial class Replica
             (_view, _viewActive, _newView) = (remembered, false, null);
             RejoinSilently();
         }
-        _viewAtStart = _view;
         _outbox.Log.IsRestoring = false;
         _outbox.WithholdsReplies = IsAdopting;
         if (IsSilent)
@@ -104,7 +103,7 @@ public sealed partial class Replica
         {
             case VoteRecordKind.Base:
                 // Another view than the first is entered by a record of its own.
-                (_view, _viewActive) = (record.View, record.View.Value == 0);
+                (_view, _lastEntered, _viewActive) = (record.View, record.View, record.View.Value == 0);
                 _floor = Last(_floor, record.Seq);
                 TakeStableCertificate(record);
                 CompareWithBase(record.Seq, record.Digest);
@@ -151,6 +150,12 @@ public sealed partial class Replica
             case VoteRecordKind.Silent:
                 restored.Kept.Take(restored.Committed);
                 _outbox.FallSilent(record.Seq);
+                return true;
+            case VoteRecordKind.SilentThrough:
+                _outbox.FallSilent(record.Seq);
+                return true;
+            case VoteRecordKind.LastEntered:
+                _lastEntered = record.View;
                 return true;
             case VoteRecordKind.Kept:
                 restored.Kept.Add(new ViewChangeEntry(record.Seq, record.Digest, record.View));
@@ -344,7 +349,7 @@ public sealed partial class Replica
         _newView = message.ToArray();
         _newViewLast = newView.Checkpoint + newView.BatchCount;
         _execution.ExpectNothingAbove(_newViewLast);
-        _viewActive = true;
+        (_viewActive, _lastEntered) = (true, _view);
         while (BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> other)
             && ViewChange.TryParse(other, _config, out ViewChange viewChange))
         {

@@ -60,6 +60,11 @@ public sealed partial class Replica
         {
             DoubtVotes();
         }
+        else
+        {
+            NameLearnedBatches();
+        }
+        _disk.LeaveView();
         _view = view;
         _viewActive = false;
         _newView = null;

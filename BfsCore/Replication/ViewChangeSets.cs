@@ -79,9 +79,27 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
-    /// <summary>A batch in P binds a new view as one that prepared in this view, however late it did here.</summary>
-    internal void BindSince(SeqNum seq, View view) =>
-        _prepared[seq.Value] = _prepared[seq.Value] with { View = view };
+    /// <summary>Adds a batch to Q, unless Q has it of this view or a later one.</summary>
+    internal void Vouch(ViewChangeEntry batch)
+    {
+        if (!_prePrepared.TryGetValue(batch.Seq.Value, out List<ViewChangeEntry>? known)
+            || !known.Exists(q => q.Digest == batch.Digest && q.View >= batch.View))
+        {
+            AddPrePrepared(batch);
+        }
+    }
+
+    /// <summary>Adds a batch to P, unless P has one of this view or a later one.</summary>
+    internal void Bind(in ViewChangeEntry batch)
+    {
+        if (!_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known) || known.View < batch.View)
+        {
+            _prepared[batch.Seq.Value] = batch;
+        }
+    }
+
+    /// <summary>Removes a number from P.</summary>
+    internal void Unbind(SeqNum seq) => _prepared.Remove(seq.Value);
 
     /// <summary>What this replica's own VIEW-CHANGE said, when it is read back after a restart.</summary>
     public void Replace(ViewChangeFacts facts)

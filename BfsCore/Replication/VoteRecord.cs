@@ -74,6 +74,12 @@ internal enum VoteRecordKind : byte
 
     /// <summary>The replica began this log without one, and has not voted since.</summary>
     Blank = 20,
+
+    /// <summary>The silent replica has learned through which number it must stay silent.</summary>
+    SilentThrough = 21,
+
+    /// <summary>The last view that it entered, in a log that begins between two views.</summary>
+    LastEntered = 22,
 }
 
 /// <summary>
@@ -98,7 +104,8 @@ internal readonly ref struct VoteRecord
     public static bool TryParse(ReadOnlySpan<byte> record, out VoteRecord parsed)
     {
         parsed = new VoteRecord(record);
-        return record.Length >= HeaderBytes && parsed.Kind is >= VoteRecordKind.Base and <= VoteRecordKind.Blank
+        return record.Length >= HeaderBytes
+            && parsed.Kind is >= VoteRecordKind.Base and <= VoteRecordKind.LastEntered
             && parsed.Seq.Value is >= 0 and <= Limits.MaxNumber && parsed.View.Value is >= 0 and <= Limits.MaxNumber;
     }
 

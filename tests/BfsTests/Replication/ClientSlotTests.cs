@@ -95,7 +95,10 @@ public sealed class ClientSlotTests
         Add(1, view: 1, ReplyFlags.None);
         Add(2, view: 2, ReplyFlags.None);
         Assert.False(IsOnDisks);
-        Add(0, view: 3, ReplyFlags.None);
+        Add(0, view: 2, ReplyFlags.None);
+        // A power failure may lie between two views, and take what the first knew to be safe.
+        Assert.False(IsOnDisks);
+        Add(1, view: 2, ReplyFlags.None);
         Assert.True(IsOnDisks);
     }
 

@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Replication;
 using BfsSim.Nodes;
 using static BfsTests.Replication.AdministeredCluster;
 
@@ -95,6 +96,87 @@ public sealed class ColdRestartTests
         };
         Assert.Equal(2, a.Add(kind: RequestKind.Durable));
         Assert.Equal(0, replies);
+    }
+
+    [Fact]
+    public void A_durable_request_is_confirmed_only_by_marks_of_the_present_view()
+    {
+        using var a = new AdministeredCluster();
+        a.Cluster.Ended.Add(3);
+        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.Reply;
+        long tag = a.Begin('a', kind: RequestKind.Durable);
+        a.Pass(100_000);
+        a.Cluster.Filter = (_, _, m) => Tag(m) is not (MessageTag.OnDisk or MessageTag.Request);
+        a.Replicas[..3].ForEach(r => r.LeaveView());
+        a.Pass(100_000);
+        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.OnDisk;
+        Assert.Null(a.Await(tag, timeoutMicros: 3_000_000));
+        a.Cluster.Filter = (_, _, _) => true;
+        Assert.Equal(1, a.Await(tag));
+    }
+
+    [Fact]
+    public void A_kept_batch_is_named_with_the_last_view_that_its_replica_entered()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        var named = new List<ViewChangeEntry>();
+        a.Cluster.Filter = (_, from, m) =>
+        {
+            if (from == 3 && ViewChange.TryParse(m, a.Founding, out ViewChange message))
+            {
+                named.AddRange(ViewChangeFacts.From(message).PrePrepared);
+            }
+            return Tag(m) != MessageTag.ViewChangeAck;
+        };
+        for (int failure = 0; failure < 3; failure++)
+        {
+            a.FailPower(All);
+            a.Boot(All);
+            a.Pass(300_000);
+            a.SaveImage(3);
+        }
+        Assert.True(a.Replicas[3].View.Value >= 3);
+        Assert.Equal([0], named.Select(q => q.View.Value).Distinct());
+    }
+
+    [Fact]
+    public void A_replica_that_kept_its_power_vouches_for_a_batch_that_it_only_learned_of()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        a.Cluster.Filter = (to, _, m) => !(to == 3 && Tag(m) == MessageTag.PrePrepare);
+        Assert.Equal(2, a.Add(kind: RequestKind.Durable));
+        a.Pass(2_000_000);
+        SeqNum learned = a.Replicas[3].LastCommitted;
+        Assert.Equal(2, a.CounterAt(3));
+        ViewChangeFacts? facts = null;
+        a.Cluster.Filter = (_, from, m) =>
+        {
+            facts = from == 3 && ViewChange.TryParse(m, a.Founding, out ViewChange v) ? ViewChangeFacts.From(v) : facts;
+            return true;
+        };
+        a.Replicas[3].LeaveView();
+        a.Pass(500_000);
+        Assert.Single(facts!.PrePreparedAt(learned));
+    }
+
+    [Fact]
+    public void What_a_silent_replica_executed_before_it_knew_its_bound_is_replayed()
+    {
+        using var a = new AdministeredCluster(period: 4);
+        a.FailPower(3);
+        a.Cluster.Filter = (to, _, m) => !(to == 3 && Tag(m) == MessageTag.ReplyStable);
+        a.Boot(3);
+        a.Work(2);
+        a.Pass(100_000);
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Work(20);
+        a.Pass(12_000_000);
+        Assert.False(a.Replicas[3].IsSilent);
+        SeqNum committed = a.Replicas[3].LastCommitted;
+        a.Restart(3);
+        Assert.Equal(committed, a.Replicas[3].LastCommitted);
     }
 
     [Theory]
