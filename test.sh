@@ -38,6 +38,7 @@ install_tools() {
   need setcap libcap2-bin
   [ "$(id -u)" != 0 ] || need mkfs.btrfs btrfs-progs # Only root can mount disks.
   need python3 python3
+  need spin spin
   [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}" ||
     printf 'test.sh: cannot install %s; tests that use them will fail\n' "${missing[*]}" >&2
 }

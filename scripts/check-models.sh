@@ -1,0 +1,149 @@
+#!/usr/bin/env bash
+# Checks the models in models/ with SPIN. See usage below, and docs/models.md.
+set -euo pipefail
+export LC_ALL=C
+
+BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
+. "$BFS_ROOT/scripts/common.sh"
+
+usage() {
+  cat <<'CUT'
+Usage: scripts/check-models.sh [--quick]
+       scripts/check-models.sh --trace MODEL [NAME=VALUE ...]
+
+Explores every state of the models within their bounds. The rules must hold, and each fault that is put back must
+violate the assertion that the table names. Needs spin and gcc.
+
+  --quick    the smallest bounds, and fewer faults
+  --trace    checks one model (durability, members) with these settings and prints the counterexample, if there is one
+  --help     this text
+
+The exit code is 0 only if every row has the expected result.
+CUT
+}
+
+# One check in each line: its size (--quick runs the quick ones), the model, the expected result, and the settings.
+checks() {
+  cat <<'CUT'
+quick durability holds        VIEWS=3 FAILURES=EACH_VIEW
+quick durability holds        VIEWS=2 FAILURES=SUBSETS BLANKS=1
+full  durability holds        VIEWS=3
+full  durability holds        VIEWS=3 BLANKS=1 PROGRESS=0
+full  durability holds        VIEWS=3 FAILURES=SUBSETS
+full  durability holds        VIEWS=4 FAILURES=EACH_VIEW PROGRESS=0
+quick durability durable      VIEWS=2 PROGRESS=0 VARIANT=RECOVERY_IN_OLD_VIEW
+small durability can_continue VIEWS=2 VARIANT=RECOVERY_IN_OLD_VIEW
+quick durability durable      VIEWS=3 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=STALE_MARK
+quick durability durable      VIEWS=2 BLANKS=1 PROGRESS=0 VARIANT=BLANKS_COUNT
+full  durability durable      VIEWS=4 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=VIEW_AT_START
+small durability durable      VIEWS=3 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=MARK_OF_OLD_VIEW
+small durability durable      VIEWS=3 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=REPLIES_OF_ANY_VIEW
+small durability durable      VIEWS=2 FAILURES=SUBSETS VARIANT=LEARNED_NOT_NAMED
+small durability durable      VIEWS=2 FAILURES=SUBSETS VARIANT=LEARNED_AMONG_OTHERS
+small durability durable      VIEWS=2 VARIANT=NO_MARK
+full  durability can_continue VIEWS=3 VARIANT=NO_MARK_VIEW
+small durability durable      VIEWS=2 VARIANT=WHOLE_Q
+full  durability holds        VIEWS=3 PROGRESS=2 VARIANT=NO_FAST_PATH
+small durability can_continue VIEWS=3 FAILURES=EACH_VIEW PROGRESS=2
+small durability can_continue VIEWS=2 FAILURES=SUBSETS PROGRESS=2
+quick members    holds        BATCHES=2
+small members    holds        BATCHES=2 UPGRADED=1
+full  members    holds        BATCHES=3
+full  members    holds        BATCHES=3 UPGRADED=1
+full  members    holds        BATCHES=2 REPLICAS=3
+quick members    same_state   BATCHES=2 VARIANT=REPLAY_WITH_FOUNDERS
+small members    same_state   BATCHES=2 VARIANT=CATCH_UP_WITH_OLD
+quick members    never_undone BATCHES=2 VARIANT=CONFIRMED_BEFORE_DURABLE
+small members    next_works   BATCHES=2 UPGRADED=1 VARIANT=COMPARED_BY_NUMBER
+small members    next_works   BATCHES=2 VARIANT=CHANGES_NOT_LOGGED
+CUT
+}
+
+# verify MODEL OPTIMIZATION SETTING...: builds and runs a verifier in the current directory; its report is in "report".
+verify() {
+  local model=$1 optimization=$2
+  shift 2
+  cp "$BFS_ROOT/models/$model.pml" model.pml
+  spin "${@/#/-D}" -a model.pml >report 2>&1 &&
+    gcc -w "$optimization" -DSAFETY -DNOREDUCE -DMEMLIM=3000 -o pan pan.c >report 2>&1 &&
+    ./pan -n -w22 -m100000 >report 2>&1
+}
+
+# result: "holds", the assertion that was violated, or "incomplete".
+result() {
+  if grep -q 'assertion violated' report; then
+    sed -n 's/.*assertion violated *\([a-z_]*\) .*/\1/p' report
+  elif grep -q 'errors: 0' report && ! grep -q -i 'not completed\|depth too small\|out of memory' report; then
+    say holds
+  else
+    say incomplete
+  fi
+}
+
+row() { printf '%-10s  %-66s  %9s  %7s  %s\n' "$@"; }
+
+# check MODEL EXPECTED SETTING...: prints its row; fails unless the result is the expected one.
+check() {
+  local model=$1 expected=$2 begin found tenths said optimization=-O0
+  shift 2
+  # Compiling takes longer than a small search.
+  [ "$size" != full ] || optimization=-O2
+  begin=$(now)
+  verify "$model" "$optimization" "$@" || true
+  found=$(result) tenths=$((($(now) - begin) / 100000))
+  case "$found" in
+    holds | incomplete) said=$found ;;
+    *) said="violates $found" ;;
+  esac
+  [ "$found" = "$expected" ] || said="UNEXPECTED: $said"
+  row "$model" "$*" "$(awk '/states, stored/ { printf "%d", $1 }' report)" "$((tenths / 10)).$((tenths % 10))" "$said"
+  [ "$found" != incomplete ] || tail -n 20 report >&2
+  [ "$found" = "$expected" ]
+}
+
+# trace MODEL SETTING...
+trace() {
+  local model=$1
+  shift
+  say "searching ..."
+  verify "$model" -O2 TRACE "$@" || die "$(cat report)"
+  [ ! -f model.pml.trail ] ||
+    spin -DTRACE "${@/#/-D}" -T -t model.pml | grep -E '^(replica|view|batch|power|the client) '
+  say "result: $(result)"
+}
+
+mode=all
+case "${1:-}" in
+  "") ;;
+  --quick) mode=quick; shift ;;
+  --trace)
+    [ -f "$BFS_ROOT/models/${2:-}.pml" ] || misused "--trace needs a model: durability or members"
+    mode=trace
+    shift
+    ;;
+  -h | --help) usage; exit 0 ;;
+  *) misused "unknown argument '$1'" ;;
+esac
+[ "$mode" = trace ] || [ $# = 0 ] || misused "unknown argument '$1'"
+for program in spin gcc; do
+  command -v "$program" >/dev/null 2>&1 || die "$program is not found; install the package of that name"
+done
+
+scratch=$(mktemp -d "${TMPDIR:-/tmp}/bfs-models-XXXXXX")
+trap 'rm -rf -- "$scratch"' EXIT
+trap 'exit 130' INT TERM
+cd "$scratch"
+if [ "$mode" = trace ]; then
+  trace "$@"
+  exit
+fi
+
+passed=0 failed=0
+row model "bounds and variant" states seconds result
+while read -r -a line; do
+  size=${line[0]}
+  [ "$mode" = all ] || [ "$size" = quick ] || continue
+  if check "${line[@]:1}"; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
+done < <(checks)
+say "$passed as expected, $failed not"
+[ "$failed" = 0 ]
