@@ -5,6 +5,7 @@ BFS_DLL="$BFS_ROOT/BfsClient/bin/Release/net10.0/bfs.dll"
 BFS_STAMP="$BFS_ROOT/BfsClient/bin/Release/.built"
 BENCH_DLL="$BFS_ROOT/benchmarks/bin/Release/net10.0/bfs-bench.dll"
 BENCH_STAMP="$BFS_ROOT/benchmarks/bin/Release/.built"
+SOAK_DLL="$BFS_ROOT/tests/BfsSoak/bin/Release/net10.0/BfsSoak.dll"
 
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; exit 1; }
@@ -64,6 +65,7 @@ build_is_fresh() {
   local sources=(BfsCore BfsReplica BfsClient
     Directory.Build.props Directory.Build.targets Directory.Packages.props .editorconfig BannedSymbols.txt)
   [ "$1" != "$BENCH_DLL" ] || sources+=(benchmarks)
+  [ "$1" != "$SOAK_DLL" ] || sources=(tests/BfsSoak Directory.Build.props)
   [ -f "$1" ] && [ -f "$2" ] && [ -z "$(cd "$BFS_ROOT" && find "${sources[@]}" \
     \( -name bin -o -name obj \) -prune -o -newer "$2" -print -quit)" ]
 }
@@ -98,6 +100,12 @@ build_if_needed() { build_unless_fresh "$BFS_DLL" "$BFS_STAMP" scripts/run.slnf;
 build_benchmarks_if_needed() {
   build_if_needed
   build_unless_fresh "$BENCH_DLL" "$BENCH_STAMP" benchmarks/BfsBench.csproj
+}
+
+# build_soak_if_needed: these and the soak test, whose program serves as its own stamp.
+build_soak_if_needed() {
+  build_if_needed
+  build_unless_fresh "$SOAK_DLL" "$SOAK_DLL" tests/BfsSoak/BfsSoak.csproj
 }
 
 # run_bfs ARGUMENTS...: the bfs command.

@@ -2,6 +2,7 @@
 # Runs ordinary programs on a drive and checks their results.
 #   workload.sh make-tree DIRECTORY FILES   makes a tree of files to work with
 #   workload.sh round DIRECTORY TREE        runs everything once in a new directory; stops at the first wrong result
+#   workload.sh check DIRECTORY TREE        checks what a round has left, without changing it
 # A separate program, because "set -e" has no effect in a function that the caller tests with || or if.
 set -euo pipefail
 
@@ -62,13 +63,27 @@ work_sqlite() {
     echo 'create table t(id integer primary key, text text);'
     for i in $(seq 100); do echo "insert into t values($i, 'row number $i');"; done
   } | sqlite3 database
-  [ "$(sqlite3 database 'pragma integrity_check; select count(*), sum(id) from t;' | tr '\n' ' ')" = "ok 100|5050 " ]
+  check_sqlite
+}
+
+check_sqlite() {
+  [ "$(sqlite3 "$@" database 'pragma integrity_check; select count(*), sum(id) from t;' | xargs)" = "ok 100|5050" ]
 }
 
 work_rsync() {
   rsync -a "$1/" copy/
   [ -z "$(rsync -a -i "$1/" copy/)" ]
   diff -r "$1" copy
+}
+
+check_round() {
+  diff -r "$1" untar
+  diff -r "$1" copy
+  local git=(git -c safe.directory='*' --git-dir repository/.git)
+  "${git[@]}" fsck --strict --no-progress
+  [ "$("${git[@]}" rev-list --count HEAD)" = 20 ]
+  [ "$(program/program)" = 78 ]
+  check_sqlite -readonly
 }
 
 case "${1:-}" in
@@ -81,9 +96,14 @@ case "${1:-}" in
     work_make
     work_sqlite
     work_rsync "$3"
+    sync .
+    ;;
+  check)
+    cd "$2"
+    check_round "$3"
     ;;
   *)
-    echo "usage: workload.sh make-tree DIRECTORY FILES | round DIRECTORY TREE" >&2
+    echo "usage: workload.sh make-tree DIRECTORY FILES | round DIRECTORY TREE | check DIRECTORY TREE" >&2
     exit 2
     ;;
 esac

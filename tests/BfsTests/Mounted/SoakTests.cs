@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 
 namespace BfsTests.Mounted;
 
-/// <summary>Programs on a drive notice nothing but a pause when one primary after another is killed (§2.3.5).</summary>
+/// <summary>A short run of the soak test (docs/soak.md), and what it relies on.</summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]
 public sealed class SoakTests : IDisposable
@@ -12,21 +12,25 @@ public sealed class SoakTests : IDisposable
     public void Dispose() => _cluster.Dispose();
 
     /// <summary>
-    /// The script checks what each program made and that the replicas agree in the end; its cluster is its own.
+    /// As root, the seed's first episode revokes a client, kills the primary, starts a recovery, and cuts the power of
+    /// all replicas. The script makes a cluster of its own.
     /// </summary>
     [Fact]
-    public void Git_compilers_and_databases_finish_while_the_primary_is_killed_again_and_again()
+    public void Programs_lose_nothing_that_was_synced_while_faults_overlap()
     {
-        CommandResult result = _cluster.Script("scripts/soak.sh", "--kills", "2", "--size", "512M").Succeeded();
-        Assert.Matches(new Regex("^2 primaries killed in [0-9]+ s; [1-9][0-9]* rounds of work", RegexOptions.Multiline),
-            result.Output);
-        Assert.Equal(2, Regex.Count(result.Output, "^killed replica [0-3], primary of view", RegexOptions.Multiline));
+        string report = _cluster.PathOf("report");
+        _cluster.Script("scripts/soak.sh", "--seed", "7", "--kills", "1", "--size", "512M", "--report", report,
+            "--faults", "power,revoke,recover,cut,relay,config,kill").Succeeded();
+        Assert.Matches(new Regex("^1 primaries killed in [0-9]+ s; [1-9][0-9]* rounds of work; [1-9][0-9]+ writes "
+            + "synced; [1-9][0-9]+ files read$", RegexOptions.Multiline), File.ReadAllText(report));
     }
 
     [Theory]
     [InlineData("--kills")]
     [InlineData("--kills", "none")]
     [InlineData("--minutes", "0")]
+    [InlineData("--faults", "kill,frob")]
+    [InlineData("--bfs", "/nowhere/bfs.dll")]
     [InlineData("--frob")]
     public void Wrong_arguments_are_refused(params string[] arguments) =>
         Assert.Equal(2, _cluster.Script("scripts/soak.sh", arguments).ExitCode);
@@ -38,6 +42,9 @@ public sealed class SoakTests : IDisposable
         string tree = _cluster.PathOf("tree");
         _cluster.Script("scripts/workload.sh", "make-tree", tree, "20").Succeeded();
         _cluster.Script("scripts/workload.sh", "round", _cluster.PathOf("good"), tree).Succeeded();
+        _cluster.Script("scripts/workload.sh", "check", _cluster.PathOf("good"), tree).Succeeded();
+        File.WriteAllText(_cluster.PathOf("good/database"), "");
+        Assert.NotEqual(0, _cluster.Script("scripts/workload.sh", "check", _cluster.PathOf("good"), tree).ExitCode);
         Assert.NotEqual(0, _cluster.Script("scripts/workload.sh", "round", _cluster.PathOf("bad"),
             Path.Combine(tree, "missing")).ExitCode);
         // A file that changes under the copy of it: the first comparison must find it.

@@ -1,0 +1,78 @@
+using System.Buffers.Binary;
+using System.Text;
+
+namespace BfsSoak.Checking;
+
+/// <summary>
+/// Self-describing data: a block names its file, its place and the write that made it, and the rest follows from
+/// these. No block crosses a page, so none can be torn.
+/// </summary>
+internal static class Blocks
+{
+    public const int Size = 1024;
+
+    /// <summary>How <see cref="Describe"/> shows a block of zeros.</summary>
+    public const string Hole = "0";
+
+    /// <summary>Follows the version of a block that is in its file, but not in its place.</summary>
+    public const char Misplaced = '@';
+
+    private const int PathOffset = 8;
+    private const int HeaderBytes = 64;
+
+    public static byte[] Make(string path, int first, int count, int version)
+    {
+        byte[] data = new byte[count * Size];
+        for (int i = 0; i < count; i++)
+        {
+            Span<byte> block = data.AsSpan(i * Size, Size);
+            BinaryPrimitives.WriteInt32LittleEndian(block, first + i);
+            BinaryPrimitives.WriteInt32LittleEndian(block[4..], version);
+            Encoding.ASCII.GetBytes(path, block[PathOffset..HeaderBytes]);
+            Fill(block);
+        }
+        return data;
+    }
+
+    /// <summary>A word for each block: its version, <see cref="Hole"/>, "of:OTHER-FILE" or "garbage".</summary>
+    public static string Describe(string path, byte[] data) =>
+        string.Join(' ', data.Chunk(Size).Select((block, index) => Describe(path, index, block)));
+
+    private static string Describe(string path, int index, byte[] block)
+    {
+        if (block.Length != Size)
+        {
+            return "garbage";
+        }
+        if (!block.AsSpan().ContainsAnyExcept((byte)0))
+        {
+            return Hole;
+        }
+        byte[] expected = [.. block];
+        Fill(expected);
+        if (!expected.AsSpan().SequenceEqual(block))
+        {
+            return "garbage";
+        }
+        string owner = Encoding.ASCII.GetString(block.AsSpan(PathOffset..HeaderBytes)).TrimEnd('\0');
+        int version = BinaryPrimitives.ReadInt32LittleEndian(block.AsSpan(4));
+        return owner != path ? $"of:{owner}"
+            : BinaryPrimitives.ReadInt32LittleEndian(block) == index ? $"{version}" : $"{version}{Misplaced}";
+    }
+
+    /// <summary>Derives everything behind the header from the header.</summary>
+    private static void Fill(Span<byte> block)
+    {
+        const ulong Multiplier = 0x9E3779B97F4A7C15;
+        ulong state = 1;
+        foreach (byte b in block[..HeaderBytes])
+        {
+            state = (state + b) * Multiplier;
+        }
+        for (int at = HeaderBytes; at < Size; at += sizeof(ulong))
+        {
+            state = ((state ^ (state >> 29)) + 1) * Multiplier;
+            BinaryPrimitives.WriteUInt64LittleEndian(block[at..], state);
+        }
+    }
+}

@@ -1,0 +1,155 @@
+namespace BfsSoak.Checking;
+
+/// <summary>
+/// Checks a history line by line against the manual: acknowledged data, whose data a file holds, errors, revocations,
+/// owners, dates and checkpoint digests. It does not check progress, locks, or files with several writers.
+/// </summary>
+internal sealed class Checker
+{
+    /// <summary>Well above maxClockSkewMillis, and far below the hours by which clocks are set wrong.</summary>
+    private const int DateToleranceSeconds = 60;
+
+    private readonly Dictionary<string, FileModel> _files = [];
+    private readonly Dictionary<string, string> _owners = [];
+    private readonly HashSet<string> _doomed = [];
+    private readonly Dictionary<string, int> _revokedAt = [];
+    private readonly Dictionary<string, int[]> _acknowledgedAtOpen = [];
+    private readonly Dictionary<string, (string Mount, string Detail)> _finalReads = [];
+    private readonly Dictionary<string, (string Replica, string Digest)> _checkpoints = [];
+
+    /// <summary>For each actor, from which line on its calls are not known to have succeeded.</summary>
+    private readonly Dictionary<string, int> _exposedSince = [];
+
+    /// <summary>For each condition, the last line at which it held; int.MaxValue while it does.</summary>
+    private readonly Dictionary<Step, int> _heldUntil = [];
+
+    private int _line;
+    private bool _quiet;
+
+    /// <summary>The files that were written and not removed.</summary>
+    public IEnumerable<string> Files => _files.Where(f => !f.Value.Removed).Select(f => f.Key);
+
+    /// <summary>Whether a fault since the actor's last Open or Synced could have cost it data.</summary>
+    public bool WasDisturbed(string actor) => _doomed.Contains(actor.Split('/')[0])
+        || Held(Step.Rollback, _exposedSince.GetValueOrDefault(actor))
+        || Held(Step.Full, _exposedSince.GetValueOrDefault(actor));
+
+    /// <returns>The violation that this line shows, or null.</returns>
+    public string? Check(Entry entry)
+    {
+        _line++;
+        string? problem = entry.Step switch
+        {
+            Step.Synced => CheckSync(entry),
+            Step.Error => CheckError(entry),
+            Step.Read => CheckRead(entry),
+            Step.Dated => CheckDate(entry),
+            Step.Checkpoint => CheckDigest(entry),
+            _ => null,
+        };
+        Record(entry);
+        return problem is null ? null : $"{entry.Actor}, {entry.Subject}: {problem}";
+    }
+
+    private void Record(Entry entry)
+    {
+        switch (entry.Step)
+        {
+            case Step.Write:
+                _exposedSince.TryAdd(entry.Actor, _line);
+                _files.TryAdd(entry.Subject, new FileModel(entry.Subject, _line));
+                _files[entry.Subject].Add(new FileModel.Write(entry.Number(0), entry.Number(1), entry.Number(2), _line,
+                    Refused: _revokedAt.ContainsKey(entry.Mount)));
+                break;
+            case Step.Synced:
+                _exposedSince[entry.Actor] = _line;
+                _files[entry.Subject].Acknowledge();
+                break;
+            case Step.Error when !_acknowledgedAtOpen.Remove(entry.Actor):
+                _files.GetValueOrDefault(entry.Subject)?.Fail();
+                break;
+            case Step.Remove when _files.TryGetValue(entry.Subject, out FileModel? file):
+                file.Removed = true;
+                break;
+            case Step.Open:
+                _exposedSince[entry.Actor] = _line;
+                _acknowledgedAtOpen[entry.Actor] = _files.GetValueOrDefault(entry.Subject)?.Acknowledged ?? [];
+                break;
+            case Step.Mounted:
+                _owners[entry.Subject] = entry.Detail;
+                break;
+            case Step.Doomed:
+                _doomed.Add(entry.Subject);
+                break;
+            case Step.Revoked:
+                _revokedAt[entry.Subject] = _line;
+                break;
+            case Step.Rollback or Step.Full or Step.Skew:
+                _heldUntil[entry.Step] = int.MaxValue;
+                break;
+            case Step.Calm:
+                _heldUntil.Keys.ToList().ForEach(step => _heldUntil[step] = Math.Min(_heldUntil[step], _line));
+                break;
+            case Step.Quiet:
+                _quiet = true;
+                break;
+        }
+    }
+
+    private bool Held(Step condition, int since) => _heldUntil.TryGetValue(condition, out int until) && until >= since;
+
+    private string? CheckSync(Entry entry) => _files[entry.Subject].Unsynced.Any(w => w.Refused)
+        ? "fsync acknowledged a write of a revoked client" : null;
+
+    private string? CheckError(Entry entry)
+    {
+        int since = _exposedSince.GetValueOrDefault(entry.Actor);
+        bool allowed = _doomed.Contains(entry.Mount) || entry.Word(0) switch
+        {
+            // ENOENT: the file or directory itself was not synced yet.
+            "EIO" or "ESTALE" or "ENOENT" when Held(Step.Rollback, since) => true,
+            "ESTALE" => _files.GetValueOrDefault(entry.Subject) is { Removed: true },
+            "ENOSPC" => Held(Step.Full, since),
+            "FAILED" => WasDisturbed(entry.Actor),
+            _ => false,
+        };
+        return allowed ? null : $"no fault allows this error: {entry.Detail}";
+    }
+
+    private string? CheckRead(Entry entry)
+    {
+        FileModel file = _files[entry.Subject];
+        _acknowledgedAtOpen.Remove(entry.Actor, out int[]? atOpen);
+        int[] acknowledged = file.Removed || _revokedAt.ContainsKey(entry.Mount) ? [] : atOpen!;
+        if (entry.Detail == "missing")
+        {
+            return acknowledged.Length > 0 ? "it is missing, but fsync acknowledged it" : CheckAgreement(entry);
+        }
+        string[] words = entry.Detail.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        return _owners.TryGetValue(entry.Subject.Split('/')[0], out string? owner) && owner != words[0]
+            ? $"it belongs to user {words[0]}, not {owner}"
+            : file.Judge(words[1..], acknowledged, _revokedAt.GetValueOrDefault(entry.Mount, int.MaxValue))
+                ?? CheckAgreement(entry);
+    }
+
+    private string? CheckAgreement(Entry entry) => !_quiet || _finalReads.TryAdd(entry.Subject, (entry.Mount, entry.Detail))
+        || _finalReads[entry.Subject].Detail == entry.Detail
+            ? null : $"nobody writes, but mount {_finalReads[entry.Subject].Mount} read something else";
+
+    private string? CheckDate(Entry entry) =>
+        Math.Abs(entry.Number(0)) > DateToleranceSeconds && !Held(Step.Skew, _files[entry.Subject].CreatedAt)
+            ? $"the new file's mtime is {entry.Number(0)} s from the clock" : null;
+
+    private string? CheckDigest(Entry entry)
+    {
+        if (Held(Step.Rollback, _line))
+        {
+            // Batches that were not durable may be replaced by others.
+            _checkpoints.Clear();
+            return null;
+        }
+        _checkpoints.TryAdd(entry.Word(0), (entry.Subject, entry.Word(1)));
+        (string replica, string digest) = _checkpoints[entry.Word(0)];
+        return digest == entry.Word(1) ? null : $"its checkpoint {entry.Word(0)} differs from that of {replica}";
+    }
+}

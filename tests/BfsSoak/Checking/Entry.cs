@@ -1,0 +1,78 @@
+using System.Globalization;
+
+namespace BfsSoak.Checking;
+
+/// <summary>What a line of the history says. A step is recorded before its call, a result after it.</summary>
+internal enum Step
+{
+    /// <summary>Subject: a file. Detail: first block, number of blocks, version.</summary>
+    Write,
+
+    /// <summary>fsync succeeded for the file's writes since the last result. Detail: milliseconds it took.</summary>
+    Synced,
+
+    /// <summary>A call failed. Detail: the errno's name, then the call.</summary>
+    Error,
+
+    /// <summary>The file is about to be removed.</summary>
+    Remove,
+
+    /// <summary>Detail: how many seconds the new file's mtime is from the true time.</summary>
+    Dated,
+
+    /// <summary>A reader is about to open the file, or a program to start in the directory.</summary>
+    Open,
+
+    /// <summary>Detail: "missing", or the owner and then the blocks as <see cref="Blocks.Describe"/> has them.</summary>
+    Read,
+
+    /// <summary>Subject: a mount. Detail: the user who must own its files.</summary>
+    Mounted,
+
+    /// <summary>The mount's relay is about to be killed, or its client revoked: its calls may fail from now on.</summary>
+    Doomed,
+
+    /// <summary>The revocation of the mount's client was confirmed.</summary>
+    Revoked,
+
+    /// <summary>More than f replicas may lose what they had not synced, until <see cref="Calm"/>.</summary>
+    Rollback,
+
+    /// <summary>Disks are full, until <see cref="Calm"/>.</summary>
+    Full,
+
+    /// <summary>Clocks are wrong, until <see cref="Calm"/>.</summary>
+    Skew,
+
+    /// <summary>All faults are repaired, and every writer has synced since.</summary>
+    Calm,
+
+    /// <summary>Nobody writes any more.</summary>
+    Quiet,
+
+    /// <summary>Subject: a replica. Detail: its stable checkpoint's number and digest.</summary>
+    Checkpoint,
+
+    /// <summary>For whoever reads the history.</summary>
+    Note,
+}
+
+/// <summary>A line of the history: "12.345 a1/append Write a1/append-3 0 2 1".</summary>
+/// <param name="Actor">"MOUNT/ROLE" for the workload.</param>
+internal sealed record Entry(double Seconds, string Actor, Step Step, string Subject, string Detail)
+{
+    public string Mount => Actor.Split('/')[0];
+
+    public static Entry Parse(string line)
+    {
+        string[] fields = line.Split(' ', 5);
+        return new Entry(double.Parse(fields[0], CultureInfo.InvariantCulture), fields[1], Enum.Parse<Step>(fields[2]),
+            fields.ElementAtOrDefault(3) ?? "-", fields.ElementAtOrDefault(4) ?? "");
+    }
+
+    public string Word(int index) => Detail.Split(' ')[index];
+
+    public int Number(int index) => int.Parse(Word(index), CultureInfo.InvariantCulture);
+
+    public override string ToString() => $"{Seconds:F3} {Actor} {Step} {Subject} {Detail.ReplaceLineEndings(" | ")}";
+}

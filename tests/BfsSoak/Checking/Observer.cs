@@ -1,0 +1,103 @@
+using System.Diagnostics;
+using System.Text;
+
+namespace BfsSoak.Checking;
+
+/// <summary>Follows the history as it grows, has it checked, and keeps the figures that the run waits for.</summary>
+internal sealed class Observer(History history) : IDisposable
+{
+    private const int RecentFiles = 16;
+
+    private readonly Lock _lock = new();
+    private readonly Checker _checker = new();
+    private readonly FileStream _file = new(history.Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+    private readonly byte[] _buffer = new byte[1 << 20];
+    private readonly Dictionary<string, double> _firstUnsynced = [];
+    private readonly Dictionary<string, double> _syncedFrom = [];
+    private readonly Dictionary<string, int> _reads = [];
+    private readonly List<(double End, int Millis)> _syncs = [];
+    private readonly List<string> _recent = [];
+    private readonly SortedDictionary<string, int> _errors = [];
+
+    /// <summary>The first violation, and the line that shows it.</summary>
+    public (string Problem, Entry Entry)? Violation { get; private set; }
+
+    public (double End, int Millis)[] Syncs => Current(_syncs.ToArray);
+
+    public string[] Files => Current(() => _checker.Files.ToArray());
+
+    public string[] RecentlyWritten => Current(_recent.ToArray);
+
+    public int Reads => Current(() => _reads.Values.Sum());
+
+    /// <summary>The errors that faults explain, as "3 EIO".</summary>
+    public string[] Errors => Current(() => _errors.Select(e => $"{e.Value} {e.Key}").ToArray());
+
+    /// <summary>How many reads the actor has finished.</summary>
+    public int ReadsOf(string actor) => Current(() => _reads.GetValueOrDefault(actor));
+
+    /// <summary>Whether fsync has acknowledged writes that the actor all began after this time.</summary>
+    public bool HasSyncedSince(string actor, double seconds) =>
+        Current(() => _syncedFrom.GetValueOrDefault(actor, -1) > seconds);
+
+    public bool WasDisturbed(string actor) => Current(() => _checker.WasDisturbed(actor));
+
+    /// <summary>Checks the lines that were added since the last call.</summary>
+    public void CatchUp()
+    {
+        lock (_lock)
+        {
+            while (_file.Read(_buffer) is var read and > 0)
+            {
+                int whole = _buffer.AsSpan(0, read).LastIndexOf((byte)'\n') + 1;
+                _file.Position -= read - whole;
+                if (whole == 0)
+                {
+                    Debug.Assert(read < _buffer.Length, "lines are shorter than the buffer");
+                    return;
+                }
+                Array.ForEach(Encoding.UTF8.GetString(_buffer, 0, whole - 1).Split('\n'), l => Take(Entry.Parse(l)));
+            }
+        }
+    }
+
+    public void Dispose() => _file.Dispose();
+
+    private T Current<T>(Func<T> value)
+    {
+        lock (_lock)
+        {
+            CatchUp();
+            return value();
+        }
+    }
+
+    private void Take(Entry entry)
+    {
+        if (_checker.Check(entry) is { } problem)
+        {
+            Violation ??= (problem, entry);
+        }
+        switch (entry.Step)
+        {
+            case Step.Write:
+                _firstUnsynced.TryAdd(entry.Actor, entry.Seconds);
+                _recent.Remove(entry.Subject);
+                _recent.Add(entry.Subject);
+                _recent.RemoveRange(0, Math.Max(0, _recent.Count - RecentFiles));
+                break;
+            case Step.Synced when _firstUnsynced.Remove(entry.Actor, out double from):
+                _syncedFrom[entry.Actor] = from;
+                _syncs.Add((entry.Seconds, entry.Number(0)));
+                break;
+            case Step.Error:
+                _firstUnsynced.Remove(entry.Actor);
+                _errors[entry.Word(0)] = _errors.GetValueOrDefault(entry.Word(0)) + 1;
+                break;
+        }
+        if (entry.Step is Step.Read or Step.Error && entry.Actor.EndsWith("/read", StringComparison.Ordinal))
+        {
+            _reads[entry.Actor] = _reads.GetValueOrDefault(entry.Actor) + 1;
+        }
+    }
+}

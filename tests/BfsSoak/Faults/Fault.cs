@@ -1,0 +1,43 @@
+namespace BfsSoak.Faults;
+
+/// <summary>The faults and operations of a soak; docs/soak.md describes them under these names, in lower case.</summary>
+internal enum Fault
+{
+    Primary,
+    Kill,
+    Stop,
+    Pause,
+    Cut,
+    Power,
+    Full,
+    Relay,
+    Recover,
+
+    /// <summary>Recoveries by the monitors' schedule. They are observed, not injected.</summary>
+    Watchdog,
+    Replace,
+    Add,
+    Revoke,
+    Config,
+    Names,
+    Restore,
+    Wipe,
+    Clock,
+}
+
+internal static class Faults
+{
+    public static string Name(this Fault fault) => fault.ToString().ToLowerInvariant();
+
+    /// <summary>It leaves a replica without its votes, or with old ones, which makes that one faulty.</summary>
+    public static bool ErasesVotes(this Fault fault) => fault is Fault.Replace or Fault.Restore or Fault.Wipe;
+
+    /// <summary>It cannot be injected while the drive is unavailable.</summary>
+    public static bool NeedsQuorum(this Fault fault) =>
+        fault is Fault.Primary or Fault.Replace or Fault.Add or Fault.Revoke or Fault.Restore;
+
+    /// <summary>Whether the two may be in one episode. BFS promises nothing with more than f faulty replicas.</summary>
+    public static bool CombinesWith(this Fault one, Fault other) =>
+        one != other && !(one.ErasesVotes() && other.ErasesVotes())
+        && (one, other) is not ((Fault.Restore, Fault.Power) or (Fault.Power, Fault.Restore));
+}

@@ -1,0 +1,244 @@
+using BfsSoak.Checking;
+using BfsSoak.Machines;
+using BfsSoak.Workload;
+
+namespace BfsSoak.Faults;
+
+/// <summary>A fault that is in effect.</summary>
+/// <param name="Repair">Removes it; replicas that it took down are started afterwards.</param>
+/// <param name="Finish">What is left to do when all faults are repaired.</param>
+internal sealed record ActiveFault(string Description, Action? Repair = null, Action? Finish = null);
+
+/// <summary>How each fault is made, and how an operator repairs it.</summary>
+internal sealed class Injector(Run run, Cluster cluster, Clients clients)
+{
+    /// <param name="impaired">The replicas that earlier faults of the episode have hit.</param>
+    /// <returns>Null if it is not possible any more.</returns>
+    public ActiveFault? Inject(Injection injection, IEnumerable<int> impaired)
+    {
+        Replica[] targets = [.. injection.Targets.Select(id => cluster.Replicas[id])];
+        int variant = injection.Variant;
+        return injection.Fault switch
+        {
+            Fault.Kill => Kill(targets, withMonitors: variant % 2 == 0),
+            Fault.Stop => Stop(targets),
+            Fault.Pause => Pause(targets),
+            Fault.Cut => Cut(targets, variant),
+            Fault.Power => CutPower(targets, deferSyncs: variant % 4 != 0),
+            Fault.Full => Fill(targets),
+            Fault.Relay => KillRelay(variant),
+            Fault.Recover => Recover(targets[0], force: variant % 2 == 0),
+            Fault.Replace => Replace(targets[0],
+                oldOneRuns: variant % 2 == 0 || impaired.Any(id => id != targets[0].Id)),
+            Fault.Add => clients.AddGuest() is { } added ? new ActiveFault(added) : null,
+            Fault.Revoke => clients.RevokeGuest() is { } revoked ? new ActiveFault(revoked) : null,
+            Fault.Config => Misconfigure(targets, variant),
+            Fault.Names => LoseName(targets[0]),
+            Fault.Restore => RestoreOldDirectory(targets[0]),
+            Fault.Wipe => Wipe(targets[0]),
+            Fault.Clock => SetClocksAhead(targets, hours: 1 + (variant % 12)),
+            _ => throw new ArgumentOutOfRangeException(nameof(injection)),
+        };
+    }
+
+    private static string Names(Replica[] replicas) =>
+        $"replica{(replicas.Length > 1 ? "s" : "")} {string.Join(", ", replicas.Select(r => r.Id))}";
+
+    /// <summary>Nobody starts these replicas until the fault is repaired.</summary>
+    private static ActiveFault Blocking(Replica[] targets, string description, Action<Replica>? repair = null)
+    {
+        Array.ForEach(targets, r => r.Obstacles++);
+        return new ActiveFault(description, () => Array.ForEach(targets, r =>
+        {
+            repair?.Invoke(r);
+            r.Obstacles--;
+        }));
+    }
+
+    private static ActiveFault Kill(Replica[] targets, bool withMonitors)
+    {
+        int[] pids = [.. targets.SelectMany(r => withMonitors ? r.Machine.Processes : r.Pid is { } pid ? [pid] : [])];
+        Array.ForEach(pids, pid => Posix.Signal(pid, Posix.Kill));
+        foreach (Replica replica in targets)
+        {
+            replica.IsDown = true;
+            if (withMonitors)
+            {
+                replica.Crash();
+            }
+        }
+        return Blocking(targets, $"killed {Names(targets)}{(withMonitors ? " with monitor and key holder" : "")}");
+    }
+
+    private static ActiveFault Stop(Replica[] targets)
+    {
+        Run.InParallel(targets, r => r.Stop());
+        return Blocking(targets, $"stopped {Names(targets)}");
+    }
+
+    private static ActiveFault Pause(Replica[] targets)
+    {
+        Array.ForEach(targets, r => r.Machine.Signal(Posix.Stop));
+        return Blocking(targets, $"paused {Names(targets)}", r => r.Machine.Signal(Posix.Continue));
+    }
+
+    private ActiveFault Cut(Replica[] targets, int variant)
+    {
+        Machine[] inside = [.. targets.Select(r => r.Machine)];
+        Machine[] replicas = [.. cluster.Replicas.Select(r => r.Machine).Except(inside)];
+        Machine[] mounts = [.. clients.All.Select(m => m.Client.Machine)];
+        (string whom, Machine[] outside) = (variant % 4) switch
+        {
+            0 when replicas.Length > 0 => ("the other replicas", replicas),
+            1 when replicas.Length > 0 => ("one other replica", replicas[..1]),
+            2 => ("one mount", mounts[..1]),
+            _ => ("everybody", [.. replicas, .. mounts]),
+        };
+        (Machine From, Machine To)[] outgoing = [.. inside.SelectMany(i => outside.Select(o => (i, o)))];
+        (Machine From, Machine To)[] incoming = [.. outgoing.Select(link => (link.To, link.From))];
+        (string how, (Machine From, Machine To)[] links) = (variant / 4 % 4) switch
+        {
+            0 => ("from {0} to {1}", outgoing),
+            1 => ("from {1} to {0}", incoming),
+            _ => ("between {0} and {1}", [.. outgoing, .. incoming]),
+        };
+        Array.ForEach(links, link => cluster.Network!.Cut(link.From, link.To));
+        return new ActiveFault("cut the links " + how.Replace("{0}", Names(targets)).Replace("{1}", whom),
+            () => Array.ForEach(links, link => cluster.Network!.Mend(link.From, link.To)));
+    }
+
+    private ActiveFault CutPower(Replica[] targets, bool deferSyncs)
+    {
+        if (deferSyncs)
+        {
+            // Any fsync makes everything before it durable, which would leave little to lose.
+            clients.Tell(Worker.DeferSyncs);
+            run.Sleep(1500);
+        }
+        // Stopped first, so that no process sees its disk fail.
+        int[] pids = [.. targets.SelectMany(r => r.Machine.Processes)];
+        Array.ForEach(pids, pid => Posix.Signal(pid, Posix.Stop));
+        Array.ForEach(targets, r => r.CollectLog());
+        Array.ForEach(targets, r => r.Machine.Disk!.LosePower());
+        Run.InParallel(targets, replica =>
+        {
+            replica.Crash();
+            replica.Machine.Disk!.Restart();
+            replica.Machine.NewBoot();
+            replica.CollectLog();
+        });
+        clients.Tell(Worker.ResumeSyncs);
+        return Blocking(targets, $"cut the power of {Names(targets)}");
+    }
+
+    private ActiveFault Fill(Replica[] targets)
+    {
+        run.History.Add("soak", Step.Full);
+        Run.InParallel(targets, r => r.Machine.Disk!.Fill());
+        return Blocking(targets, $"filled the disk of {Names(targets)}", r => r.Machine.Disk!.Free());
+    }
+
+    private ActiveFault KillRelay(int variant)
+    {
+        Mount mount = clients.Working[variant % clients.Working.Length];
+        clients.KillRelay(mount);
+        return new ActiveFault($"killed the relay of mount {mount.Name}");
+    }
+
+    /// <summary>It runs beside the other faults, which may keep it from starting or interrupt it.</summary>
+    private ActiveFault Recover(Replica target, bool force)
+    {
+        string[] arguments = force ? [$"{target.Id}", "--force"] : [$"{target.Id}"];
+        Task recovery = Task.Factory.StartNew(() => target.Machine.Bfs("recover", arguments),
+            TaskCreationOptions.LongRunning);
+        return new ActiveFault($"ran bfs recover {string.Join(' ', arguments)}",
+            Finish: () => run.Await("bfs recover", () => recovery.IsCompleted ? null : $"{cluster.Status}"));
+    }
+
+    private ActiveFault Replace(Replica old, bool oldOneRuns)
+    {
+        if (!oldOneRuns)
+        {
+            old.Crash();
+        }
+        Replica successor = cluster.Replace(old.Id);
+        return new ActiveFault($"replaced replica {old.Id} by machine {successor.Machine.Name}", Finish: () =>
+        {
+            old.Crash();
+            old.CollectLog();
+            old.Machine.Disk?.Remove();
+        });
+    }
+
+    private ActiveFault Misconfigure(Replica[] targets, int variant)
+    {
+        string good = File.ReadAllText(cluster.Admin.PathOf("cluster.json"));
+        (string mistake, string bad) = (variant % 3) switch
+        {
+            0 => ("a syntax error", good.Replace("\"mode\":", "\"mode\" ")),
+            1 => ("a value of the wrong type", good.Replace("AlarmSeconds\": 120", "AlarmSeconds\": \"1\"")),
+            _ => ("a log size that the state was not made for", good.Replace("logSize\": 256", "logSize\": 512")),
+        };
+        if (bad == good)
+        {
+            throw new SoakFailure($"cluster.json has no place for {mistake}");
+        }
+        Array.ForEach(targets, r => WriteConfig(r, bad));
+        return Blocking(targets, $"put {mistake} into cluster.json of {Names(targets)}", r => WriteConfig(r, good));
+    }
+
+    /// <summary>In place and with the same length, which works on a full disk too.</summary>
+    private static void WriteConfig(Replica replica, string text)
+    {
+        using FileStream file = new(replica.Machine.PathOf("cluster.json"), FileMode.Open, FileAccess.Write,
+            FileShare.ReadWrite);
+        file.Write(System.Text.Encoding.UTF8.GetBytes(text));
+        file.Flush(flushToDisk: true);
+    }
+
+    private ActiveFault LoseName(Replica target)
+    {
+        cluster.Network!.SetResolves(target.Machine, resolves: false);
+        return Blocking([target], $"removed the host name of replica {target.Id}",
+            r => cluster.Network.SetResolves(r.Machine, resolves: true));
+    }
+
+    /// <summary>The manual forbids this. The replica is faulty until it is set up as after a lost disk.</summary>
+    private ActiveFault RestoreOldDirectory(Replica target)
+    {
+        string directory = target.Machine.PathOf(target.Directory);
+        string backup = Path.Combine(target.Machine.Directory, "backup");
+        target.Stop();
+        target.Crash();
+        Command.Must("cp", "-a", directory, backup);
+        target.Start();
+        run.Await("the restart after a backup", cluster.CaughtUp());
+        clients.AwaitProgress("after a backup");
+        target.Crash();
+        target.CollectLog();
+        Directory.Delete(directory, recursive: true);
+        Command.Must("mv", backup, directory);
+        target.CollectLog();
+        target.Start();
+        return new ActiveFault($"restored an old directory of replica {target.Id}", Finish: () => Wipe(target));
+    }
+
+    private ActiveFault Wipe(Replica target)
+    {
+        target.Wipe();
+        cluster.Provision(target);
+        target.Start();
+        return new ActiveFault($"gave replica {target.Id} an empty disk");
+    }
+
+    /// <summary>With all replicas, the clients' clocks are wrong too.</summary>
+    private ActiveFault SetClocksAhead(Replica[] targets, int hours)
+    {
+        bool all = targets.Length == Cluster.N;
+        Machine[] machines = all ? [.. cluster.Machines] : [.. targets.Select(r => r.Machine)];
+        run.History.Add("soak", Step.Skew);
+        Array.ForEach(machines, m => m.SetClock(TimeSpan.FromHours(hours)));
+        return new ActiveFault($"set the clock of {(all ? "every machine" : Names(targets))} {hours} h ahead",
+            () => Array.ForEach(machines, m => m.SetClock(TimeSpan.Zero)));
+    }
+}

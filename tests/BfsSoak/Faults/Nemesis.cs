@@ -1,0 +1,131 @@
+using BfsSoak.Checking;
+using BfsSoak.Machines;
+using BfsSoak.Workload;
+
+namespace BfsSoak.Faults;
+
+/// <summary>Plays episodes, and demands after each that the cluster returns to health.</summary>
+internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
+{
+    /// <summary>The manual has the operator use --vote after this time.</summary>
+    private const int VoteAfterSeconds = 60;
+
+    private const int CalmMillis = 500;
+
+    private readonly Injector _injector = new(run, cluster, clients);
+    private readonly List<(double From, double To)> _episodes = [];
+    private readonly List<int> _stallsMillis = [];
+
+    public Coverage Coverage { get; } = new();
+
+    /// <summary>When each episode began and ended.</summary>
+    public IReadOnlyList<(double From, double To)> Episodes => _episodes;
+
+    /// <summary>For each primary that was killed, the longest fsync until all had caught up.</summary>
+    public IReadOnlyList<int> StallsMillis => _stallsMillis;
+
+    public void Play(Episode episode)
+    {
+        double began = run.History.Seconds;
+        int recoveries = cluster.ScheduledRecoveries;
+        run.Say($"episode {_episodes.Count + 1}: {episode}");
+        HashSet<int> impaired = [];
+        List<(Injection Injection, ActiveFault Fault)> active = Inject(episode, impaired);
+        run.Sleep(episode.HoldMillis);
+        if (impaired.Count is > 0 and <= Cluster.F)
+        {
+            clients.Remount();
+            clients.AwaitProgress($"while only replica {impaired.First()} is impaired");
+        }
+        foreach ((Injection injection, ActiveFault fault) in active.OrderBy(a => a.Injection.RepairRank))
+        {
+            if (fault.Repair is { } repair)
+            {
+                run.History.Add("soak", Step.Note, "repair", injection.Fault.Name());
+                repair();
+                cluster.StartReplicas();
+                run.Sleep(injection.DelayMillis);
+            }
+        }
+        active.ForEach(a => a.Fault.Finish?.Invoke());
+        Settle(episode);
+        Coverage.Add([.. active.Select(a => a.Injection.Fault),
+            .. cluster.ScheduledRecoveries > recoveries ? [Fault.Watchdog] : Array.Empty<Fault>()]);
+        _episodes.Add((began, run.History.Seconds));
+        run.Sleep(CalmMillis);
+    }
+
+    private List<(Injection, ActiveFault)> Inject(Episode episode, HashSet<int> impaired)
+    {
+        List<(Injection, ActiveFault)> active = [];
+        foreach (Injection injection in episode.Injections)
+        {
+            if (injection.Fault == Fault.Power && episode.Forgetful.Length > Cluster.F)
+            {
+                run.History.Add("soak", Step.Rollback);
+            }
+            if ((injection.Fault == Fault.Primary ? KillPrimary() : _injector.Inject(injection, impaired)) is { } fault)
+            {
+                run.Say("  " + fault.Description);
+                active.Add((injection, fault));
+                impaired.UnionWith(injection.Targets);
+                run.Sleep(injection.DelayMillis);
+            }
+        }
+        return active;
+    }
+
+    /// <summary>Kills the primary, restarts it when it has been replaced, and measures what clients notice.</summary>
+    private ActiveFault KillPrimary()
+    {
+        run.Await("all replicas", cluster.CaughtUp());
+        Status before = cluster.Status!;
+        Replica primary = cluster.Replicas[before.Primary];
+        double killed = run.History.Seconds;
+        if (primary.Pid is { } pid)
+        {
+            Posix.Signal(pid, Posix.Kill);
+        }
+        run.Await("a new view", () => cluster.Status!.View > before.View ? null : $"{cluster.Status}");
+        primary.Start();
+        run.Await("the old primary", cluster.CaughtUp());
+        int stall = run.Observer.Syncs.Where(s => s.End >= killed).Select(s => s.Millis).DefaultIfEmpty().Max();
+        _stallsMillis.Add(stall);
+        return new ActiveFault($"killed replica {primary.Id}, primary of view {before.View}; now view "
+            + $"{cluster.Status!.View}; longest write {stall} ms, all caught up after "
+            + $"{(run.History.Seconds - killed) * 1000:F0} ms");
+    }
+
+    private void Settle(Episode episode)
+    {
+        double repaired = run.History.Seconds;
+        int[] unpowered = episode.Injections.FirstOrDefault(i => i.Fault == Fault.Power)?.Targets ?? [];
+        if (episode.Forgetful.Length > Cluster.F && unpowered.Length < (2 * Cluster.F) + 1)
+        {
+            VoteIfStuck(unpowered, repaired);
+        }
+        run.Await("all replicas to catch up", cluster.CaughtUp());
+        clients.Remount();
+        clients.AwaitProgress("after the repair");
+        cluster.Inspect();
+        run.History.Add("soak", Step.Calm);
+        run.Say($"  healthy {run.History.Seconds - repaired:F1} s after the repair");
+    }
+
+    /// <summary>The manual's remedy for a power failure of more than f replicas, but not of 2f+1.</summary>
+    private void VoteIfStuck(int[] unpowered, double repaired)
+    {
+        bool Works() => clients.Working.SelectMany(m => m.Writers).Any(w => run.Observer.HasSyncedSince(w, repaired));
+        run.Await("the drive", () =>
+            Works() || run.History.Seconds > repaired + VoteAfterSeconds ? null : $"{cluster.Status}");
+        if (!Works())
+        {
+            run.Say($"  the drive still hangs after {VoteAfterSeconds} s: restarting with --vote");
+            Run.InParallel(unpowered.Select(id => cluster.Replicas[id]), replica =>
+            {
+                replica.Stop();
+                replica.Start("--vote");
+            });
+        }
+    }
+}

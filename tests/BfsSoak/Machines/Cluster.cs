@@ -1,0 +1,171 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
+
+namespace BfsSoak.Machines;
+
+/// <summary>Four replicas on machines of their own and an administrator's machine, set up as the manual says.</summary>
+internal sealed partial class Cluster : IDisposable
+{
+    public const int N = 4;
+    public const int F = 1;
+
+    /// <summary>One of the four recovers every 30 s.</summary>
+    private const int WatchdogSeconds = 120;
+
+    private readonly Run _run;
+    private readonly bool _hasDisks;
+    private readonly string? _clockLibrary;
+    private readonly List<Machine> _machines = [];
+    private readonly List<Replica> _everyReplica = [];
+    private StatusWatcher? _watcher;
+
+    public Cluster(Run run, bool hasDisks, bool hasClocks)
+    {
+        (_run, _hasDisks) = (run, hasDisks);
+        Network = run.Options.Isolated ? new Network(run) : null;
+        _clockLibrary = hasClocks ? FakeClock.Build(run) : null;
+        Admin = AddMachine("admin", withDisk: false);
+        Absent = AddMachine("fresh", withDisk: false);
+        Replicas = [.. Enumerable.Range(0, N).Select(AddReplica)];
+    }
+
+    public Network? Network { get; }
+
+    /// <summary>It keeps all keys, as a backup for lost disks.</summary>
+    public Machine Admin { get; }
+
+    /// <summary>A client's machine that stays away until the end, and misses the last replacement.</summary>
+    public Machine Absent { get; }
+
+    public Replica[] Replicas { get; }
+
+    /// <summary>Including those that were replaced.</summary>
+    public IReadOnlyList<Replica> EveryReplica => _everyReplica;
+
+    public IReadOnlyList<Machine> Machines => _machines;
+
+    public int SpareClients { get; private set; }
+
+    public Status? Status => _watcher?.Latest;
+
+    /// <summary>How many recoveries the monitors have begun on schedule, as of the last <see cref="Inspect"/>.</summary>
+    public int ScheduledRecoveries => _everyReplica.Sum(r => ScheduledRecovery().Count(r.Log));
+
+    public void Start(bool scheduledRecoveries)
+    {
+        string[] hosts = Network is null
+            ? [] : ["--port", "7000", "--host", string.Join(',', Replicas.Select(r => Network.HostOf(r.Machine.Name)))];
+        if (Admin.Bfs("cluster init", ["--size", _run.Options.Size, .. hosts]) is { Failed: true } failed)
+        {
+            throw new SoakFailure(failed.Output);
+        }
+        JsonNode config = JsonNode.Parse(File.ReadAllText(Admin.PathOf("cluster.json")))!;
+        config["watchdogSeconds"] = scheduledRecoveries ? WatchdogSeconds : 0;
+        SpareClients = config["spareClients"]?.GetValue<int>() ?? 0;
+        File.WriteAllText(Admin.PathOf("cluster.json"),
+            config.ToJsonString(new JsonSerializerOptions { WriteIndented = true }));
+        Admin.Give(Absent, "cluster.json");
+        Run.InParallel(Replicas, replica =>
+        {
+            Admin.Give(replica.Machine, "cluster.json", replica.Key, replica.Directory);
+            Directory.Delete(Admin.PathOf(replica.Directory), recursive: true);
+            replica.Start();
+        });
+        Watch();
+    }
+
+    public Machine AddMachine(string name, bool withDisk)
+    {
+        var machine = new Machine(_run, name, Network, withDisk, _clockLibrary);
+        _machines.Add(machine);
+        return machine;
+    }
+
+    /// <summary>What the manual says for a lost disk or a new machine.</summary>
+    public void Provision(Replica replica) => Admin.Give(replica.Machine, "cluster.json", "members", replica.Key);
+
+    /// <summary>Puts a new machine in a replica's place and starts it. The old one is left as it is.</summary>
+    public Replica Replace(int id)
+    {
+        Admin.Give(Absent, "cluster.json", "members");
+        Replica successor = AddReplica(id);
+        string[] place = Network is null
+            ? ["--host", "127.0.0.1", "--port", $"{FreePort()}"] : ["--host", Network.HostOf(successor.Machine.Name)];
+        Admin.Insist("replica replace", [$"{id}", .. place]);
+        Replicas[id] = successor;
+        Provision(successor);
+        successor.Start();
+        Watch();
+        return successor;
+    }
+
+    /// <summary>Starts the replicas that faults took down, unless another fault is in the way.</summary>
+    public void StartReplicas() => Run.InParallel(Replicas.Where(r => r is { IsDown: true, Obstacles: 0 }), r => r.Start());
+
+    /// <summary>A condition for <see cref="Run.Await"/>: all replicas take part and have caught up.</summary>
+    public Func<string?> CaughtUp()
+    {
+        // A sample takes about a second, so the next may show the time before this call.
+        double from = _run.History.Seconds + 0.5;
+        long? target = null;
+        return () =>
+        {
+            if (Status is not { } status || status.Seconds < from)
+            {
+                return "no status";
+            }
+            // After a rollback the replicas go on from a lower number.
+            target = Math.Min(target ?? long.MaxValue, status.Replicas.Max(r => r.Executed)) is var most and >= 0
+                ? most : null;
+            return status.Replicas.All(r => r.Is.StartsWith("active", StringComparison.Ordinal) && r.Executed >= target)
+                ? null : status.ToString();
+        };
+    }
+
+    /// <summary>Fails if a process has crashed or a state was set aside: the soak damages none.</summary>
+    public void Inspect()
+    {
+        foreach (Replica replica in Replicas)
+        {
+            replica.CollectLog();
+            if (replica.StateSetAside() is [string aside, ..])
+            {
+                throw new SoakFailure($"the healthy state of replica {replica.Id} was set aside in {aside}");
+            }
+            if (Crash().Match(replica.Log) is { Success: true } crash)
+            {
+                throw new SoakFailure($"replica {replica.Id} has crashed: {crash.Value}");
+            }
+        }
+    }
+
+    public void Dispose() => _watcher?.Dispose();
+
+    private static int FreePort()
+    {
+        using var socket = new UdpClient(new IPEndPoint(IPAddress.Loopback, 0));
+        return ((IPEndPoint)socket.Client.LocalEndPoint!).Port;
+    }
+
+    private Replica AddReplica(int id)
+    {
+        var replica = new Replica(_run, id, AddMachine($"m{_everyReplica.Count}", _hasDisks));
+        _everyReplica.Add(replica);
+        return replica;
+    }
+
+    private void Watch()
+    {
+        _watcher?.Dispose();
+        _watcher = new StatusWatcher(_run, Admin);
+    }
+
+    [GeneratedRegex("recovers replica [0-9]+: watchdog")]
+    private static partial Regex ScheduledRecovery();
+
+    [GeneratedRegex("(Unhandled exception|replica [0-9]+ fails:|the watchdog fails:).*")]
+    private static partial Regex Crash();
+}

@@ -1,0 +1,112 @@
+using System.Globalization;
+
+namespace BfsSoak.Machines;
+
+/// <summary>
+/// What BFS sees as one machine: a cluster directory and a clock, and in the sandbox an address, a boot ID and a disk.
+/// </summary>
+internal sealed class Machine
+{
+    private readonly Run _run;
+    private readonly bool _isolated;
+    private readonly string[] _variables;
+
+    /// <param name="clockLibrary">Null: it has the true time.</param>
+    public Machine(Run run, string name, Network? network, bool withDisk, string? clockLibrary)
+    {
+        (_run, Name, _isolated) = (run, name, network is not null);
+        Directory = run.PathOf(Path.Combine("machines", name));
+        System.IO.Directory.CreateDirectory(Home);
+        _variables = clockLibrary is null ? [] : FakeClock.Variables(clockLibrary, ClockFile);
+        SetClock(TimeSpan.Zero);
+        NewBoot();
+        network?.Connect(this);
+        Disk = withDisk ? new Disk(run, Path.Combine(Directory, "disk.image"), Home) : null;
+        Disk?.Create();
+    }
+
+    public string Name { get; }
+
+    public string Directory { get; }
+
+    /// <summary>Its cluster directory.</summary>
+    public string Home => Path.Combine(Directory, "cluster");
+
+    public Disk? Disk { get; }
+
+    public int[] Processes => Command.ProcessesWith(Marker);
+
+    private string Marker => $"BFS_SOAK_MACHINE={Directory}";
+
+    private string ClockFile => Path.Combine(Directory, "clock");
+
+    private string BootFile => Path.Combine(Directory, "boot_id");
+
+    public string PathOf(string name) => Path.Combine(Home, name);
+
+    /// <summary>The command line of a bfs command on this machine.</summary>
+    /// <param name="command">Its words, such as "replica start".</param>
+    public string[] CommandLine(string command, params string[] arguments)
+    {
+        string[] network = _isolated ? ["nsenter", $"--net={Network.NamespaceOf(this)}"] : [];
+        // Not for clients, whose mounts must be seen from outside.
+        string[] boot = Disk is null ? [] : ["unshare", "--mount", "--propagation", "slave", "sh", "-ec",
+            "mount --bind \"$0\" /proc/sys/kernel/random/boot_id; exec \"$@\"", BootFile];
+        return [.. network, .. boot, "env", Marker, .. _variables, .. _run.Options.Bfs, .. command.Split(' '),
+            .. arguments, "--cluster", Home];
+    }
+
+    public Outcome Bfs(string command, params string[] arguments)
+    {
+        Func<bool> deadline = Command.Deadline();
+        Outcome outcome = Command.Run(CommandLine(command, arguments), () => deadline() || _run.IsOver);
+        _run.History.Add(Name, Checking.Step.Note, "bfs",
+            $"{command} {string.Join(' ', arguments)}{(outcome.Failed ? " failed" : "")}: {outcome.Output}");
+        return outcome;
+    }
+
+    /// <summary>Repeats a command until it succeeds, as an operator would whose command timed out.</summary>
+    public string Insist(string command, params string[] arguments)
+    {
+        Outcome? outcome = null;
+        _run.Retry($"bfs {command} on {Name}", () => (outcome = Bfs(command, arguments)).Failed ? outcome.Output : null);
+        return outcome!.Output;
+    }
+
+    /// <summary>Copies those of these files and directories that exist to another machine, and onto its disk.</summary>
+    public void Give(Machine other, params string[] names)
+    {
+        Command.Must(["env", "-C", Home, "cp", "-a", "--parents", .. names.Where(n => Path.Exists(PathOf(n))),
+            other.Home]);
+        other.Flush();
+    }
+
+    public void Flush()
+    {
+        if (Disk is not null)
+        {
+            Command.Must("sync", "-f", Home);
+        }
+    }
+
+    /// <summary>The process that a file of its cluster directory names, if it runs.</summary>
+    public int? ProcessIn(string pidFile) =>
+        int.TryParse(Command.Run("cat", PathOf(pidFile)).Output, CultureInfo.InvariantCulture, out int pid)
+            && Processes.Contains(pid) ? pid : null;
+
+    public void Signal(int signal) => Array.ForEach(Processes, pid => Posix.Signal(pid, signal));
+
+    /// <summary>Kills all its processes, and those that they start meanwhile.</summary>
+    public void Crash()
+    {
+        while (Processes is [_, ..] running)
+        {
+            Array.ForEach(running, pid => Posix.Signal(pid, Posix.Kill));
+            Thread.Sleep(20);
+        }
+    }
+
+    public void NewBoot() => File.WriteAllText(BootFile, $"{Guid.NewGuid()}\n");
+
+    public void SetClock(TimeSpan offset) => FakeClock.Set(ClockFile, offset);
+}

@@ -1,0 +1,84 @@
+using System.Text;
+
+namespace BfsSoak.Machines;
+
+/// <summary>A replica on its machine, and what an operator does with it.</summary>
+internal sealed class Replica(Run run, int id, Machine machine)
+{
+    private readonly StringBuilder _log = new();
+    private long _logRead;
+
+    public int Id => id;
+
+    public Machine Machine => machine;
+
+    public string Directory => $"replica-{id}";
+
+    public string Key => $"keys/replica-{id}.key";
+
+    /// <summary>A fault took it down. One that exits for another reason is left down, so that the run fails.</summary>
+    public bool IsDown { get; set; }
+
+    /// <summary>How many faults keep it from being started.</summary>
+    public int Obstacles { get; set; }
+
+    public int? Pid => machine.ProcessIn($"{Directory}/replica.pid");
+
+    /// <summary>Its log as far as it was collected, including what its disk has lost since.</summary>
+    public string Log => _log.ToString();
+
+    public void Start(params string[] options)
+    {
+        // Its monitor may have started it on schedule.
+        run.Retry($"the start of replica {id}", () =>
+            machine.Bfs("replica start", [$"{id}", .. options]) is { Failed: true } failed && Pid is null
+                ? failed.Output : null);
+        IsDown = false;
+    }
+
+    /// <summary>The command may fail, as it does if the replica is down or its disk is full.</summary>
+    public void Stop()
+    {
+        IsDown = true;
+        machine.Signal(Posix.Continue);
+        machine.Bfs("replica stop", $"{id}");
+    }
+
+    public void Crash()
+    {
+        IsDown = true;
+        machine.Crash();
+    }
+
+    /// <summary>Leaves it with an empty disk.</summary>
+    public void Wipe()
+    {
+        Crash();
+        CollectLog();
+        machine.Disk?.Remove();
+        System.IO.Directory.Delete(machine.Home, recursive: true);
+        System.IO.Directory.CreateDirectory(machine.Home);
+        machine.Disk?.Create();
+        CollectLog();
+    }
+
+    /// <summary>To be called before its log file loses lines, and again afterwards.</summary>
+    public void CollectLog()
+    {
+        string path = machine.PathOf($"{Directory}/replica.log");
+        if (!File.Exists(path))
+        {
+            _logRead = 0;
+            return;
+        }
+        using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+        file.Position = Math.Min(_logRead, file.Length);
+        using var reader = new StreamReader(file);
+        _log.Append(reader.ReadToEnd().Replace("\0", ""));
+        _logRead = file.Position;
+    }
+
+    /// <summary>Directories in which a recovery has put its state aside.</summary>
+    public string[] StateSetAside() => machine.PathOf($"{Directory}/evidence") is var evidence
+        && System.IO.Directory.Exists(evidence) ? System.IO.Directory.GetDirectories(evidence, "state-*") : [];
+}

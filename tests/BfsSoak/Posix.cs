@@ -1,0 +1,154 @@
+using System.Runtime.InteropServices;
+
+namespace BfsSoak;
+
+/// <summary>A system call failed.</summary>
+internal sealed class PosixException(string call, int errno) : IOException($"{NameOf(errno)} {call}")
+{
+    public const int NoEntry = 2;
+    public const int Exists = 17;
+    public const int Stale = 116;
+
+    public int Errno => errno;
+
+    private static string NameOf(int errno) => errno switch
+    {
+        NoEntry => "ENOENT",
+        5 => "EIO",
+        13 => "EACCES",
+        Exists => "EEXIST",
+        28 => "ENOSPC",
+        103 => "ECONNABORTED",
+        107 => "ENOTCONN",
+        Stale => "ESTALE",
+        _ => $"errno-{errno}",
+    };
+}
+
+/// <summary>System calls, one each and with their errors: FileStream adds locks and drops the result of close.</summary>
+internal static unsafe partial class Posix
+{
+    public const int ReadOnly = 0;
+    public const int WriteOnly = 1;
+    public const int Create = 0x40;
+    public const int Append = 0x400;
+
+    public const int Kill = 9;
+    public const int Continue = 18;
+    public const int Stop = 19;
+
+    private const int CloseOnExec = 0x80000;
+    private const int FileMode = 0b110_100_100;
+    private const int DirectoryMode = 0b111_101_101;
+
+    public static uint User => geteuid();
+
+    public static int Open(string path, int flags) => (int)Must(open(path, flags | CloseOnExec, FileMode), "open");
+
+    public static void Close(int file) => Must(close(file), "close");
+
+    /// <summary>Closes a descriptor whose writes are given up.</summary>
+    public static void Abandon(int file) => _ = close(file);
+
+    public static void Sync(int file) => Must(fsync(file), "fsync");
+
+    public static void Rename(string from, string to) => Must(rename(from, to), "rename");
+
+    public static void Seek(int file, long offset) => Must(lseek(file, offset, 0), "lseek");
+
+    public static void RemoveIfPresent(string path) => Unless(PosixException.NoEntry, unlink(path), "unlink");
+
+    public static void EnsureDirectory(string path) => Unless(PosixException.Exists, mkdir(path, DirectoryMode), "mkdir");
+
+    /// <summary>A process that has exited meanwhile is no error.</summary>
+    public static void Signal(int pid, int signal) => _ = kill(pid, signal);
+
+    public static void Write(int file, ReadOnlySpan<byte> data)
+    {
+        while (!data.IsEmpty)
+        {
+            data = data[(int)Must(write(file, data, data.Length), "write")..];
+        }
+    }
+
+    public static byte[] ReadToEnd(int file)
+    {
+        using var content = new MemoryStream();
+        Span<byte> buffer = stackalloc byte[1 << 16];
+        while (Must(read(file, buffer, buffer.Length), "read") is var count and > 0)
+        {
+            content.Write(buffer[..(int)count]);
+        }
+        return content.ToArray();
+    }
+
+    /// <summary>The owner, and the mtime in seconds since 1970 (linux/stat.h, struct statx).</summary>
+    public static (uint Owner, long Modified) Stat(int file)
+    {
+        const int EmptyPath = 0x1000, OwnerAndMtime = 0x48, OwnerOffset = 20, MtimeOffset = 112;
+        byte* status = stackalloc byte[256];
+        Must(statx(file, "", EmptyPath, OwnerAndMtime, status), "statx");
+        return (*(uint*)(status + OwnerOffset), *(long*)(status + MtimeOffset));
+    }
+
+    /// <summary>Stops an ext4 file system without flushing anything (linux/ext4.h, EXT4_IOC_SHUTDOWN).</summary>
+    public static void ShutDown(string mountPoint)
+    {
+        const nuint Request = 0x8004587D;
+        int noLogFlush = 2;
+        int directory = Open(mountPoint, ReadOnly);
+        try
+        {
+            Must(ioctl(directory, Request, &noLogFlush), "ioctl");
+        }
+        finally
+        {
+            Abandon(directory);
+        }
+    }
+
+    private static long Must(long result, string call) =>
+        result >= 0 ? result : throw new PosixException(call, Marshal.GetLastPInvokeError());
+
+    private static void Unless(int errno, int result, string call) =>
+        Must(Marshal.GetLastPInvokeError() == errno ? 0 : result, call);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int open(string path, int flags, int mode);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int rename(string from, string to);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int unlink(string path);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int mkdir(string path, int mode);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int statx(int directory, string path, int flags, uint mask, byte* status);
+
+    [LibraryImport("libc", SetLastError = true)]
+    private static partial nint read(int file, Span<byte> buffer, nint count);
+
+    [LibraryImport("libc", SetLastError = true)]
+    private static partial nint write(int file, ReadOnlySpan<byte> data, nint count);
+
+    [LibraryImport("libc", SetLastError = true)]
+    private static partial long lseek(int file, long offset, int whence);
+
+    [LibraryImport("libc", SetLastError = true)]
+    private static partial int fsync(int file);
+
+    [LibraryImport("libc", SetLastError = true)]
+    private static partial int close(int file);
+
+    [LibraryImport("libc", SetLastError = true)]
+    private static partial int ioctl(int file, nuint request, int* argument);
+
+    [LibraryImport("libc")]
+    private static partial int kill(int pid, int signal);
+
+    [LibraryImport("libc")]
+    private static partial uint geteuid();
+}

@@ -1,0 +1,164 @@
+using BfsSoak.Checking;
+using BfsSoak.Faults;
+using BfsSoak.Machines;
+using BfsSoak.Workload;
+
+namespace BfsSoak;
+
+/// <summary>One run: sets a cluster up, plays episodes while the workload runs, and verifies the drive at the end.</summary>
+internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
+{
+    private const int ReadIntervalMillis = 250;
+
+    /// <summary>The real programs rest this many times as long as their last round took, up to half a minute.</summary>
+    private const int RestFactor = 2;
+
+    private readonly Clients _clients = new(run, cluster);
+    private volatile bool _finishing;
+
+    /// <returns>The exit code.</returns>
+    public static int Execute(SoakOptions options)
+    {
+        using IDisposable signals = Sandbox.OnInterrupt(options.Scratch!);
+        using var run = new Run(options);
+        if (new[] { "git", "gcc", "make", "sqlite3", "rsync" }.Where(p => !Command.Exists(p)).ToArray()
+            is [_, ..] missing)
+        {
+            throw new SoakFailure($"the workload needs {string.Join(", ", missing)}: install the packages of these names");
+        }
+        Fault[] faults = PossibleFaults(run);
+        run.Say($"seed {options.Seed}; starting {Cluster.N} replicas and 3 mounts");
+        using var cluster = new Cluster(run, hasDisks: faults.Any(f => f is Fault.Power or Fault.Full),
+            hasClocks: faults.Contains(Fault.Clock));
+        return new Soak(run, cluster, faults).Execute();
+    }
+
+    private static Fault[] PossibleFaults(Run run)
+    {
+        Fault[] wanted = run.Options.Faults;
+        Fault[] needDisks = [.. wanted.Intersect([Fault.Power, Fault.Full])];
+        (Fault[] leftOut, string need) = !run.Options.Isolated
+            ? ([.. needDisks, .. wanted.Intersect([Fault.Cut, Fault.Names])], "root, and namespaces with veth devices")
+            : (needDisks.Length == 0 || Disk.IsPossible(run) ? [] : needDisks, "loop devices and ext4");
+        if (leftOut.Length > 0)
+        {
+            run.Say($"left out, as they need {need}: {string.Join(", ", leftOut.Select(f => f.Name()))}");
+        }
+        return wanted.Except(leftOut).ToArray() is [_, ..] possible ? possible
+            : throw new SoakFailure("none of the chosen faults is possible here");
+    }
+
+    private int Execute()
+    {
+        var nemesis = new Nemesis(run, cluster, _clients);
+        var programs = new RealPrograms(run, _clients);
+        Guard(() =>
+        {
+            cluster.Start(scheduledRecoveries: faults.Contains(Fault.Watchdog));
+            _clients.Start();
+            _clients.AwaitProgress("at the start");
+            Thread[] background = [InBackground(AssignReads), InBackground(() => RunPrograms(programs))];
+            var schedule = new Schedule(run.Options.Seed, faults);
+            for (double began = run.History.Seconds; !IsEnough(nemesis, run.History.Seconds - began);)
+            {
+                nemesis.Play(schedule.Next());
+            }
+            _finishing = true;
+            run.Await("the programs", () => background.Any(t => t.IsAlive) ? "a round is still running" : null);
+            Verify(programs);
+        });
+        var report = new Report(run, cluster, nemesis, faults);
+        report.Write(programs.Rounds);
+        return run.IsInterrupted ? 130 : run.Failure is null ? 0 : 1;
+    }
+
+    private bool IsEnough(Nemesis nemesis, double seconds) =>
+        run.Options.Kills is { } kills ? nemesis.StallsMillis.Count >= kills
+        : run.Options.Episodes is { } episodes ? nemesis.Episodes.Count >= episodes
+        : seconds >= run.Options.Minutes * 60.0;
+
+    private void AssignReads()
+    {
+        var random = new Random(run.Options.Seed);
+        for (; !_finishing; run.Sleep(ReadIntervalMillis))
+        {
+            _clients.AssignReads(random);
+        }
+    }
+
+    private void RunPrograms(RealPrograms programs)
+    {
+        while (!_finishing || !programs.HasKeptRound)
+        {
+            double began = run.History.Seconds;
+            programs.RunRound();
+            double next = run.History.Seconds + Math.Clamp(RestFactor * (run.History.Seconds - began), 1, 30);
+            while (run.History.Seconds < next && !_finishing)
+            {
+                run.Sleep(ReadIntervalMillis);
+            }
+            run.ThrowIfOver();
+        }
+    }
+
+    private void Verify(RealPrograms programs)
+    {
+        _clients.DropRevoked();
+        Mount[] mounts = _clients.Working;
+        _clients.Tell(Worker.Finish);
+        run.Await("the writers to finish", () =>
+            mounts.FirstOrDefault(m => !m.HasFinished || m.IsReading) is { } busy ? $"mount {busy.Name} is busy" : null);
+        run.History.Add("soak", Step.Quiet);
+        run.Say($"reading {run.Observer.Files.Length} files on every mount");
+        ReadEverything(mounts);
+        Run.InParallel(mounts, m => m.Unmount());
+
+        run.Say("restarting the replicas, and reading everything on a fresh mount");
+        Run.InParallel(cluster.Replicas, r => r.Stop());
+        cluster.StartReplicas();
+        Mount fresh = _clients.MountFresh();
+        ReadEverything([fresh]);
+        programs.Check(fresh);
+        fresh.Unmount();
+        _clients.CheckRevoked();
+        Func<string?> caughtUp = cluster.CaughtUp();
+        run.Await("one stable checkpoint on all replicas", () => caughtUp()
+            ?? (cluster.Status!.Replicas.DistinctBy(r => r.Checkpoint).Count() == 1 ? null : $"{cluster.Status}"));
+        cluster.Inspect();
+        run.ThrowIfOver();
+    }
+
+    private void ReadEverything(Mount[] mounts)
+    {
+        foreach (string[] files in run.Observer.Files.Chunk(200))
+        {
+            Array.ForEach(mounts, mount => Array.ForEach(files, mount.Read));
+            run.Await("the readers", () =>
+                mounts.FirstOrDefault(m => m.IsReading) is { } busy ? $"mount {busy.Name} still reads" : null);
+        }
+    }
+
+    private Thread InBackground(Action action)
+    {
+        var thread = new Thread(() => Guard(action)) { IsBackground = true };
+        thread.Start();
+        return thread;
+    }
+
+    private void Guard(Action action)
+    {
+        try
+        {
+            action();
+        }
+        catch (SoakFailure e)
+        {
+            run.Fail(e.Message);
+        }
+        catch (Exception e)
+        {
+            // The logs are worth having also when the soak itself is at fault.
+            run.Fail($"the soak cannot go on: {e}");
+        }
+    }
+}

@@ -1,0 +1,124 @@
+using System.Globalization;
+using BfsSoak.Faults;
+
+namespace BfsSoak;
+
+/// <summary>The command line.</summary>
+internal sealed record SoakOptions
+{
+    public const string Usage = """
+        Usage: scripts/soak.sh [--minutes N | --episodes N | --kills N] [--seed N] [--faults LIST] [OPTIONS]
+
+        Tests a drive of four replicas with real processes. Writers, readers and programs (tar, git, make, sqlite3,
+        rsync) work on several mounts while a seeded nemesis combines faults and operators' mistakes. The history of
+        all calls is checked against the manual. Everything is removed at the end. See docs/soak.md.
+
+          --minutes N     duration; default 5
+          --episodes N    stop after this many episodes of faults instead
+          --kills N       stop after this many kills of the primary instead; no other faults unless --faults names them
+          --seed N        chooses the faults and their order; default: random
+          --faults LIST   only these, as in kill,power; or all but these, as in no-clock,no-full:
+                          primary kill stop pause cut power full relay recover watchdog
+                          replace add revoke config names restore wipe clock
+          --size SIZE     size of the drive; default 1G
+          --report FILE   also write the summary to this file
+          --keep DIR      keep the history and the logs in this directory
+          --bfs PATH      test another build: its bfs.dll or its bfs program
+          --dry-run       print the first episodes of the seed (--episodes; default 20) and exit
+          --help          this text
+
+        Link cuts, power failures, full disks and lost names need root.
+        The exit code is 0 if nothing was found, 1 if something was, and 2 if the arguments are wrong.
+        """;
+
+    public int Minutes { get; init; } = 5;
+
+    public int? Episodes { get; init; }
+
+    public int? Kills { get; init; }
+
+    public int Seed { get; init; } = Random.Shared.Next(1_000_000);
+
+    /// <summary>Null: the default.</summary>
+    public Fault[]? ChosenFaults { get; init; }
+
+    public Fault[] Faults => Kills is null ? ChosenFaults ?? Enum.GetValues<Fault>()
+        : [.. (ChosenFaults ?? []).Append(Fault.Primary).Distinct().Order()];
+
+    public string Size { get; init; } = "1G";
+
+    public bool DryRun { get; init; }
+
+    public string? Report { get; init; }
+
+    public string? Keep { get; init; }
+
+    public string? OtherBuild { get; init; }
+
+    /// <summary>The project's directory, which the script passes.</summary>
+    public string Project { get; init; } = ".";
+
+    /// <summary>The run's directory, which <see cref="Sandbox"/> passes to the process inside.</summary>
+    public string? Scratch { get; init; }
+
+    /// <summary>Whether this process has namespaces of its own.</summary>
+    public bool Isolated { get; init; }
+
+    public string Scripts => Path.Combine(Project, "scripts");
+
+    /// <summary>The words that start the bfs command.</summary>
+    public string[] Bfs => (OtherBuild ?? Path.Combine(Project, "BfsClient/bin/Release/net10.0/bfs.dll")) is var path
+        && path.EndsWith(".dll", StringComparison.Ordinal) ? ["dotnet", path] : [path];
+
+    /// <exception cref="FormatException">An argument is wrong.</exception>
+    public static SoakOptions Parse(string[] arguments)
+    {
+        var options = new SoakOptions();
+        for (int i = 0; i < arguments.Length; i++)
+        {
+            string name = arguments[i];
+            string Value() => ++i < arguments.Length ? arguments[i] : throw new FormatException($"{name} needs a value");
+            int Number(int least) => int.TryParse(Value(), CultureInfo.InvariantCulture, out int number) && number >= least
+                ? number : throw new FormatException($"{name} needs a number of at least {least}");
+            options = name switch
+            {
+                "--minutes" => options with { Minutes = Number(1) },
+                "--episodes" => options with { Episodes = Number(1) },
+                "--kills" => options with { Kills = Number(1) },
+                "--seed" => options with { Seed = Number(0) },
+                "--faults" => options with { ChosenFaults = ParseFaults(Value()) },
+                "--size" => options with { Size = Value() },
+                "--report" => options with { Report = FullPath(name, Value()) },
+                "--keep" => options with { Keep = FullPath(name, Value()) },
+                "--bfs" => options with { OtherBuild = FullPath(name, Value()) },
+                "--dry-run" => options with { DryRun = true },
+                "--project" => options with { Project = Value() },
+                "--scratch" => options with { Scratch = Value() },
+                "--isolated" => options with { Isolated = true },
+                _ => throw new FormatException($"unknown argument '{name}'"),
+            };
+        }
+        return options.OtherBuild is { } build && !File.Exists(build)
+            ? throw new FormatException($"--bfs: there is no file {build}") : options;
+    }
+
+    /// <summary>The command that plays the same episodes.</summary>
+    /// <param name="faults">Those that were possible.</param>
+    public string Repeat(Fault[] faults, int episodes) => $"scripts/soak.sh --seed {Seed} --episodes {episodes}"
+        + (faults.Length == Enum.GetValues<Fault>().Length ? "" : $" --faults {string.Join(',', faults.Select(f => f.Name()))}")
+        + (Size == "1G" ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
+
+    private static string FullPath(string option, string path) =>
+        path.Length > 0 ? Path.GetFullPath(path) : throw new FormatException($"{option} needs a path");
+
+    private static Fault[] ParseFaults(string list)
+    {
+        const string Not = "no-";
+        Fault[] all = Enum.GetValues<Fault>();
+        Fault Named(string name) => all.Where(f => f.Name() == name).ToArray() is [var fault] ? fault
+            : throw new FormatException($"unknown fault '{name}'");
+        ILookup<bool, string> words = list.Split(',').ToLookup(w => w.StartsWith(Not, StringComparison.Ordinal));
+        return [.. (words[false].Any() ? words[false].Select(Named) : all)
+            .Except(words[true].Select(word => Named(word[Not.Length..]))).Order()];
+    }
+}

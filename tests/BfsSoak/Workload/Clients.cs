@@ -1,0 +1,193 @@
+using System.Globalization;
+using System.Text.RegularExpressions;
+using BfsSoak.Checking;
+using BfsSoak.Machines;
+
+namespace BfsSoak.Workload;
+
+/// <summary>The clients and their mounts: two founding clients throughout, and guests that come and go.</summary>
+internal sealed partial class Clients(Run run, Cluster cluster)
+{
+    private const int FirstClient = 1024;
+    private const int MaxGuests = 2;
+
+    private readonly Lock _lock = new();
+    private readonly List<Mount> _mounts = [];
+    private readonly List<Client> _unmounted = [];
+    private readonly List<Client> _revoked = [];
+    private int _lives;
+    private int _guests;
+
+    /// <summary>Including the last one that was revoked, which keeps trying.</summary>
+    public Mount[] All
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return [.. _mounts];
+            }
+        }
+    }
+
+    public Mount[] Working => [.. All.Where(m => !m.IsDoomed)];
+
+    public void Start()
+    {
+        _unmounted.AddRange([Enroll("a", FirstClient, guest: false), Enroll("b", FirstClient + 1, guest: false)]);
+        Mount[] mounts = Run.InParallel(_unmounted, Attach);
+        _unmounted.Clear();
+        Command.Must("chmod", "777", mounts[0].Client.MountPoint);
+        Command.Must("sync", mounts[0].Client.MountPoint);
+        Array.ForEach(mounts, Employ);
+        AddGuest();
+    }
+
+    /// <summary>Mounts with a key that was never used.</summary>
+    public Mount MountFresh()
+    {
+        cluster.Admin.Give(cluster.Absent, $"keys/client-{FirstClient + 2}.key");
+        return Attach(new Client(cluster.Absent, FirstClient + 2, IsGuest: false));
+    }
+
+    /// <returns>What was done; null if the cluster has no place left.</returns>
+    public string? AddGuest()
+    {
+        if (_guests >= cluster.SpareClients)
+        {
+            return null;
+        }
+        string revoked = Working.Count(m => m.Client.IsGuest) >= MaxGuests ? $"; {RevokeGuest()}" : "";
+        string said = cluster.Admin.Insist("client add", "--uid", $"{Client.GuestUser}", "--uid",
+            $"{Client.Nobody}", "--root-squash");
+        int id = int.Parse(AddedClient().Match(said).Groups[1].Value, CultureInfo.InvariantCulture);
+        _guests++;
+        Mount mount = Attach(Enroll($"g{id}", id, guest: true));
+        Employ(mount);
+        return $"added client {id} as mount {mount.Name}{revoked}";
+    }
+
+    /// <returns>What was done; null if there is no guest and no place for one.</returns>
+    public string? RevokeGuest()
+    {
+        if (!Working.Any(m => m.Client.IsGuest) && AddGuest() is null)
+        {
+            return null;
+        }
+        DropRevoked();
+        Mount mount = Working.First(m => m.Client.IsGuest);
+        mount.Doom();
+        // A command that timed out may have taken effect.
+        run.Retry($"bfs client revoke {mount.Client.Id}", () =>
+            cluster.Admin.Bfs("client revoke", $"{mount.Client.Id}") is { Failed: true } failed
+                && NotRevoked([mount.Client]).Length > 0 ? failed.Output : null);
+        run.History.Add("soak", Step.Revoked, mount.Name);
+        _revoked.Add(mount.Client);
+        return $"revoked client {mount.Client.Id} of mount {mount.Name}";
+    }
+
+    public void KillRelay(Mount mount)
+    {
+        Drop(mount);
+        _unmounted.Add(mount.Client);
+    }
+
+    /// <summary>Mounts again where a relay was killed.</summary>
+    public void Remount()
+    {
+        _unmounted.ForEach(client => Employ(Attach(client)));
+        _unmounted.Clear();
+    }
+
+    public void DropRevoked()
+    {
+        foreach (Mount mount in All.Where(m => m.IsDoomed))
+        {
+            Drop(mount);
+            Command.Detach(mount.Client.MountPoint);
+        }
+    }
+
+    public void Tell(string command) => Array.ForEach(All, m => m.Tell(command));
+
+    /// <summary>Waits until every writer of every working mount has written and synced something.</summary>
+    public void AwaitProgress(string when)
+    {
+        double from = run.History.Seconds;
+        run.Await($"progress {when}", () =>
+            Working.SelectMany(m => m.Writers).Where(w => !run.Observer.HasSyncedSince(w, from)).ToArray()
+                is [_, ..] waiting ? $"no fsync of {string.Join(", ", waiting)} has succeeded" : null);
+    }
+
+    /// <summary>Has each idle reader read another mount's file, mostly one that is being written.</summary>
+    public void AssignReads(Random random)
+    {
+        foreach (Mount mount in All.Where(m => !m.IsReading))
+        {
+            string[] files = [.. (random.Next(4) == 0 ? run.Observer.Files : run.Observer.RecentlyWritten)
+                .Where(path => Path.GetDirectoryName(path) != mount.Name)];
+            if (files.Length > 0)
+            {
+                mount.Read(files[random.Next(files.Length)]);
+            }
+        }
+    }
+
+    /// <summary>The replicas list them as revoked, and the last one cannot read through a new mount.</summary>
+    public void CheckRevoked()
+    {
+        if (_revoked is not [.., Client last])
+        {
+            return;
+        }
+        if (NotRevoked(_revoked) is [Client back, ..])
+        {
+            throw new SoakFailure($"client {back.Id} was revoked, but \"bfs client list\" does not say so");
+        }
+        if (!last.Machine.Bfs("mount", last.MountArguments).Failed && !Command.Run("ls", last.MountPoint).Failed)
+        {
+            throw new SoakFailure($"client {last.Id} was revoked, but can mount and list the drive");
+        }
+    }
+
+    private Client[] NotRevoked(List<Client> clients)
+    {
+        string[] lines = cluster.Admin.Insist("client list").Split('\n');
+        return [.. clients.Where(c => !lines.Any(l => l.Contains($" {c.Id} ") && l.Contains("revoked")))];
+    }
+
+    private Client Enroll(string name, int id, bool guest)
+    {
+        Machine machine = cluster.AddMachine(name, withDisk: false);
+        cluster.Admin.Give(machine, "cluster.json", "members", $"keys/client-{id}.key");
+        return new Client(machine, id, guest);
+    }
+
+    private Mount Attach(Client client)
+    {
+        // mkdir fails on the mount point of a dead relay, which "bfs mount" has to clear.
+        _ = Command.Run("mkdir", client.MountPoint);
+        return new Mount(run, client, $"{client.Machine.Name}.{Interlocked.Increment(ref _lives)}");
+    }
+
+    private void Employ(Mount mount)
+    {
+        mount.Tell(Worker.Start);
+        lock (_lock)
+        {
+            _mounts.Add(mount);
+        }
+    }
+
+    private void Drop(Mount mount)
+    {
+        lock (_lock)
+        {
+            _mounts.Remove(mount);
+        }
+        mount.Kill();
+    }
+
+    [GeneratedRegex("added client ([0-9]+)")]
+    private static partial Regex AddedClient();
+}

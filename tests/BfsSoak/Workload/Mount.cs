@@ -1,0 +1,85 @@
+using System.Diagnostics;
+using BfsSoak.Checking;
+using BfsSoak.Machines;
+
+namespace BfsSoak.Workload;
+
+/// <summary>One life of a mount, from "bfs mount" to the end of its relay, and the worker on it.</summary>
+internal sealed class Mount
+{
+    private readonly Run _run;
+    private readonly Process _worker;
+    private readonly Lock _lock = new();
+    private int _readsAsked;
+    private volatile bool _doomed;
+    private volatile bool _finished;
+
+    public Mount(Run run, Client client, string name)
+    {
+        (_run, Client, Name) = (run, client, name);
+        client.Machine.Insist("mount", client.MountArguments);
+        run.History.Add("soak", Step.Mounted, name, $"{(client.IsSquashed ? Client.Nobody : Posix.User)}");
+        _worker = Command.Start([.. Sandbox.Self, "worker", run.History.Path, $"{run.History.StartMillis}", name,
+            client.MountPoint, $"{name.Aggregate(run.Options.Seed, (seed, c) => unchecked((seed * 31) + c))}"],
+            line =>
+            {
+                _finished |= line == Worker.Finish;
+                run.History.Add("soak", Step.Note, name, line);
+            });
+    }
+
+    public Client Client { get; }
+
+    /// <summary>Also the name of the directory that it writes in.</summary>
+    public string Name { get; }
+
+    /// <summary>Its relay was killed or its client revoked.</summary>
+    public bool IsDoomed => _doomed;
+
+    public bool HasFinished => _finished;
+
+    public bool IsReading => _run.Observer.ReadsOf($"{Name}/read") < _readsAsked;
+
+    public IEnumerable<string> Writers => Enum.GetValues<FileKind>().Select(kind => Writer.ActorOf(Name, kind));
+
+    public void Doom()
+    {
+        _doomed = true;
+        _run.History.Add("soak", Step.Doomed, Name);
+    }
+
+    public void Read(string path)
+    {
+        Interlocked.Increment(ref _readsAsked);
+        Tell(path);
+    }
+
+    public void Tell(string command)
+    {
+        lock (_lock)
+        {
+            try
+            {
+                _worker.StandardInput.WriteLine(command);
+            }
+            catch (IOException) when (_doomed)
+            {
+                // Its worker was killed.
+            }
+        }
+    }
+
+    public void Kill()
+    {
+        Doom();
+        Client.Machine.Crash();
+        _worker.Kill();
+    }
+
+    public void Unmount()
+    {
+        _worker.Kill();
+        _worker.WaitForExit();
+        Client.Machine.Insist("unmount", Client.MountPoint);
+    }
+}

@@ -1,0 +1,119 @@
+using System.Collections.Concurrent;
+using System.Globalization;
+using BfsSoak.Checking;
+
+namespace BfsSoak.Workload;
+
+/// <summary>
+/// The process that works on one mount: a thread for each writer, and one that reads. It starts no programs, as a
+/// child would close copies of its descriptors and so consume their errors.
+/// </summary>
+internal sealed class Worker(History history, string name, string mountPoint)
+{
+    /// <summary>Commands on standard input. Any other line is a file to read.</summary>
+    public const string Start = "start", DeferSyncs = "defer-syncs", ResumeSyncs = "resume-syncs", Finish = "finish";
+
+    private const int ReadAttempts = 5;
+
+    /// <summary>Longer than entry_timeout.</summary>
+    private const double NameExpirySeconds = 1.2;
+
+    private readonly Dictionary<string, double> _lastRead = [];
+    private volatile bool _defersSyncs;
+    private volatile bool _finishing;
+
+    public bool DefersSyncs => _defersSyncs && !_finishing;
+
+    public bool Finishing => _finishing;
+
+    public static int Run(string[] arguments)
+    {
+        var history = new History(arguments[0], long.Parse(arguments[1], CultureInfo.InvariantCulture));
+        new Worker(history, arguments[2], arguments[3]).Serve(int.Parse(arguments[4], CultureInfo.InvariantCulture));
+        return 0;
+    }
+
+    private void Serve(int seed)
+    {
+        var random = new Random(seed);
+        Thread[] writers = [.. Enum.GetValues<FileKind>()
+            .Select(kind => new Writer(this, history, name, mountPoint, kind, new Random(random.Next())))
+            .Select(writer => new Thread(writer.Run) { IsBackground = true })];
+        var toRead = new BlockingCollection<string>();
+        new Thread(() =>
+        {
+            foreach (string path in toRead.GetConsumingEnumerable())
+            {
+                Read(path);
+            }
+        })
+        { IsBackground = true }.Start();
+        while (Console.ReadLine() is { } line)
+        {
+            switch (line)
+            {
+                case Start:
+                    Array.ForEach(writers, w => w.Start());
+                    break;
+                case DeferSyncs or ResumeSyncs:
+                    _defersSyncs = line == DeferSyncs;
+                    break;
+                case Finish:
+                    _finishing = true;
+                    Array.ForEach(writers, w => w.Join());
+                    Console.WriteLine(Finish);
+                    break;
+                default:
+                    toRead.Add(line);
+                    break;
+            }
+        }
+    }
+
+    private void Read(string path)
+    {
+        // The kernel may use a cached name for entry_timeout, and an open that crosses a rename may fail.
+        bool replaced = FileModel.KindOf(path) == FileKind.Replace;
+        if (replaced)
+        {
+            double age = history.Seconds - _lastRead.GetValueOrDefault(path);
+            Thread.Sleep(TimeSpan.FromSeconds(Math.Max(0, NameExpirySeconds - age)));
+        }
+        string actor = $"{name}/read";
+        history.Add(actor, Step.Open, path);
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                history.Add(actor, Step.Read, path, Describe(path));
+            }
+            catch (PosixException e) when (replaced && e.Errno == PosixException.Stale && attempt < ReadAttempts)
+            {
+                continue;
+            }
+            catch (PosixException e) when (e.Errno == PosixException.NoEntry)
+            {
+                history.Add(actor, Step.Read, path, "missing");
+            }
+            catch (PosixException e)
+            {
+                history.Add(actor, Step.Error, path, e.Message);
+            }
+            _lastRead[path] = history.Seconds;
+            return;
+        }
+    }
+
+    private string Describe(string path)
+    {
+        int file = Posix.Open(Path.Combine(mountPoint, path), Posix.ReadOnly);
+        try
+        {
+            return $"{Posix.Stat(file).Owner} {Blocks.Describe(path, Posix.ReadToEnd(file))}";
+        }
+        finally
+        {
+            Posix.Abandon(file);
+        }
+    }
+}

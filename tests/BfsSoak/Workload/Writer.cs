@@ -1,0 +1,162 @@
+using System.Diagnostics;
+using BfsSoak.Checking;
+
+namespace BfsSoak.Workload;
+
+/// <summary>Writes one file after another in its mount's directory, a few times a second, and records it.</summary>
+internal sealed class Writer(Worker worker, History history, string mount, string mountPoint, FileKind kind,
+    Random random)
+{
+    /// <summary>Older files are removed, except one in so many, which stays to the end.</summary>
+    private const int KeptFiles = 20;
+
+    private const int OverwrittenBlocks = 48;
+    private const int ReplacedBlocks = 10;
+
+    private readonly string _actor = ActorOf(mount, kind);
+    private readonly string _directory = Path.Combine(mountPoint, mount);
+    private int _number;
+    private int _version;
+
+    private string Name => NameOf(_number);
+
+    private string FullPath => Path.Combine(mountPoint, Name);
+
+    public static string ActorOf(string mount, FileKind kind) => $"{mount}/{kind.ToString().ToLowerInvariant()}";
+
+    public void Run()
+    {
+        while (!worker.Finishing)
+        {
+            try
+            {
+                Posix.EnsureDirectory(_directory);
+                RemoveOldFile();
+                int writes = random.Next(2, 16);
+                if (kind == FileKind.Replace)
+                {
+                    Repeat(writes, Replace);
+                }
+                else
+                {
+                    WriteInPlace(writes);
+                }
+                _number++;
+            }
+            catch (PosixException e)
+            {
+                history.Add(_actor, Step.Error, Name, e.Message);
+                // After an error nobody knows where an appended file ends. The others are written again.
+                _number += kind == FileKind.Append ? 1 : 0;
+                Thread.Sleep(500);
+            }
+        }
+    }
+
+    private string NameOf(int number) => $"{_actor}-{number}";
+
+    private void Repeat(int times, Action action)
+    {
+        for (int i = 0; (i < times || worker.DefersSyncs) && !worker.Finishing; i++)
+        {
+            action();
+            Thread.Sleep(random.Next(100, 500));
+        }
+    }
+
+    private void RemoveOldFile()
+    {
+        if (_number > KeptFiles && _number % KeptFiles != 0)
+        {
+            string old = NameOf(_number - KeptFiles);
+            history.Add(_actor, Step.Remove, old);
+            Posix.RemoveIfPresent(Path.Combine(mountPoint, old));
+        }
+    }
+
+    private void WriteInPlace(int writes)
+    {
+        long began = DateTimeOffset.UtcNow.ToUnixTimeSeconds();
+        int end = 0;
+        bool unsynced = false;
+        With(FullPath, Posix.WriteOnly | Posix.Create | (kind == FileKind.Append ? Posix.Append : 0), file =>
+        {
+            Repeat(writes, () =>
+            {
+                int count = random.Next(30) == 0 ? 100 : random.Next(1, 9);
+                int first = kind == FileKind.Append ? end : random.Next(OverwrittenBlocks);
+                Write(file, first, count);
+                end += count;
+                unsynced = worker.DefersSyncs || random.Next(3) != 0;
+                if (!unsynced)
+                {
+                    Sync(file);
+                }
+            });
+            if (unsynced)
+            {
+                Sync(file);
+            }
+            if (end > 0)
+            {
+                long modified = Posix.Stat(file).Modified;
+                long now = Math.Max(began, DateTimeOffset.UtcNow.ToUnixTimeSeconds());
+                history.Add(_actor, Step.Dated, Name, $"{modified - Math.Clamp(modified, began, now)}");
+            }
+        });
+    }
+
+    private void Replace()
+    {
+        if (worker.DefersSyncs)
+        {
+            return;
+        }
+        With(_directory, Posix.ReadOnly, directory =>
+        {
+            string temporary = $"{FullPath}.{_version}.new";
+            With(temporary, Posix.WriteOnly | Posix.Create, file =>
+            {
+                Write(file, 0, ReplacedBlocks);
+                Posix.Sync(file);
+            });
+            Posix.Rename(temporary, FullPath);
+            // Leaves a power failure time to come between the rename and the fsync that must report its loss.
+            Thread.Sleep(random.Next(400));
+            while (worker.DefersSyncs)
+            {
+                Thread.Sleep(50);
+            }
+            Sync(directory);
+        });
+    }
+
+    private void Write(int file, int first, int count)
+    {
+        history.Add(_actor, Step.Write, Name, $"{first} {count} {++_version}");
+        Posix.Seek(file, (long)first * Blocks.Size);
+        Posix.Write(file, Blocks.Make(Name, first, count, _version));
+    }
+
+    private void Sync(int file)
+    {
+        var watch = Stopwatch.StartNew();
+        Posix.Sync(file);
+        history.Add(_actor, Step.Synced, Name, $"{watch.ElapsedMilliseconds}");
+    }
+
+    private static void With(string path, int flags, Action<int> use)
+    {
+        int file = Posix.Open(path, flags);
+        try
+        {
+            use(file);
+        }
+        catch (PosixException)
+        {
+            Posix.Abandon(file);
+            throw;
+        }
+        Posix.Close(file);
+    }
+}

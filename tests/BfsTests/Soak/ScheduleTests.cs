@@ -1,0 +1,56 @@
+using System.Text.Json;
+using BfsSoak;
+using BfsSoak.Faults;
+
+namespace BfsTests.Soak;
+
+/// <summary>Which faults a soak plays.</summary>
+public sealed class ScheduleTests
+{
+    private static readonly Fault[] s_injected = [.. Enum.GetValues<Fault>().Where(f => f != Fault.Watchdog)];
+
+    [Fact]
+    public void The_seed_alone_decides()
+    {
+        Assert.Equal(JsonSerializer.Serialize(Episodes(1, 20)), JsonSerializer.Serialize(Episodes(1, 20)));
+        Assert.NotEqual(JsonSerializer.Serialize(Episodes(1, 20)), JsonSerializer.Serialize(Episodes(2, 20)));
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void A_hundred_episodes_have_every_possible_pair(int seed)
+    {
+        var coverage = new Coverage();
+        Array.ForEach(Episodes(seed, 100), e => coverage.Add([.. e.Injections.Select(i => i.Fault)]));
+        Assert.Empty(coverage.Missing(s_injected));
+    }
+
+    [Fact]
+    public void At_most_one_replica_is_faulty_and_members_change_while_there_is_a_quorum() =>
+        Assert.All(Episodes(4, 2000), episode =>
+        {
+            Assert.InRange(episode.Injections.Where(i => i.Fault.ErasesVotes()).Sum(i => i.Targets.Length), 0, 1);
+            Assert.All(episode.Injections.Index().Where(i => i.Item.Fault.NeedsQuorum()), i =>
+                Assert.InRange(episode.Injections[..i.Index].SelectMany(b => b.Targets).Distinct().Count(), 0, 1));
+        });
+
+    [Theory]
+    [InlineData("--faults power,kill", "kill power")]
+    [InlineData("--faults kill,power,no-kill", "power")]
+    [InlineData("--kills 2", "primary")]
+    [InlineData("--kills 2 --faults relay", "primary relay")]
+    public void Faults_can_be_chosen(string arguments, string faults) =>
+        Assert.Equal(faults, string.Join(' ', SoakOptions.Parse(arguments.Split(' ')).Faults.Select(f => f.Name())));
+
+    [Fact]
+    public void Faults_can_be_left_out() => Assert.Equal([Fault.Full, Fault.Clock],
+        Enum.GetValues<Fault>().Except(SoakOptions.Parse(["--faults", "no-clock,no-full"]).Faults));
+
+    private static Episode[] Episodes(int seed, int count)
+    {
+        var schedule = new Schedule(seed, Enum.GetValues<Fault>());
+        return [.. Enumerable.Range(0, count).Select(_ => schedule.Next())];
+    }
+}
