@@ -105,7 +105,7 @@ public sealed partial class Replica
         {
             _outbox.Log.Mark(VoteRecordKind.Assured, _assuredInLog, _assuredInView, default);
         }
-        LogCommitted();
+        LogExecuted();
         Leaving own = _leaving[Id.Value];
         bool isHeldBack = !_viewActive && own.View != _view && CanProveStable;
         if (isHeldBack || (own.View == _view && own.Message.Length > 0))
@@ -129,6 +129,8 @@ public sealed partial class Replica
         {
             LogEntered();
         }
+        // After the view's own record, whose replay drops what was kept and is not in its NEW-VIEW.
+        LogKept();
         for (SeqNum seq = LowWaterMark.Next; seq <= HighWaterMark; seq = seq.Next)
         {
             if (_viewActive && _log.Find(seq) is { PrePrepared: true } entry && entry.View == _view)
@@ -152,13 +154,9 @@ public sealed partial class Replica
         LogMark(VoteRecordKind.Silent, _outbox.SilentThrough, default);
     }
 
-    /// <summary>
-    /// What was executed after the image: checkpoints that were announced rest on it. And what was not, but others may
-    /// ask for.
-    /// </summary>
-    private void LogCommitted()
+    /// <summary>What committed before a power failure and was not executed again: others may ask for it.</summary>
+    private void LogKept()
     {
-        LogExecuted();
         foreach (ViewChangeEntry kept in _kept.Batches)
         {
             if (_oldBatches.Find(kept.Seq, kept.Digest) is { } batch)
@@ -173,6 +171,7 @@ public sealed partial class Replica
         }
     }
 
+    /// <summary>What was executed after the image: checkpoints that were announced rest on it.</summary>
     private void LogExecuted()
     {
         for (SeqNum seq = _stable.Next; seq <= LastCommitted; seq = seq.Next)

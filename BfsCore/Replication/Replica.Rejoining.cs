@@ -159,58 +159,41 @@ public sealed partial class Replica
             // P is proven.
             return;
         }
-        _sets.WeakenAbove(_assuredInLog);
-        for (SeqNum seq = LowWaterMark.Next; seq <= LastCommitted; seq = seq.Next)
-        {
-            if (_execution.TryFindCommitted(seq, out Digest digest))
-            {
-                AddCommitted(seq, digest);
-            }
-        }
+        _sets.WeakenAbove(LowWaterMark);
         foreach (ViewChangeEntry batch in _kept.Batches)
         {
             if (batch.Seq > LastCommitted && batch.Seq <= HighWaterMark)
             {
-                AddCommitted(batch.Seq, batch.Digest);
+                NameCommitted(batch.Seq, batch.Digest);
             }
         }
     }
 
     /// <summary>
-    /// The replicas that said in a view that they had it on their disks remember that they entered that view. Views that
-    /// were only left for do not count: the others may have gone on without the batch there.
-    /// </summary>
-    private void AddCommitted(SeqNum seq, in Digest digest)
-    {
-        if (HasBatch(seq, digest))
-        {
-            _sets.AddCommitted(new ViewChangeEntry(seq, digest, _lastEntered), binds: false);
-            _sets.Unbind(seq);
-            BindIfAssured(seq, digest);
-        }
-    }
-
-    /// <summary>
-    /// Batches that it learned of without voting for them are on its disk like others, and clients may count on that
+    /// A batch that it learned of without voting for it is on its disk like any other, and clients may count on that
     /// when others lose their power.
     /// </summary>
-    private void NameLearnedBatches()
+    private void NameExecutedBatches()
     {
         for (SeqNum seq = LowWaterMark.Next; seq <= LastCommitted && !_format.Signed; seq = seq.Next)
         {
-            if (_execution.TryFindCommitted(seq, out Digest digest) && HasBatch(seq, digest))
+            if (_execution.TryFindCommitted(seq, out Digest digest))
             {
-                _sets.Vouch(new ViewChangeEntry(seq, digest, _lastEntered));
-                BindIfAssured(seq, digest);
+                NameCommitted(seq, digest);
             }
         }
     }
 
-    private void BindIfAssured(SeqNum seq, in Digest digest)
+    /// <summary>
+    /// Replicas that said in a view that they had the batch on their disks remember that they entered that view. Views
+    /// that were only left for do not count: the others may have gone on without the batch there.
+    /// </summary>
+    private void NameCommitted(SeqNum seq, in Digest digest)
     {
-        if (seq <= _assuredInLog)
+        if (HasBatch(seq, digest))
         {
-            _sets.Bind(new ViewChangeEntry(seq, digest, _assuredInView));
+            _sets.AddCommitted(new ViewChangeEntry(seq, digest, _lastEntered),
+                assuredIn: seq <= _assuredInLog ? _assuredInView : null);
         }
     }
 

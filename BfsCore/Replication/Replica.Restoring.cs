@@ -163,7 +163,6 @@ public sealed partial class Replica
             case VoteRecordKind.SpokenWithOthers:
                 Speak();
                 _forgotWithOthers = true;
-                restored.Kept.Take(restored.Committed);
                 return true;
             case VoteRecordKind.Spoken:
                 Speak();

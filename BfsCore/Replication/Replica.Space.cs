@@ -74,7 +74,7 @@ public sealed partial class Replica
             return;
         }
         _separateBytes = SpaceLimit - used < ShortOfSpaceBytes ? FewSeparateBytes : MaxBatchSeparateBytes;
-        long? said = _spaceDeadlineMicros < long.MaxValue ? _spaceSaid.LimitBytes
+        long? said = _spaceDeadlineMicros < long.MaxValue && _spaceSaid.Counter > 0 ? _spaceSaid.LimitBytes
             : _execution.Replies.SpaceOf(Id) is { Counter: > 0 } last ? last.LimitBytes : null;
         bool isNews = IsSpaceNews(said, ref limitBytes, used, _config.ServiceStateBytes);
         if (MayMakeRequests && (isNews || (_spaceDeadlineMicros == long.MaxValue && HasChores)))
@@ -139,7 +139,11 @@ public sealed partial class Replica
             SaySpace(last.LimitBytes);
         }
         _spaceDeadlineMicros = _now.MonotonicMicros + SpaceResendMicros;
-        SendOwnRequest(_spaceRequest);
+        // The timer also runs for a request of an earlier process, when the log is replayed.
+        if (_spaceSaid.Counter > 0)
+        {
+            SendOwnRequest(_spaceRequest);
+        }
     }
 
     private void OnSpaceRequest(in Request request, int requester)

@@ -60,10 +60,7 @@ public sealed partial class Replica
         {
             DoubtVotes();
         }
-        else
-        {
-            NameLearnedBatches();
-        }
+        NameExecutedBatches();
         _disk.LeaveView();
         _view = view;
         _viewActive = false;

@@ -79,27 +79,21 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
-    /// <summary>Adds a batch to Q, unless Q has it of this view or a later one.</summary>
-    internal void Vouch(ViewChangeEntry batch)
+    /// <summary>The same; P keeps an entry for this batch alone, or gets one.</summary>
+    /// <param name="assuredIn">The view in which a quorum was known to have it on its disks; null if in none.</param>
+    internal void AddCommitted(in ViewChangeEntry batch, View? assuredIn)
     {
-        if (!_prePrepared.TryGetValue(batch.Seq.Value, out List<ViewChangeEntry>? known)
-            || !known.Exists(q => q.Digest == batch.Digest && q.View >= batch.View))
+        AddCommitted(batch, binds: false);
+        if (_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known) && known.Digest == batch.Digest)
         {
-            AddPrePrepared(batch);
+            return;
+        }
+        _prepared.Remove(batch.Seq.Value);
+        if (assuredIn is { } view)
+        {
+            _prepared[batch.Seq.Value] = batch with { View = view };
         }
     }
-
-    /// <summary>Adds a batch to P, unless P has one of this view or a later one.</summary>
-    internal void Bind(in ViewChangeEntry batch)
-    {
-        if (!_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known) || known.View < batch.View)
-        {
-            _prepared[batch.Seq.Value] = batch;
-        }
-    }
-
-    /// <summary>Removes a number from P.</summary>
-    internal void Unbind(SeqNum seq) => _prepared.Remove(seq.Value);
 
     /// <summary>What this replica's own VIEW-CHANGE said, when it is read back after a restart.</summary>
     public void Replace(ViewChangeFacts facts)

@@ -162,6 +162,23 @@ public sealed class ColdRestartTests
     }
 
     [Fact]
+    public void What_was_kept_in_a_later_view_survives_the_rotation_of_the_log_and_another_power_failure()
+    {
+        using var a = new AdministeredCluster();
+        a.Replicas.ForEach(r => r.LeaveView());
+        a.Work(2);
+        Assert.Equal(3, a.Add(kind: RequestKind.Durable));
+        a.FailPower(All);
+        a.Boot(All);
+        Array.ForEach(All, a.SaveImage);
+        a.Cluster.Filter = (_, _, _) => false;
+        a.FailPower(All);
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Boot(0, 1, 2);
+        Assert.Equal(3, a.Read());
+    }
+
+    [Fact]
     public void What_a_silent_replica_executed_before_it_knew_its_bound_is_replayed()
     {
         using var a = new AdministeredCluster(period: 4);

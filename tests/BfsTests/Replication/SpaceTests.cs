@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Replication;
 using BfsCore.State;
 using ExecutionContext = BfsCore.ExecutionContext;
 
@@ -44,6 +45,31 @@ public sealed class SpaceTests
         Assert.Equal(60, Limit(cluster));
         Say(cluster, 0, 61);
         Assert.Equal(60, Limit(cluster));
+    }
+
+    [Fact]
+    public void A_replica_that_replays_its_request_into_a_wrong_state_has_none_to_repeat()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        Say(cluster, 3, 40);
+        while (cluster.Replicas[3].StableCheckpoint.Value == 0)
+        {
+            Limit(cluster);
+        }
+        long bytes = Replica.StateBytes(cluster.Config);
+        var wrong = new PagedState(bytes);
+        wrong.Window(bytes - PagedState.PageBytes, PagedState.PageBytes).Modify<long>(0) = 1;
+        cluster.Observer.Forget();
+        cluster.Restart(3, wrong);
+        cluster.Observer.Forget();
+        Assert.True(cluster.Replicas[3].Diverged);
+        cluster.Filter = (_, _, message) =>
+        {
+            Assert.NotEmpty(message);
+            return true;
+        };
+        cluster.Pass(1_000_000);
+        Assert.True(cluster.Replicas[3].StateIsWhole);
     }
 
     [Fact]
