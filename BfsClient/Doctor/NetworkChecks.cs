@@ -45,7 +45,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     {
         string check = $"replica {replica.Id.Value}", where = $"{replica.Host}:{replica.Port}";
         Condition condition = works ? Condition.Attention : Condition.Broken;
-        if (AddressOf(replica.Host) is not { } address)
+        if (HostName.Of(replica.Host).FindAsync().GetAwaiter().GetResult() is not [var address, ..])
         {
             return new Finding(check, condition, $"the name {replica.Host} is unknown here",
                 "add it to /etc/hosts or DNS, or correct cluster.json on all machines");
@@ -77,18 +77,6 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
         string found = FormattableString.Invariant($"{again:F0} of {sent:F0} packets between replicas were sent again");
         return again * TolerableLoss <= sent ? Finding.Well("packets", found)
             : Finding.Attention("packets", found, "see which replicas it concerns (bfs status); test their network");
-    }
-
-    private static IPAddress? AddressOf(string host)
-    {
-        try
-        {
-            return Dns.GetHostAddresses(host).FirstOrDefault();
-        }
-        catch (SocketException)
-        {
-            return null;
-        }
     }
 
     /// <summary>What the kernel knows of the way; null when it knows of none.</summary>

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Replicas;
 
 namespace BfsCore.Hosting.Recovery;
@@ -89,14 +90,16 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
                 + "; repair DNS or /etc/hosts";
     }
 
+    /// <summary>Asks the resolver itself: a new process does not have this one's last known addresses.</summary>
     private static async Task<bool> ResolvesAsync(string host)
     {
         try
         {
             return IPAddress.TryParse(host, out _)
-                || (await Dns.GetHostAddressesAsync(host).ConfigureAwait(false)).Length > 0;
+                || (await Dns.GetHostAddressesAsync(host).WaitAsync(HostName.FirstLookupTimeout).ConfigureAwait(false))
+                    .Length > 0;
         }
-        catch (Exception e) when (e is SocketException or ArgumentException)
+        catch (Exception e) when (e is SocketException or ArgumentException or TimeoutException)
         {
             return false;
         }
