@@ -43,6 +43,12 @@ public sealed partial class Replica
     /// <summary>How long nothing new may come before a replica that was told to vote anyway does so.</summary>
     private const long ListenMicros = 2_000_000;
 
+    /// <summary>The same for a blank one that has not heard from all: the one with the data may be starting.</summary>
+    private const long ListenForAbsentMicros = 60_000_000;
+
+    /// <summary>While it listens, a bit for each replica that has sent its status, and for each that is ahead.</summary>
+    private (ulong Heard, ulong Ahead) _listenedTo;
+
     /// <summary>It votes for nothing because it may have forgotten votes.</summary>
     public bool IsSilent => _outbox.IsSilent;
 
@@ -122,13 +128,25 @@ public sealed partial class Replica
         }
     }
 
+    private void NoteProgressWhileListening(ReplicaId replica, SeqNum committed)
+    {
+        if (IsListening)
+        {
+            ulong bit = 1UL << replica.Value;
+            _listenedTo.Heard |= bit;
+            _listenedTo.Ahead = committed > LastCommitted ? _listenedTo.Ahead | bit : _listenedTo.Ahead & ~bit;
+        }
+    }
+
+    /// <summary>A blank replica would outvote whoever is ahead, so it goes on only when it has caught up.</summary>
     private void Listen()
     {
-        if (LastCommitted != _learnedLast.Committed || !_execution.IsReady)
+        bool misses = IsBlank && (_listenedTo.Heard | (1UL << Id.Value)) != (1UL << _n) - 1;
+        if (LastCommitted != _learnedLast.Committed || !_execution.IsReady || (IsBlank && _listenedTo.Ahead != 0))
         {
             _learnedLast = (LastCommitted, _now.MonotonicMicros);
         }
-        else if (_now.MonotonicMicros - _learnedLast.Micros >= ListenMicros)
+        else if (_now.MonotonicMicros - _learnedLast.Micros >= (misses ? ListenForAbsentMicros : ListenMicros))
         {
             GoOnWithOthers();
         }

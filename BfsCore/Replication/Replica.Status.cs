@@ -193,6 +193,7 @@ public sealed partial class Replica
             Drop(DropReason.OverBudget);
             return;
         }
+        NoteProgressWhileListening(status.Replica, status.LastExecuted);
         NoteSettled(status.Replica, status.StableCheckpoint);
         SendCheckpointsAgain(status.Replica, status.StableCheckpoint);
         TellOfDiskAgain(status.Replica);

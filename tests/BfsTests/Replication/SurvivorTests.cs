@@ -1,0 +1,81 @@
+namespace BfsTests.Replication;
+
+/// <summary>Three of four replicas are blank, and an operator has them vote: they continue from the fourth.</summary>
+public sealed class SurvivorTests
+{
+    private const int Survivor = 3;
+    private const long Second = 1_000_000;
+
+    private static readonly byte[] s_add = [(byte)'a', 0, 0];
+
+    /// <param name="operations">Fewer than a checkpoint has, or more.</param>
+    /// <param name="leavesView">Its batches are then no longer in the log of its view.</param>
+    /// <param name="lateSeconds">It may take long to start.</param>
+    [Theory]
+    [InlineData(5, false, 0)]
+    [InlineData(5, true, 0)]
+    [InlineData(5, true, 10)]
+    [InlineData(20, true, 0)]
+    [InlineData(20, false, 10)]
+    public void Blank_replicas_that_are_told_to_vote_learn_all_that_the_survivor_has(int operations, bool leavesView,
+        int lateSeconds)
+    {
+        using InMemoryCluster cluster = WithSurvivor(operations, leavesView);
+        cluster.Pass(lateSeconds * Second);
+        cluster.Restart(Survivor);
+        cluster.Pass(10 * Second);
+        Assert.Equal(operations + 1, Add(cluster));
+    }
+
+    [Fact]
+    public void They_wait_for_a_survivor_that_is_ahead_however_long_its_batches_take()
+    {
+        using InMemoryCluster cluster = WithSurvivor(operations: 5, leavesView: false);
+        cluster.Filter = (_, _, message) => BitConverter.ToUInt16(message) != (ushort)BfsCore.Messages.MessageTag.Batch;
+        cluster.Restart(Survivor);
+        cluster.Pass(70 * Second, stepMicros: Second / 10);
+        cluster.Filter = (_, _, _) => true;
+        cluster.Pass(10 * Second);
+        Assert.Equal(6, Add(cluster));
+    }
+
+    [Fact]
+    public void They_do_not_wait_for_ever_for_a_replica_that_is_gone()
+    {
+        using InMemoryCluster cluster = WithSurvivor(operations: 5, leavesView: false);
+        cluster.Pass(70 * Second, stepMicros: Second / 10);
+        Assert.DoesNotContain(cluster.Replicas, replica => replica.IsSilent);
+    }
+
+    /// <summary>The survivor is down, and the others have just been started to vote.</summary>
+    private static InMemoryCluster WithSurvivor(int operations, bool leavesView)
+    {
+        InMemoryCluster cluster = new InMemoryCluster(c => c with { CheckpointPeriod = 8, LogSize = 16 }).Start();
+        for (int i = 0; i < operations; i++)
+        {
+            Assert.NotNull(cluster.Invoke(s_add));
+        }
+        cluster.Pass(Second);
+        for (int i = 0; i < Survivor; i++)
+        {
+            cluster.Stores[i] = new MemoryStore();
+            cluster.LoseLog(i);
+        }
+        // It takes a blank primary for one that has handed over.
+        cluster.Pass(leavesView ? 5 * Second : 0);
+        Assert.Equal(leavesView, !cluster.Replicas[Survivor].ViewActive);
+        cluster.Ended.Add(Survivor);
+        for (int i = 0; i < Survivor; i++)
+        {
+            cluster.Restart(i, vote: true);
+        }
+        return cluster;
+    }
+
+    private static long Add(InMemoryCluster cluster)
+    {
+        _ = cluster.Invoke(s_add, client: 1);
+        cluster.Pass(10 * Second);
+        return BitConverter.ToInt64(Assert.Single(cluster.Results[1].Completed).Value);
+    }
+}
