@@ -24,6 +24,9 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan EndPatience = TimeSpan.FromSeconds(5);
 
+    /// <summary>Blank replicas of a new cluster find out within this time that there is no history.</summary>
+    private static readonly TimeSpan FirstStartPatience = TimeSpan.FromSeconds(1.5);
+
     private readonly Lazy<(string Directory, ProgramManifest Manifest)> _source = new(() =>
         (Programs.ReplicaSource, ProgramManifest.Of(Programs.ReplicaSource)));
 
@@ -43,9 +46,15 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     /// <summary>Says so if the drive waits because replicas are blank.</summary>
     public void ReportBlank(Action<string> say)
     {
-        if (StatusText.BlankAdvice(Ask(BlankPatience)) is { } advice)
+        var watch = Stopwatch.StartNew();
+        while (StatusText.BlankAdvice(Ask(BlankPatience)) is { } advice)
         {
-            say(advice);
+            if (watch.Elapsed >= FirstStartPatience)
+            {
+                say(advice);
+                return;
+            }
+            Thread.Sleep(10 * PollMillis);
         }
     }
 

@@ -62,12 +62,8 @@ internal static class StatusText
     public static string Summary(ClusterStatus status) => Availability(status)
         + (status.Warnings.FirstOrDefault() is { } warning ? $"[yellow]; {Markup.Escape(warning)}[/]" : "");
 
-    /// <summary>
-    /// What to do when too many replicas are blank for a quorum; null if that is not so. When all are blank there is
-    /// no history to protect.
-    /// </summary>
-    public static string? BlankAdvice(ClusterStatus status) =>
-        status.Blank.Count <= status.Config.F || status.Blank.Count == status.Config.N ? null
+    /// <summary>What to do when too many replicas are blank for a quorum; null if that is not so.</summary>
+    public static string? BlankAdvice(ClusterStatus status) => status.Blank.Count <= status.Config.F ? null
         : $"replicas {string.Join(", ", status.Blank)} are blank (new, or their state was lost or restored) and do not "
             + "vote, so that they cannot outvote a replica that has the data; the drive waits. Start all other "
             + "replicas. If it still waits, continue from the most advanced state: on each machine, those with blank "

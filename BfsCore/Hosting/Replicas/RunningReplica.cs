@@ -136,7 +136,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 if (_restoredMark is not null)
                 {
                     _logger.LogWarning("its state was restored from an old copy: it does not vote until that is safe");
-                    _replica.RejoinSilently();
+                    _replica.RejoinAsBlank();
                 }
                 readsState = true;
                 _storage.RestoreLog(_replica);
@@ -349,7 +349,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         if (ClockProtocol.TryReadQuery(message, out asked))
         {
             Span<byte> clocks = stackalloc byte[ClockProtocol.SizeBytes];
-            ClockProtocol.WriteAnswer(clocks, asked, _id, _loop.Now.WallNanos, agreedNanos: 0);
+            ClockProtocol.WriteAnswer(clocks, asked, _id, _loop.Now.WallNanos, _replica?.AgreedClockNanos ?? 0);
             _transport.Answer(source, clocks);
             return;
         }

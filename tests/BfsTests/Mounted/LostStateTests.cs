@@ -1,0 +1,99 @@
+using System.Text.Json;
+using BfsCore;
+using BfsCore.Hosting.Recovery;
+
+namespace BfsTests.Mounted;
+
+/// <summary>More than f replicas have lost their state, and an operator brings the files back.</summary>
+[Trait("Category", "Mounted")]
+public sealed class LostStateTests : IDisposable
+{
+    private const string Check = "seq 1000 | cmp - numbers; echo more > more; sync more";
+
+    private readonly ClusterFixture _cluster = new();
+    private readonly string _drive;
+
+    public LostStateTests() => _drive = _cluster.NewMountPoint("drive");
+
+    public void Dispose() => _cluster.Dispose();
+
+    /// <param name="powerFailed">Then "bfs cluster start" has replicas vote by itself, unless one is blank.</param>
+    [Theory]
+    [InlineData(3, false)]
+    [InlineData(2, true)]
+    public void Blank_replicas_wait_for_the_operator_and_then_fetch_the_survivors_files(int lost, bool powerFailed)
+    {
+        WriteNumbers();
+        if (powerFailed)
+        {
+            _cluster.Processes().ForEach(ClusterFixture.Kill);
+            PowerFailureTests.ForgetBoot(_cluster, [0, 1, 2, 3]);
+        }
+        else
+        {
+            _cluster.Bfs("cluster", "stop").Succeeded();
+        }
+        for (int id = 0; id < lost; id++)
+        {
+            Directory.Delete(_cluster.Files.Replica(new ReplicaId(id)), recursive: true);
+        }
+        string blank = $"replicas {string.Join(", ", Enumerable.Range(0, lost))} are blank";
+        Assert.Contains(blank, _cluster.Bfs("cluster", "start").Succeeded().Error, StringComparison.Ordinal);
+        CommandResult status = _cluster.Bfs("status", "--check");
+        Assert.Equal(2, status.ExitCode);
+        Assert.Contains(blank, status.Output, StringComparison.Ordinal);
+
+        _cluster.Bfs("cluster", "stop").Succeeded();
+        _cluster.Bfs("cluster", "start", "--vote").Succeeded();
+        _cluster.Bfs("mount", _drive).Succeeded();
+        _cluster.Work(_drive, Check);
+    }
+
+    /// <summary>As earlier releases leave them after a mistake in cluster.json.</summary>
+    [Fact]
+    public void States_that_were_set_aside_are_restored()
+    {
+        WriteNumbers();
+        Assert.Contains("no state was set aside", _cluster.Bfs("replica", "restore", "0").Error,
+            StringComparison.Ordinal);
+        _cluster.Bfs("cluster", "stop").Succeeded();
+        const string name = "state-20260517-112233";
+        _cluster.Work(_cluster.Home, $"""
+            for r in replica-?; do
+              mkdir -p $r/evidence/{name}; mv $r/state.* $r/votes.* $r/stable.store $r/evidence/{name}
+              touch $r/recovery.pending
+            done
+            """);
+        _cluster.Bfs("cluster", "start").Succeeded();
+        Assert.Contains(name, _cluster.Bfs("replica", "restore", "0").Succeeded().Output, StringComparison.Ordinal);
+        Assert.Contains("bfs replica stop 0", _cluster.Bfs("replica", "restore", "0", name).Error,
+            StringComparison.Ordinal);
+        _cluster.Bfs("cluster", "stop").Succeeded();
+        for (int id = 0; id < 3; id++)
+        {
+            _cluster.Bfs("replica", "restore", $"{id}", name).Succeeded();
+        }
+        new StateArchive(_cluster.Files, new ReplicaId(3)).SetAside();
+        File.Delete(_cluster.Files.RecoveryMark(new ReplicaId(3)));
+
+        // Its log is an old one: it neither votes nor counts towards a restart.
+        _cluster.Bfs("replica", "start", "0").Succeeded();
+        JsonElement restored = _cluster.Status().GetProperty("replicas")[0];
+        Assert.Equal("blank: does not vote yet", restored.GetProperty("is").GetString());
+        _cluster.Bfs("cluster", "stop").Succeeded();
+
+        _cluster.Bfs("cluster", "start", "--vote").Succeeded();
+        _cluster.Bfs("mount", _drive).Succeeded();
+        _cluster.Work(_drive, Check);
+        ClusterFixture.WaitFor(() => !File.Exists(_cluster.Files.RestoredMark(new ReplicaId(0))));
+        ClusterFixture.WaitFor(() => _cluster.Status().GetProperty("clocks").GetProperty("agreedAheadSeconds")
+            .ValueKind == JsonValueKind.Number);
+    }
+
+    private void WriteNumbers()
+    {
+        _cluster.Start("--size", "64M").Bfs("mount", _drive).Succeeded();
+        _cluster.Work(_drive, "seq 1000 > numbers; sync numbers");
+        _cluster.Bfs("unmount", _drive).Succeeded();
+    }
+}
