@@ -62,8 +62,9 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
         }
         using var administrator = new KeySigner(
             KeyFiles.Read(directory.AdministratorKey, config.Administrator.Span), () => 0);
-        string? made = keyFile is null ? null : keyFile + ".made";
         ClusterConfig members = Refresh();
+        // A name of its own: the key of an earlier attempt may belong to a change that has happened after all.
+        string? made = keyFile is null ? null : $"{keyFile}.made-{Guid.NewGuid().ToString("N")[..8]}";
         MemberChange? last = members.Changes.Count > 0 ? members.Changes[^1] : null;
         MemberChange change = (describe(made is null ? default : KeyFiles.Create(made)) with
         {
@@ -72,16 +73,23 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
         }).SignedBy(administrator);
         try
         {
-            Progress.While("waiting until the replicas agree", () => Call(async () =>
+            Progress.While("waiting until the replicas agree", () =>
             {
-                await MembershipClient.MakeAsync(directory, members, change, Patience);
+                MembershipClient.MakeAsync(directory, members, change, Patience).GetAwaiter().GetResult();
                 return true;
-            }));
+            });
         }
-        catch (CommandException) when (made is not null)
+        catch (MembershipException e) when (e.MayStillHappen && made is not null)
         {
-            File.Delete(made);
-            throw;
+            throw new CommandException($"{e.Message}. If it happens, the new key is {made}: rename it to {keyFile}");
+        }
+        catch (MembershipException e)
+        {
+            if (made is not null)
+            {
+                File.Delete(made);
+            }
+            throw new CommandException(e.Message);
         }
         if (made is not null)
         {

@@ -145,14 +145,12 @@ internal static class MountCommand
     {
         ClusterConfig config = ClusterFile.Read(plan.Directory.ClusterFile);
         var watch = Stopwatch.StartNew();
-        int answering = Answering();
+        int answering = CountAnswering(plan.Directory, ref config);
         while (answering < config.Quorum && watch.Elapsed < patience)
         {
             Thread.Sleep(BetweenQuestions);
-            answering = Answering();
+            answering = CountAnswering(plan.Directory, ref config);
         }
-        int Answering() => MonitorClient.AskAllAsync(config, MonitorPatience).GetAwaiter().GetResult()
-            .Count(a => a is not null);
         if (answering < config.Quorum)
         {
             throw new CommandException(
@@ -165,6 +163,21 @@ internal static class MountCommand
         {
             Progress.While("waiting for the replicas to agree on their version", () => AwaitVersion(config));
         }
+    }
+
+    /// <param name="config">Follows the members, if too few answer: they may have been replaced meanwhile.</param>
+    private static int CountAnswering(ClusterDirectory directory, ref ClusterConfig config)
+    {
+        static int Count(ClusterConfig members) =>
+            MonitorClient.AskAllAsync(members, MonitorPatience).GetAwaiter().GetResult().Count(a => a is not null);
+
+        ClusterConfig known = config;
+        int answering = Count(known);
+        if (answering > 0 && answering < known.Quorum)
+        {
+            config = MembershipClient.FollowAsync(directory, known).GetAwaiter().GetResult();
+        }
+        return MemberChain.Replaced(known, config).Any() ? Count(config) : answering;
     }
 
     /// <summary>

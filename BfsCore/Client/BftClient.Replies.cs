@@ -77,7 +77,10 @@ public sealed partial class BftClient
         bool enough = certificate != 0;
         if (enough && slot.HasResult(digest))
         {
-            Complete(slot, index, digest, certificate);
+            if (!HoldsForMemberCheck(index, digest))
+            {
+                Complete(slot, index, digest, certificate);
+            }
         }
         else if (enough && slot.Attempts == 0)
         {

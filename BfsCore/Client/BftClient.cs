@@ -62,7 +62,11 @@ public sealed partial class BftClient
     private readonly RoundTripEstimate _durable = new();
     private readonly ResultTimes _results;
     private readonly ReplicaChoice _choice;
-    private readonly MemberNews _members;
+    private readonly MemberChain _members;
+    private readonly MemberCheck _memberCheck;
+
+    /// <summary>Per slot, a certificate that waits for the check of the members, and since when.</summary>
+    private readonly (Digest Digest, long SinceMicros)?[] _unchecked;
     private ulong _session;
     private ulong _keyCounter;
     private long _keysChosenMicros;
@@ -88,7 +92,9 @@ public sealed partial class BftClient
         Array.Fill(_lastKeySentMicros, -KeyAnswerIntervalMicros);
         _choice = new ReplicaChoice(_n, config.Quorum);
         _results = new ResultTimes(_n, config.WeakQuorum);
-        _members = new MemberNews(config);
+        _members = new MemberChain(config);
+        _memberCheck = new MemberCheck(_n, membersMayChange: config.CanRecover && !config.Administrator.IsEmpty);
+        _unchecked = new (Digest, long)?[config.SlotsPerClient];
         Lease = new ClientLease(_n, config.Quorum, SendLease);
         _newKey = new byte[NewKey.SizeFor(_n)];
         _slots = new ClientSlot[config.SlotsPerClient];
@@ -101,7 +107,7 @@ public sealed partial class BftClient
 
     public ClientId Id { get; }
 
-    /// <summary>A replica was replaced: the host keeps that, for the next start.</summary>
+    /// <summary>A change of the members is confirmed: the host keeps it, for the next start.</summary>
     public Action<MemberChange>? MembersChanged { get; set; }
 
     /// <summary>
@@ -154,7 +160,7 @@ public sealed partial class BftClient
     {
         get
         {
-            long next = Lease.NextDeadlineMicros;
+            long next = Math.Min(Lease.NextDeadlineMicros, _memberCheck.DeadlineMicros);
             if (_free.Count == _slots.Length)
             {
                 return next;
@@ -320,6 +326,7 @@ public sealed partial class BftClient
     {
         _now = now;
         Lease.Tick(now.MonotonicMicros);
+        RunMemberCheck();
         if (_free.Count == _slots.Length)
         {
             return;
@@ -380,6 +387,7 @@ public sealed partial class BftClient
     private void Retry(ClientSlot slot)
     {
         Retransmissions++;
+        AskForMembersAgain();
         slot.Asked = _choice.All;
         NoteMissingResult(slot);
         if (slot.ReadOnly && slot.Attempts > 0)

@@ -38,6 +38,9 @@ public sealed class ReplicaKeys
     private readonly long[] _clientKeyMicros;
     private readonly bool[] _forgotten;
 
+    /// <summary>The serial of the last message that proved each client's address, under its present key.</summary>
+    private readonly ulong[] _addressSerial;
+
     // When each principal's keys up to now were due, had they come evenly.
     private readonly long[] _keysMicros;
     private readonly ulong[] _lastCounter;
@@ -46,6 +49,7 @@ public sealed class ReplicaKeys
     private readonly byte[] _lastNewKey;
     private readonly byte[] _scratch;
     private ulong _session;
+    private bool _hadReplicaTrouble;
 
     public ReplicaKeys(ClusterConfig config, ReplicaId self, INetwork network, IKeyExchange exchange, IEntropy entropy,
         IStableStore store, SignatureBudget budget)
@@ -62,6 +66,7 @@ public sealed class ReplicaKeys
         _clientSession = new ulong[config.RequesterCount];
         _clientKeyMicros = new long[config.Clients.Count];
         _forgotten = new bool[config.Clients.Count];
+        _addressSerial = new ulong[config.Clients.Count];
         _keysMicros = new long[config.N + config.Clients.Count];
         _lastCounter = new ulong[principals];
         _lastAnswerMicros = new long[principals];
@@ -236,6 +241,23 @@ public sealed class ReplicaKeys
         _fromClient[clientIndex] is { } key && key.Verify(message, tag);
 
     /// <summary>
+    /// An authentic message that the client has sent to this replica alone: the client is where it came from.
+    /// </summary>
+    /// <param name="serial">Grows from message to message, so that a replayed one moves nothing.</param>
+    internal void ConfirmAddress(int clientIndex, ulong serial, SourceAddress source)
+    {
+        if (serial > _addressSerial[clientIndex])
+        {
+            _addressSerial[clientIndex] = serial;
+            _network.BindClient(_config.Clients[clientIndex].Id, source);
+        }
+    }
+
+    /// <summary>Signs a header with this replica's long-term key.</summary>
+    internal void Sign(ReadOnlySpan<byte> header, Span<byte> signature) =>
+        _exchange.Sign(_self.Value, header, signature);
+
+    /// <summary>
     /// A member has another long-term key: what it shared with this replica under the last one is worth nothing, nor
     /// are the counters that it may have used up.
     /// </summary>
@@ -308,6 +330,8 @@ public sealed class ReplicaKeys
             (_fromClient[client], _toClient[client]) = KeyExchange.DeriveClientKeys(secret);
             _clientSession[client] = message.Session;
             (_clientKeyMicros[client], _forgotten[client]) = (nowMicros, false);
+            // Provisionally: whoever else got this message may have forwarded it.
+            _addressSerial[client] = 0;
             _network.BindClient(_config.Clients[client].Id, source);
         }
         _network.UseSecret(_self.Value, message.Principal, chosenHere: false, message.Counter, secret);
@@ -327,6 +351,7 @@ public sealed class ReplicaKeys
         {
             return;
         }
+        _hadReplicaTrouble |= index < _config.N;
         if (index >= _config.N)
         {
             if (Due(_lastRequestMicros, index, nowMicros))
@@ -340,6 +365,14 @@ public sealed class ReplicaKeys
         }
     }
 
+    /// <summary>Whether a replica's key has been missing or wrong since the last call.</summary>
+    internal bool TakeReplicaTrouble()
+    {
+        bool had = _hadReplicaTrouble;
+        _hadReplicaTrouble = false;
+        return had;
+    }
+
     /// <summary>Asks every replica whose key is unknown for it; at most once per interval each.</summary>
     public void RequestMissingKeys(long nowMicros)
     {
@@ -347,6 +380,7 @@ public sealed class ReplicaKeys
         {
             if (j != _self.Value && _toReplica[j] is null && Due(_lastRequestMicros, j, nowMicros))
             {
+                _hadReplicaTrouble = true;
                 int size = KeyRequest.Write(_scratch, _self.Value, _lastCounter[j]);
                 _network.SendToReplica(new ReplicaId(j), _scratch.AsSpan(0, size));
             }

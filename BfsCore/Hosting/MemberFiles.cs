@@ -8,43 +8,93 @@ namespace BfsCore.Hosting;
 /// </summary>
 public static class MemberFiles
 {
-    /// <summary>What is there for this cluster; damaged files and those of others are as good as none.</summary>
+    /// <summary>Where changes go that turned out not to be in force.</summary>
+    private const string SupersededName = "superseded";
+
+    /// <summary>
+    /// What is there for this cluster, perhaps with gaps. Damaged files and those of other clusters are skipped, and so
+    /// is a change whose successor names another one.
+    /// </summary>
     internal static List<MemberChange> Read(string clusterDirectory, ClusterConfig config)
     {
-        var found = new List<MemberChange>();
-        var directory = new DirectoryInfo(new ClusterDirectory(clusterDirectory).Members);
-        if (directory.Exists)
+        var signed = new List<MemberChange>();
+        string members = new ClusterDirectory(clusterDirectory).Members;
+        foreach (string path in (Directory.Exists(members) ? Directory.GetFiles(members) : []).Order())
         {
-            foreach (FileInfo file in directory.EnumerateFiles().Where(f => f.Length <= MemberChange.MaxBytes))
+            if (MemberChange.TryRead(TryRead(path), config.Administrator.Span, out MemberChange change))
             {
-                if (MemberChange.TryRead(File.ReadAllBytes(file.FullName), config.Administrator.Span,
-                    out MemberChange change))
-                {
-                    found.Add(change);
-                }
+                signed.Add(change);
             }
         }
+        var found = new List<MemberChange>();
+        foreach (MemberChange change in signed.OrderByDescending(c => c.Number))
+        {
+            if (found.Count == 0 || change.Number < found[^1].Number - 1 || change.Digest == found[^1].Previous)
+            {
+                found.Add(change);
+            }
+        }
+        found.Reverse();
         return found;
     }
 
     /// <summary>
-    /// Keeps a change that is in force. If that cannot be, the next start learns of it from the replicas.
+    /// Keeps a change that is in force, in place of any other with its number. If that cannot be, the next start learns
+    /// of it from the replicas.
     /// </summary>
     public static void Keep(ClusterDirectory directory, MemberChange change)
     {
-        string path = Path.Combine(directory.Members, change.Number.ToString("D6", CultureInfo.InvariantCulture));
-        if (File.Exists(path))
-        {
-            return;
-        }
         try
         {
+            string path = PathOf(directory, change.Number);
+            if (TryRead(path) is { } kept && change.Bytes.Span.SequenceEqual(kept))
+            {
+                return;
+            }
             Directory.CreateDirectory(directory.Members);
+            Supersede(directory, change);
             DurableFile.Replace(path, change.Bytes.Span);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // Another process of this machine was faster, or this one may not write here.
+        }
+    }
+
+    /// <summary>Moves aside the file of another change with this number, and the files that build on it.</summary>
+    private static void Supersede(ClusterDirectory directory, MemberChange change)
+    {
+        var stale = new Stack<(string Path, Digest Digest)>();
+        for (long number = change.Number; TryRead(PathOf(directory, number)) is { } bytes; number++)
+        {
+            Digest digest = MemberChange.DigestOf(bytes);
+            if (stale.Count == 0 ? digest == change.Digest : MemberChange.PreviousOf(bytes) != stale.Peek().Digest)
+            {
+                break;
+            }
+            stale.Push((PathOf(directory, number), digest));
+        }
+        // The last one first: after a crash in between, what is left is still a chain.
+        foreach ((string path, Digest digest) in stale)
+        {
+            string aside = Directory.CreateDirectory(Path.Combine(directory.Members, SupersededName)).FullName;
+            File.Move(path, Path.Combine(aside, $"{Path.GetFileName(path)}-{digest}"), overwrite: true);
+        }
+    }
+
+    private static string PathOf(ClusterDirectory directory, long number) =>
+        Path.Combine(directory.Members, number.ToString("D6", CultureInfo.InvariantCulture));
+
+    /// <returns>Null if there is no such file; nothing if it is too long for a change.</returns>
+    private static byte[]? TryRead(string path)
+    {
+        try
+        {
+            return new FileInfo(path).Length <= MemberChange.MaxBytes ? File.ReadAllBytes(path) : [];
+        }
+        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return null;
         }
     }
 }

@@ -30,7 +30,7 @@ public sealed class ServiceClient : IAsyncDisposable
     {
         var cluster = new ClusterDirectory(directory);
         ClusterConfig config = ClusterFile.Read(cluster.ClusterFile);
-        await AwaitQuorumAsync(cluster, config, cancellation).ConfigureAwait(false);
+        config = await AwaitQuorumAsync(cluster, config, cancellation).ConfigureAwait(false);
         ClientIdentity identity = ClientIdentity.Take(cluster, config);
         try
         {
@@ -72,7 +72,8 @@ public sealed class ServiceClient : IAsyncDisposable
         _identity.Dispose();
     }
 
-    private static async Task AwaitQuorumAsync(ClusterDirectory directory, ClusterConfig config,
+    /// <returns>The members, which may have changed while this machine was away.</returns>
+    private static async Task<ClusterConfig> AwaitQuorumAsync(ClusterDirectory directory, ClusterConfig config,
         CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
@@ -82,7 +83,7 @@ public sealed class ServiceClient : IAsyncDisposable
             cancellation.ThrowIfCancellationRequested();
             if (answers.Count(answer => answer is not null) >= config.Quorum)
             {
-                return;
+                return config;
             }
             if (watch.Elapsed > ConnectPatience)
             {
@@ -93,6 +94,7 @@ public sealed class ServiceClient : IAsyncDisposable
                     + $"there is no answer from {silent}; are they running?");
             }
             await Task.Delay(AnswerPatience / 5, cancellation).ConfigureAwait(false);
+            config = await MembershipClient.FollowAsync(directory, config).ConfigureAwait(false);
         }
     }
 }

@@ -61,6 +61,14 @@ public sealed record MemberChange
         return this with { Bytes = (byte[])[.. content, .. signature] };
     }
 
+    /// <summary>The <see cref="Digest"/> of an encoded change, unchecked. Any bytes are allowed.</summary>
+    internal static Digest DigestOf(ReadOnlySpan<byte> bytes) =>
+        Digest.Read(SHA256.HashData(bytes[..Math.Max(0, bytes.Length - SignatureBytes)]));
+
+    /// <summary>The same for <see cref="Previous"/>.</summary>
+    internal static Digest PreviousOf(ReadOnlySpan<byte> bytes) =>
+        bytes.Length < FixedBytes ? default : Digest.Read(bytes[8..]);
+
     /// <summary>Reads a change that this administrator has signed. Any bytes are allowed.</summary>
     public static bool TryRead(ReadOnlySpan<byte> bytes, ReadOnlySpan<byte> administrator, out MemberChange change)
     {

@@ -16,6 +16,8 @@ public sealed partial class Replica
     private const long MemberCheckMicros = 100_000;
 
     private readonly Members _members;
+    private readonly MemberFollower _follower;
+    private readonly MemberAnswers _memberAnswers;
     private readonly AnswerBudget _memberChecks = new(1, MemberChecks, MemberChecks, MemberCheckMicros);
 
     /// <summary>
@@ -89,6 +91,23 @@ public sealed partial class Replica
         }
     }
 
+    /// <summary>A chain that the others have confirmed takes effect, unless the state has another one.</summary>
+    private void ApplyChain(IReadOnlyList<MemberChange> chain)
+    {
+        if (chain.Count > 0 && chain.Zip(_members.InForce.Changes).Any(pair => pair.First.Digest != pair.Second.Digest))
+        {
+            _follower.Reset(_applied);
+            return;
+        }
+        for (int i = 0; i < chain.Count; i++)
+        {
+            if (!IsApplied(chain[i]))
+            {
+                Apply(chain[i]);
+            }
+        }
+    }
+
     private bool IsApplied(MemberChange change) =>
         _applied.Changes.Any(c => c.Number == change.Number && c.Digest == change.Digest);
 
@@ -98,12 +117,9 @@ public sealed partial class Replica
         // Another change with its number was undone by a power failure, and so were those that followed it.
         bool displaces = before.Changes.Any(c => c.Number == change.Number);
         _applied = before.After([.. before.Changes.Where(c => !displaces || c.Number < change.Number), change]);
-        foreach ((ReplicaInfo was, ReplicaInfo now) in before.Replicas.Zip(_applied.Replicas))
+        foreach (ReplicaInfo successor in MemberChain.Replaced(before, _applied))
         {
-            if (!was.PublicKey.Span.SequenceEqual(now.PublicKey.Span) || (was.Host, was.Port) != (now.Host, now.Port))
-            {
-                ReplaceReplica(now);
-            }
+            ReplaceReplica(successor);
         }
         foreach ((ClientInfo was, ClientInfo now) in before.Clients.Zip(_applied.Clients))
         {
@@ -116,6 +132,7 @@ public sealed partial class Replica
         {
             TellOfMember(client, change);
         }
+        _follower.Reset(_applied);
         MembersChanged?.Invoke(change);
     }
 
@@ -164,15 +181,26 @@ public sealed partial class Replica
             Drop(DropReason.Malformed);
             return;
         }
-        MemberChange? found = wanted.IsZero ? _confirmed : _members.Find(wanted);
-        int size = MemberMessage.Write(_outbox.Buffer, Id, _confirmed?.Number ?? 0, _confirmedDigest,
-            found is null ? default : found.Bytes.Span);
-        _outbox.Answer(source, _outbox.Buffer.AsSpan(0, size));
+        _memberAnswers.Answer(message, source, _confirmed, wanted.IsZero ? _confirmed : _members.Find(wanted));
     }
 
     private void OnMember(ReadOnlySpan<byte> message)
     {
-        if (!MemberMessage.TryParse(message, out MemberMessage member) || member.Change.IsEmpty)
+        if (!MemberMessage.TryParse(message, out MemberMessage member))
+        {
+            Drop(DropReason.Malformed);
+            return;
+        }
+        bool isAnswer = member.Replica.Value < _n;
+        if (isAnswer)
+        {
+            ApplyChain(_follower.Hear(member, _now.MonotonicMicros));
+        }
+        if (Estimating || (isAnswer && MemberChange.DigestOf(member.Change) != _members.Missing))
+        {
+            return;
+        }
+        if (member.Change.IsEmpty)
         {
             Drop(DropReason.Malformed);
         }
@@ -243,6 +271,7 @@ public sealed partial class Replica
 
     private void RunMembers()
     {
+        _follower.Tick(_now.MonotonicMicros);
         if (_proposed is null && _viewActive && MayMakeRequests && UndoneChange() is { } undone)
         {
             (_proposed, _memberRequest) = (undone, (0, []));

@@ -75,7 +75,8 @@ public sealed partial class Replica
     /// <summary>What a recovering replica listens to before it knows how far the others can be.</summary>
     private static bool ServesEstimation(MessageTag tag) =>
         tag is MessageTag.NewKey or MessageTag.KeyRequest or MessageTag.QueryStable
-        or MessageTag.ReplyStable or MessageTag.StatusActive or MessageTag.StatusPending;
+        or MessageTag.ReplyStable or MessageTag.StatusActive or MessageTag.StatusPending
+        or MessageTag.Member or MessageTag.MemberQuery;
 
     /// <summary>c_M is known: what lies above H_M = c_M + L cannot be right.</summary>
     private void OnEstimated(SeqNum checkpoint)

@@ -67,6 +67,8 @@ public sealed partial class Replica : IServerEngine
         _pool = new RequestPool(_format);
         _members = new Members(config);
         _applied = config;
+        _follower = new MemberFollower(id, config, _keys, _outbox);
+        _memberAnswers = new MemberAnswers(id, config, _keys, _outbox);
         _leases = new LeaseTable(config.Clients.Count, config.Clients.Count * config.SlotsPerClient, entropy,
             SendGrant);
         (_speaks, _statements) = (speaks, new (ulong, byte[]?)[_n]);

@@ -1,0 +1,119 @@
+using BfsCore.Crypto;
+using BfsCore.Messages;
+
+namespace BfsCore.Hosting;
+
+/// <summary>
+/// Follows the chain of members for a command, which has no session keys: replicas vouch for their last change with a
+/// signature. What is confirmed is kept in the cluster's directory.
+/// </summary>
+/// <param name="timeout">How long each round waits for a replica that does not answer.</param>
+internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig config, TimeSpan timeout)
+{
+    /// <summary>One round reaches all but the last change and the next one that; more only if members change.</summary>
+    private const int MaxRounds = 8;
+
+    private readonly MemberChain _chain = new(config);
+
+    /// <summary>The last change that is in force at a replica.</summary>
+    private sealed record Statement(ReplicaId Replica, long Number, Digest Last, MemberChange? Change, bool IsSigned);
+
+    public ClusterConfig Members => _chain.Members;
+
+    /// <summary>The replicas that answered in the last round.</summary>
+    public IReadOnlyList<ReplicaId> Answered { get; private set; } = [];
+
+    /// <summary>Asks the replicas, then their successors, until there are no others.</summary>
+    public async Task FollowAsync()
+    {
+        for (int round = 0; round < MaxRounds; round++)
+        {
+            ClusterConfig before = Members;
+            await AskAsync().ConfigureAwait(false);
+            if (!MemberChain.Replaced(before, Members).Any())
+            {
+                return;
+            }
+        }
+    }
+
+    /// <summary>One round of questions to the members known so far.</summary>
+    public async Task AskAsync()
+    {
+        Statement[] statements = [.. (await Task.WhenAll(Members.Replicas.Select(AskLastAsync)).ConfigureAwait(false))
+            .OfType<Statement>()];
+        Answered = [.. statements.Select(s => s.Replica)];
+        // Earlier builds do not sign. Their word counts only as long as the others make no quorum.
+        bool signedOnly = statements.Count(s => s.IsSigned) >= Members.Quorum;
+        foreach (Statement statement in statements)
+        {
+            if (statement.Change is { } change)
+            {
+                _chain.Add(change);
+            }
+            if (statement.IsSigned || !signedOnly)
+            {
+                _chain.Vouch(statement.Replica, statement.Number, statement.Last);
+            }
+        }
+        await FetchMissingAsync().ConfigureAwait(false);
+        foreach (MemberChange change in _chain.Advance())
+        {
+            MemberFiles.Keep(directory, change);
+        }
+    }
+
+    private async Task FetchMissingAsync()
+    {
+        var asked = new HashSet<Digest>();
+        while (Answered.Count > 0 && _chain.Missing.Find(d => !asked.Contains(d)) is { IsZero: false } wanted)
+        {
+            asked.Add(wanted);
+            await foreach (Task<MemberChange?> answer in Task.WhenEach(
+                Answered.Select(id => AskChangeAsync(Members.Replicas[id.Value], wanted))).ConfigureAwait(false))
+            {
+                if (await answer.ConfigureAwait(false) is { } change)
+                {
+                    _chain.Add(change);
+                    break;
+                }
+            }
+        }
+    }
+
+    private async Task<Statement?> AskLastAsync(ReplicaInfo replica)
+    {
+        // Anybody can send an unsigned answer, so a signed one is waited for.
+        Statement? unsigned = null;
+        return await MonitorClient.ExchangeAsync(replica, MemberQuery.SizeBytes, timeout, MemberQuery.WriteForSignature,
+            (ReadOnlySpan<byte> message, ulong nonce, out Statement? statement) =>
+            {
+                statement = ReadStatement(message, (uint)nonce, replica);
+                unsigned = statement is { IsSigned: false } ? statement : unsigned;
+                return statement is { IsSigned: true };
+            }).ConfigureAwait(false) ?? unsigned;
+    }
+
+    private Statement? ReadStatement(ReadOnlySpan<byte> message, uint serial, ReplicaInfo replica)
+    {
+        if (!MemberMessage.TryParse(message, out MemberMessage member) || member.Replica != replica.Id)
+        {
+            return null;
+        }
+        bool isSigned = !member.Signature.IsEmpty;
+        return isSigned && (member.Serial != serial || !PublicKeys.Verify(replica.PublicKey.Span,
+            MemberMessage.Statement(replica.Id, member.LastNumber, member.LastDigest), member.Signature))
+            ? null : new Statement(replica.Id, member.LastNumber, member.LastDigest, ReadChange(member), isSigned);
+    }
+
+    private Task<MemberChange?> AskChangeAsync(ReplicaInfo replica, Digest wanted) => MonitorClient.ExchangeAsync(
+        replica, MemberQuery.SizeBytes, timeout, (message, _) => MemberQuery.Write(message, wanted),
+        (ReadOnlySpan<byte> message, ulong _, out MemberChange? change) =>
+        {
+            change = MemberMessage.TryParse(message, out MemberMessage member) ? ReadChange(member) : null;
+            return change?.Digest == wanted;
+        });
+
+    private MemberChange? ReadChange(in MemberMessage member) =>
+        MemberChange.TryRead(member.Change, config.Administrator.Span, out MemberChange change) ? change : null;
+}

@@ -1,0 +1,56 @@
+using BfsCore.Crypto;
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Answers MEMBER-QUERY, with the proof that the asker can check.</summary>
+internal sealed class MemberAnswers(ReplicaId id, ClusterConfig config, ReplicaKeys keys, Outbox outbox)
+{
+    private readonly byte[] _signature = new byte[MemberMessage.SignatureBytes];
+
+    /// <summary>The change that <see cref="_signature"/> vouches for: a flood of queries costs no signatures.</summary>
+    private Digest? _signed;
+
+    /// <param name="query">Well-formed.</param>
+    /// <param name="last">The last durable change; null if there is none.</param>
+    /// <param name="wanted">The change that the query asks for; null if it is unknown here.</param>
+    public void Answer(ReadOnlySpan<byte> query, SourceAddress source, MemberChange? last, MemberChange? wanted)
+    {
+        (long number, Digest digest) = (last?.Number ?? 0, last?.Digest ?? default);
+        MemberQuery.Proof proof = MemberQuery.ProofOf(query);
+        Span<byte> answer = outbox.Buffer.AsSpan(0, MemberMessage.Write(outbox.Buffer, id, number, digest,
+            wanted is null ? default : wanted.Bytes.Span, (uint)MemberQuery.SerialOf(query),
+            proof == MemberQuery.Proof.Signature ? Sign(number, digest) : default));
+        if (proof == MemberQuery.Proof.Mac)
+        {
+            AddMac(query, source, answer);
+        }
+        outbox.Answer(source, answer);
+    }
+
+    private void AddMac(ReadOnlySpan<byte> query, SourceAddress source, Span<byte> answer)
+    {
+        int asker = MemberQuery.AskerOf(query);
+        if (asker < config.N)
+        {
+            keys.AuthenticateTo(new ReplicaId(asker), answer[..MemberMessage.HeaderBytes],
+                answer[^MessageHeader.TagBytes..]);
+        }
+        else if (config.ClientIndex(new ClientId(asker)) is var client and >= 0 && keys.VerifyFromClient(client,
+            query[..MemberQuery.HeaderBytes], query.Slice(MemberQuery.HeaderBytes, MessageHeader.TagBytes)))
+        {
+            keys.ConfirmAddress(client, MemberQuery.SerialOf(query), source);
+            keys.SealToClient(client, answer[..MemberMessage.HeaderBytes], answer[^MessageHeader.TagBytes..]);
+        }
+    }
+
+    private ReadOnlySpan<byte> Sign(long number, in Digest digest)
+    {
+        if (_signed != digest)
+        {
+            keys.Sign(MemberMessage.Statement(id, number, digest), _signature);
+            _signed = digest;
+        }
+        return _signature;
+    }
+}

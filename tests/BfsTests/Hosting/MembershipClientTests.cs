@@ -1,0 +1,259 @@
+using System.Net;
+using System.Net.Sockets;
+using BfsCore;
+using BfsCore.Crypto;
+using BfsCore.Hosting;
+using BfsCore.Hosting.KeyHolding;
+using BfsCore.Messages;
+using BfsTests.Hosting.Files;
+using BfsTests.Replication;
+
+namespace BfsTests.Hosting;
+
+/// <summary>Commands follow and change the members, against scripted replicas on loopback.</summary>
+public sealed class MembershipClientTests : IDisposable
+{
+    private readonly TempDirectory _temp = new();
+    private readonly KeySigner _administrator = new(InMemoryCluster.NewKeyPair(), () => 1);
+    private readonly List<ScriptedReplica> _replicas = [];
+    private readonly ClusterDirectory _directory;
+    private readonly ClusterConfig _config;
+
+    public MembershipClientTests()
+    {
+        _directory = new ClusterDirectory(_temp.Path);
+        using var cluster = new InMemoryCluster(clients: 3);
+        _config = cluster.Config with
+        {
+            Administrator = _administrator.PublicKey,
+            Replicas = [.. Enumerable.Range(0, 4).Select(i => Start(i).Info)],
+        };
+    }
+
+    public void Dispose()
+    {
+        _replicas.ForEach(r => r.Dispose());
+        _administrator.Dispose();
+        _temp.Dispose();
+    }
+
+    private ScriptedReplica Start(int id)
+    {
+        _replicas.Add(new ScriptedReplica(id, _administrator.PublicKey));
+        return _replicas[^1];
+    }
+
+    private MemberChange After(MemberChange? last, MemberChange change) =>
+        (change with { Number = (last?.Number ?? 0) + 1, Previous = last?.Digest ?? default }).SignedBy(_administrator);
+
+    private MemberChange Revocation(MemberChange? last, int client) =>
+        After(last, AdministeredCluster.Revocation(client));
+
+    private MemberChange Replacement(MemberChange? last, int replica)
+    {
+        ReplicaInfo successor = Start(replica).Info;
+        return After(last, new MemberChange
+        {
+            Number = 0,
+            Principal = replica,
+            Host = successor.Host,
+            Port = successor.Port,
+            PublicKey = successor.PublicKey,
+        });
+    }
+
+    private static void AssertChain(IEnumerable<MemberChange> found, params MemberChange[] expected) =>
+        Assert.Equal(expected.Select(c => c.Digest), found.Select(c => c.Digest));
+
+    private List<MemberChange> Kept() => MemberFiles.Read(_temp.Path, _config);
+
+    private async Task RevokeAsync(TimeSpan patience)
+    {
+        ClusterConfig members = await MembershipClient.RefreshAsync(_directory, _config);
+        await MembershipClient.MakeAsync(_directory, members,
+            Revocation(members.Changes.Count > 0 ? members.Changes[^1] : null, 1), patience);
+    }
+
+    [Fact]
+    public async Task A_replica_that_ignores_member_queries_blocks_no_change()
+    {
+        _replicas[3].KnowsMembers = false;
+        await RevokeAsync(TimeSpan.FromSeconds(60));
+        AssertChain(Kept(), Revocation(null, 1));
+    }
+
+    [Fact]
+    public async Task Two_replicas_that_know_no_changes_do()
+    {
+        _replicas[2].KnowsMembers = _replicas[3].KnowsMembers = false;
+        var error = await Assert.ThrowsAsync<MembershipException>(() => RevokeAsync(TimeSpan.FromSeconds(60)));
+        Assert.Contains("replicas 2, 3", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_liar_does_not_choose_the_change_to_build_on()
+    {
+        MemberChange first = Revocation(null, 0), vain = Revocation(null, 2);
+        _replicas.ForEach(r => r.Chain = [first]);
+        _replicas[1].Chain = [vain];
+        await RevokeAsync(TimeSpan.FromSeconds(60));
+        AssertChain(Kept(), first, Revocation(first, 1));
+    }
+
+    [Fact]
+    public async Task Forged_answers_confirm_nothing()
+    {
+        MemberChange change = Revocation(null, 1);
+        _replicas.ForEach(r => (r.Executes, r.ForgedFirst) = (false, change));
+        var error = await Assert.ThrowsAsync<MembershipException>(() => RevokeAsync(TimeSpan.Zero));
+        Assert.True(error.MayStillHappen);
+        Assert.Empty(Kept());
+    }
+
+    [Fact]
+    public async Task Replicas_of_a_build_that_does_not_sign_are_followed()
+    {
+        MemberChange first = Revocation(null, 0);
+        _replicas.ForEach(r => (r.Signs, r.Chain) = (false, [first]));
+        AssertChain((await MembershipClient.RefreshAsync(_directory, _config)).Changes, first);
+    }
+
+    [Fact]
+    public async Task One_correct_replica_leads_past_three_retired_ones()
+    {
+        MemberChange first = Replacement(null, 1), second = Replacement(first, 2), third = Replacement(second, 3);
+        foreach (ScriptedReplica present in _replicas.Skip(4).Append(_replicas[0]))
+        {
+            present.Chain = [first, second, third];
+        }
+        AssertChain((await MembershipClient.RefreshAsync(_directory, _config)).Changes, first, second, third);
+        AssertChain(Kept(), first, second, third);
+    }
+
+    [Fact]
+    public async Task A_gap_in_the_files_is_filled()
+    {
+        MemberChange first = Revocation(null, 0), second = Revocation(first, 1);
+        _replicas.ForEach(r => r.Chain = [first, second]);
+        MemberFiles.Keep(_directory, second);
+        await MembershipClient.RefreshAsync(_directory, _config.After(Kept()));
+        AssertChain(Kept(), first, second);
+    }
+
+    /// <summary>Earlier builds confirmed changes that a power failure could still undo.</summary>
+    [Fact]
+    public async Task Files_of_changes_that_were_undone_give_way()
+    {
+        MemberChange lost = Revocation(null, 0), alsoLost = Revocation(lost, 1), made = Revocation(null, 2);
+        MemberFiles.Keep(_directory, lost);
+        MemberFiles.Keep(_directory, alsoLost);
+        _replicas.ForEach(r => r.Chain = [made]);
+        _replicas[3].Chain = [lost, alsoLost];
+        AssertChain((await MembershipClient.RefreshAsync(_directory, _config.After(Kept()))).Changes, made);
+        AssertChain(Kept(), made);
+        Assert.Equal(2, Directory.GetFiles(Path.Combine(_directory.Members, "superseded")).Length);
+    }
+
+    [Fact]
+    public void A_file_that_its_successor_does_not_name_is_skipped()
+    {
+        MemberChange second = Revocation(Revocation(null, 0), 1);
+        MemberFiles.Keep(_directory, Revocation(null, 2));
+        MemberFiles.Keep(_directory, second);
+        AssertChain(Kept(), second);
+    }
+
+    [Fact]
+    public void A_key_holder_signs_the_statements_of_its_own_replica_only()
+    {
+        byte[] statement = MemberMessage.Statement(new ReplicaId(1), 1, Revocation(null, 0).Digest);
+        Assert.True(SigningRule.Allows(statement, new ReplicaId(1), 4, lastCounter: 1));
+        Assert.False(SigningRule.Allows(statement, new ReplicaId(2), 4, lastCounter: 1));
+    }
+
+    /// <summary>Answers monitors and member queries, and executes the next change at once.</summary>
+    private sealed class ScriptedReplica : IDisposable
+    {
+        private readonly Socket _socket = LoopbackPeers.Bind();
+        private readonly KeySigner _key = new(InMemoryCluster.NewKeyPair(), () => 1);
+        private readonly byte[] _administrator;
+        private readonly Thread _thread;
+        private volatile bool _stops;
+
+        public ScriptedReplica(int id, byte[] administrator)
+        {
+            _administrator = administrator;
+            Info = new ReplicaInfo(new ReplicaId(id), "127.0.0.1", LoopbackPeers.PortOf(_socket), _key.PublicKey);
+            _thread = new Thread(Run) { IsBackground = true };
+            _thread.Start();
+        }
+
+        public ReplicaInfo Info { get; }
+        public MemberChange[] Chain { get; set; } = [];
+        public bool KnowsMembers { get; set; } = true;
+        public bool Signs { get; set; } = true;
+        public bool Executes { get; set; } = true;
+
+        /// <summary>Before each answer come two that vouch for this change: unsigned, and wrongly signed.</summary>
+        public MemberChange? ForgedFirst { get; set; }
+
+        public void Dispose()
+        {
+            _stops = true;
+            _thread.Join();
+            _socket.Dispose();
+            _key.Dispose();
+        }
+
+        private void Run()
+        {
+            byte[] buffer = new byte[65_536];
+            while (!_stops)
+            {
+                if (_socket.Poll(10_000, SelectMode.SelectRead))
+                {
+                    EndPoint source = new IPEndPoint(IPAddress.Any, 0);
+                    int length = _socket.ReceiveFrom(buffer, ref source);
+                    Handle(buffer.AsSpan(0, length), source);
+                }
+            }
+        }
+
+        private void Handle(ReadOnlySpan<byte> message, EndPoint source)
+        {
+            MemberChange? last = Chain.LastOrDefault();
+            if (MonitorProtocol.TryReadQuery(message, out ulong nonce))
+            {
+                byte[] answer = new byte[MonitorProtocol.AnswerBytes];
+                MonitorProtocol.WriteAnswer(answer, nonce, new MonitorAnswer { Id = Info.Id.Value });
+                _socket.SendTo(answer, source);
+            }
+            else if (KnowsMembers && MemberQuery.TryParse(message, out Digest wanted))
+            {
+                uint serial = Signs ? (uint)MemberQuery.SerialOf(message) : 0;
+                byte[] signature = new byte[MemberMessage.SignatureBytes];
+                if (ForgedFirst is { } forged)
+                {
+                    Send(forged, forged, 0, [], source);
+                    Send(forged, forged, serial, signature, source);
+                }
+                _key.Sign(MemberMessage.Statement(Info.Id, last?.Number ?? 0, last?.Digest ?? default), signature);
+                Send(last, wanted.IsZero ? last : Array.Find(Chain, c => c.Digest == wanted), serial,
+                    Signs ? signature : [], source);
+            }
+            else if (Executes && MemberMessage.TryParse(message, out MemberMessage member)
+                && MemberChange.TryRead(member.Change, _administrator, out MemberChange change)
+                && change.Previous == (last?.Digest ?? default))
+            {
+                Chain = [.. Chain, change];
+            }
+        }
+
+        private void Send(MemberChange? last, MemberChange? change, uint serial, byte[] signature, EndPoint to)
+        {
+            byte[] answer = new byte[MemberMessage.MaxBytes];
+            _socket.SendTo(answer.AsSpan(0, MemberMessage.Write(answer, Info.Id, last?.Number ?? 0,
+                last?.Digest ?? default, change is null ? default : change.Bytes.Span, serial, signature)), to);
+        }
+    }
+}
