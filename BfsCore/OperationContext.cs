@@ -17,9 +17,31 @@ namespace BfsCore;
 public readonly record struct OperationContext(ClientId Client, long TimeNanos, bool ReadOnly,
     ResultPages? ResultPages = null, TouchedParts? Parts = null)
 {
+    /// <inheritdoc cref="ExecutionContext.ClockNanos"/>
+    public long ClockNanos
+    {
+        get => field == 0 ? TimeNanos : field;
+        init;
+    }
+
+    /// <inheritdoc cref="ExecutionContext.ElapsedNanos"/>
+    public long ElapsedNanos
+    {
+        get => field == 0 ? TimeNanos : field;
+        init;
+    }
+
     public static implicit operator OperationContext(in ExecutionContext context) =>
-        new(context.Client, context.TimeNanos, context.ReadOnly, context.ResultPages, context.Parts);
+        new(context.Client, context.TimeNanos, context.ReadOnly, context.ResultPages, context.Parts)
+        {
+            ClockNanos = context.ClockNanos,
+            ElapsedNanos = context.ElapsedNanos,
+        };
 
     public static implicit operator ExecutionContext(in OperationContext context) =>
-        new(context.Client, context.TimeNanos, context.ReadOnly, context.ResultPages, context.Parts);
+        new(context.Client, context.TimeNanos, context.ReadOnly, context.ResultPages, context.Parts)
+        {
+            ClockNanos = context.ClockNanos,
+            ElapsedNanos = context.ElapsedNanos,
+        };
 }
