@@ -52,8 +52,8 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
     }
 
     /// <summary>
-    /// Agreed elapsed time, for timeouts, in nanoseconds since an arbitrary origin. It increases with every batch, by at
-    /// most 10 s, however the clocks are set. Before version 8, and where it is not set, it equals
+    /// Agreed elapsed time, for timeouts, in nanoseconds since an arbitrary origin. It increases with every batch, by
+    /// at most 10 s, however the clocks are set. Before version 8, and where it is not set, it equals
     /// <see cref="TimeNanos"/>, and it continues from there.
     /// </summary>
     public long ElapsedNanos

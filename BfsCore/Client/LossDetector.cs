@@ -30,7 +30,7 @@ internal sealed class LossDetector
     /// <returns>The serial number of a new ordered request.</returns>
     public long Issue() => ++Issued;
 
-    /// <summary>Whether no loss can still turn up among what had completed when <see cref="Issued"/> was this.</summary>
+    /// <summary>Whether all requests are linked that had completed when <see cref="Issued"/> was this.</summary>
     public bool IsSettledThrough(long issued)
     {
         foreach (Run run in _unlinked)

@@ -124,7 +124,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         return lacking;
     }
 
-    /// <summary>The next view may begin with less than this one had: what was said in this one counts no more.</summary>
+    /// <summary>The next view may begin with less than this one had: claims and marks count no more.</summary>
     public void LeaveView()
     {
         Array.Clear(_claims);

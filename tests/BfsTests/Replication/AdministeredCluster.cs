@@ -20,7 +20,7 @@ internal sealed class AdministeredCluster : IDisposable
     private readonly SimDisk[] _images = [new(), new(), new(), new()];
     private ClientInfo _newcomer = null!;
 
-    /// <param name="speaks">The version that all replicas speak and, once this returns, use; by default the latest.</param>
+    /// <param name="speaks">The version that all replicas speak and use; by default the latest.</param>
     public AdministeredCluster(int period = 16, int? speaks = null, Func<int, IService>? service = null)
     {
         Cluster = new InMemoryCluster(config =>
@@ -62,7 +62,8 @@ internal sealed class AdministeredCluster : IDisposable
 
     public static MessageTag Tag(byte[] message) => (MessageTag)message[0];
 
-    public static MemberChange Revocation(int client) => new() { Number = 0, Principal = Limits.FirstClientId + client };
+    public static MemberChange Revocation(int client) =>
+        new() { Number = 0, Principal = Limits.FirstClientId + client };
 
     public static MemberChange Replacement(int replica, ECParameters key) => new()
     {
@@ -86,7 +87,7 @@ internal sealed class AdministeredCluster : IDisposable
         }
     }
 
-    /// <summary>Signs a change as the next one and sends it to all replicas, with time for them to confirm it.</summary>
+    /// <summary>Signs a change as the next one and sends it to all replicas, with time to confirm it.</summary>
     public MemberChange Make(MemberChange change)
     {
         change = (change with { Number = Changes.Count + 1, Previous = Changes.LastOrDefault()?.Digest ?? default })

@@ -65,8 +65,8 @@ public sealed class ColdRestartTests
     }
 
     /// <summary>
-    /// Replica 3 remembers that a quorum has some batches on disk. One of that quorum lied, and the view after the power
-    /// failure begins without them.
+    /// Replica 3 remembers that a quorum has some batches on disk. One of that quorum lied, and the view after the
+    /// power failure begins without them.
     /// </summary>
     [Fact]
     public void A_durability_mark_ends_with_the_batches_that_it_was_for()

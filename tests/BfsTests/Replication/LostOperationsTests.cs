@@ -5,7 +5,7 @@ using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;
 
-/// <summary>A client that outlives the replicas' power failure is told if it has lost something, and only then.</summary>
+/// <summary>A client that outlives the replicas' power failure is told of a loss, and only of a real one.</summary>
 public sealed class LostOperationsTests
 {
     private static readonly int[] All = [0, 1, 2, 3];
