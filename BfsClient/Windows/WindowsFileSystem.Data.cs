@@ -52,9 +52,22 @@ internal sealed partial class WindowsFileSystem
         return error != Errno.Ok ? NtStatuses.Of(error) : data.Length;
     }
 
-    /// <summary>What was written is at the replicas.</summary>
+    /// <summary>An fsync of a file or a directory.</summary>
     public async ValueTask<NtStatus> FlushAsync(OpenedFile file) =>
-        file.Data is null ? NtStatus.Success : NtStatuses.Of(await _files.FsyncAsync(file.Data));
+        NtStatuses.Of(file.Data is not null ? await _files.FsyncAsync(file.Data)
+            : file.IsDirectory ? await SyncDirectoryAsync(file.File) : Errno.Ok);
+
+    private async ValueTask<Errno> SyncDirectoryAsync(FileHandle directory)
+    {
+        Outcome<OpenFile> open = await _files.OpenDirectoryAsync(_caller, directory);
+        if (open.Failed)
+        {
+            return open.Error;
+        }
+        Errno status = await _files.FsyncAsync(open.Value);
+        _files.Release(open.Value);
+        return status;
+    }
 
     public async ValueTask<NtStatus> SetLengthAsync(OpenedFile file, long bytes)
     {

@@ -45,6 +45,18 @@ public class WindowsFileSystemTests
         Assert.True(drive.Open("\\").IsDirectory);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void FlushingReportsALostChangeOnce(bool directory)
+    {
+        using WindowsDrive drive = new();
+        OpenedFile file = drive.Open("\\new", FileMode.CreateNew, directory: directory);
+        drive.Client.Files.LoseChange(file.File);
+        Assert.Equal((NtStatus.IoDeviceError, NtStatus.Success),
+            (drive.Wait(drive.Files.FlushAsync(file)), drive.Wait(drive.Files.FlushAsync(file))));
+    }
+
     [Fact]
     public void CaseIsKeptAndDoesNotMatter()
     {
