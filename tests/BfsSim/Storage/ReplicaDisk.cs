@@ -84,6 +84,8 @@ public sealed class ReplicaDisk
         set => (_files.FreeBytes, _files.StaysFull) = value ? (0, _random.PerMille(500)) : (default(long?), false);
     }
 
+    internal SimFileSystem Files => _files;
+
     /// <summary>About so large the image may become, as far as the host can tell; null for any size.</summary>
     internal long? SpaceBytes { get; set; }
 

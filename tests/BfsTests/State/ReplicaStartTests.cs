@@ -1,0 +1,162 @@
+using BfsCore;
+using BfsCore.Hosting.Replicas;
+using BfsCore.Hosting.Storage;
+using BfsSim;
+using BfsSim.Nodes;
+using BfsSim.Storage;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace BfsTests.State;
+
+/// <summary>What a replica's start makes of files that are missing or old.</summary>
+public sealed class ReplicaStartTests : IDisposable
+{
+    private readonly Simulation _simulation = new(1, adjust: options => options with
+    {
+        Files = false,
+        Replicas = 4,
+        CheckpointPeriod = 4,
+        LogSize = 8,
+        WindowSize = 2,
+        MaxBatchRequests = 1,
+        Operations = 60,
+        ReadsPerMille = 0,
+        LossPerMille = 0,
+        FaultyReplicas = 0,
+        FaultyClients = 0,
+        Outages = 0,
+        Partitions = 0,
+        OneWayCuts = 0,
+        Restarts = 0,
+        Recoveries = 0,
+        Intrusions = 0,
+        HealMicros = 60_000_000,
+    });
+
+    private ReplicaNode Node => _simulation.Replicas[1];
+
+    private SimFileSystem Files => Node.Disk.Files;
+
+    public void Dispose() => _simulation.Dispose();
+
+    [Fact]
+    public void After_a_clean_stop_a_power_failure_takes_nothing()
+    {
+        SeqNum committed = RunAndStop();
+        Node.Disk.FailPower(PowerLoss.All);
+        Assert.Equal(committed, Node.Disk.DurableThrough);
+        Node.Restart();
+        Assert.Equal((committed, false), (Node.Replica.LastCommitted, Node.Replica.IsSilent));
+    }
+
+    [Fact]
+    public void A_replica_without_a_log_is_blank_and_one_that_lost_the_end_is_not()
+    {
+        RunAndStop();
+        Node.Restart();
+        for (int i = 0; i < 20; i++)
+        {
+            Node.Crash();
+            Node.Disk.FailPower(PowerLoss.Some);
+            Node.Restart();
+            Assert.Equal((true, false), (Node.Replica.IsSilent, Node.Replica.IsBlank));
+        }
+        Node.Crash();
+        Files.Remove(IsLog);
+        for (int i = 0; i < 20; i++)
+        {
+            Node.Restart();
+            Assert.Equal((true, true), (Node.Replica.IsSilent, Node.Replica.IsBlank));
+            Node.Crash();
+            Node.Disk.FailPower(PowerLoss.Some);
+        }
+    }
+
+    [Fact]
+    public void A_log_that_is_older_than_the_image_has_forgotten_votes()
+    {
+        SimFileSystem old = Backup();
+        RunAndStop();
+        Restore(old, "votes.0", "votes.1");
+        Node.Restart();
+        Assert.True(Node.Replica.IsSilent);
+    }
+
+    /// <summary>Image and log together may be the last copy, and whoever moved the image may bring it back.</summary>
+    [Fact]
+    public void Starts_without_the_image_keep_the_log_that_follows_it()
+    {
+        RunAndStop();
+        SimFileSystem backup = Backup();
+        Node.Restart();
+        Node.Crash();
+        ulong generation = Generation();
+        Node.Disk.LoseImage();
+        Node.Restart();
+        Node.Stop();
+        Assert.Equal(generation, Generation());
+        Restore(backup, "state.image", "state.digests", "state.meta");
+        Node.Restart();
+        Assert.Equal(_simulation.Replicas[0].Replica.LastCommitted, Node.Replica.LastCommitted);
+    }
+
+    /// <summary>With durability in memory a long generation is replaced before it is synced, so both may be lost.</summary>
+    [Fact]
+    public void A_log_that_lost_both_generations_with_the_power_is_not_blank()
+    {
+        ClusterConfig config = _simulation.Config with { Durability = Durability.Memory };
+        var machine = new SimulatedMachine(1);
+        using (ReplicaStorage storage = Open())
+        {
+            VoteLogPowerTests.Append(storage.Votes!, "first");
+            VoteLogPowerTests.Rotate(storage.Votes!, "second");
+            machine.Files.SyncAll();
+            VoteLogPowerTests.Rotate(storage.Votes!, new string('x', 17 << 20));
+            storage.Votes!.Begin();
+        }
+        machine.Files.Find("votes.0")!.LoseChanges(sector => sector == 0 ? long.MaxValue : 0);
+        machine.FailPower(PowerLoss.None);
+        using ReplicaStorage again = Open();
+        Assert.True(again.MayHaveLostVotes);
+        Assert.NotEmpty(VoteLogPowerTests.Read(again.Votes!));
+
+        ReplicaStorage Open() => new(new StorageHost(machine.Start(), SimulatedMachine.Directory, () => 1L << 40),
+            config, recovers: false, NullLogger.Instance, _ => { });
+    }
+
+    private static bool IsLog(string name) => name.StartsWith("votes.", StringComparison.Ordinal);
+
+    private SeqNum RunAndStop()
+    {
+        _simulation.Run();
+        Node.Stop();
+        Assert.True(Node.Disk.SavedCheckpoint.Value > 0);
+        return Node.Replica.LastCommitted;
+    }
+
+    private ulong Generation()
+    {
+        SimProcess process = Node.Disk.StartProcess();
+        return Enumerable.Range(0, 2).Max(part =>
+        {
+            using IStorageFile file = process.Open($"votes.{part}", OpenMode.Read);
+            return VoteLogHeader.Read(file).Generation;
+        });
+    }
+
+    private SimFileSystem Backup()
+    {
+        var backup = new SimFileSystem(new SimRandom(1));
+        backup.CopyFrom(Files);
+        return backup;
+    }
+
+    private void Restore(SimFileSystem backup, params string[] names)
+    {
+        foreach (string name in names)
+        {
+            Files.Link(name, backup.Find(name)!.CopyTo(Files));
+        }
+        Files.SyncAll();
+    }
+}

@@ -1,0 +1,43 @@
+using BfsSim;
+using BfsSim.Storage;
+
+namespace BfsTests.State;
+
+/// <summary>The simulator's disk with one process at a time. Time stands still, so background work never ends.</summary>
+internal sealed class SimulatedMachine
+{
+    public const string Directory = "replica";
+
+    private readonly EventQueue _events = new();
+    private SimProcess? _process;
+
+    public SimulatedMachine(int seed)
+    {
+        Random = new SimRandom((ulong)seed);
+        Files = new SimFileSystem(Random.Fork());
+    }
+
+    public SimRandom Random { get; }
+
+    public SimFileSystem Files { get; }
+
+    /// <summary>Kills the last process, and starts the next.</summary>
+    public SimProcess Start()
+    {
+        _process?.End();
+        return _process = new SimProcess(Files, _events, Random.Fork(), slowestSyncMicros: 1);
+    }
+
+    public void FailPower(PowerLoss loss)
+    {
+        _process?.End();
+        Files.FailPower(loss);
+    }
+
+    /// <summary>A file's first bytes, to put them back later.</summary>
+    public byte[] Read(string name, int bytes)
+    {
+        var content = new byte[bytes];
+        return content[..Files.Find(name)!.Read(0, content)];
+    }
+}
