@@ -17,7 +17,7 @@ public sealed partial class Replica
     private SeqNum _floor;
 
     /// <summary>h of §2.3.4: nothing at or below it is voted for.</summary>
-    private SeqNum LowWaterMark => Last(_stable, _floor);
+    internal SeqNum LowWaterMark => Last(_stable, _floor);
 
     /// <summary>What it voted for at a number, and what proves that it prepared (BFT-PK).</summary>
     private readonly record struct Voted(Digest Digest, bool Prepared, byte[] Certificate);
@@ -40,6 +40,7 @@ public sealed partial class Replica
     public string? RestoreLog()
     {
         (bool forgotten, bool blank) = (IsSilent, IsBlank);
+        SeqNum image = _stable;
         var restored = new Restored();
         int bad = 0, records = 0;
         _outbox.Log.IsRestoring = true;
@@ -48,7 +49,8 @@ public sealed partial class Replica
             records++;
             bad += VoteRecord.TryParse(record, out VoteRecord parsed) && Take(parsed, restored) ? 0 : 1;
         });
-        if (forgotten)
+        // A checkpoint is logged as stable before it is saved: a log that lacks the image's is an old copy.
+        if (forgotten || (records > 0 && _floor < image))
         {
             // Whatever the log says of an earlier silence.
             RejoinSilently();

@@ -43,6 +43,7 @@ internal sealed class ReplicaStorage : IDisposable
     private readonly StateFile _file;
     private VoteLogFile? _votes;
     private Replica? _replica;
+    private readonly bool _recovers;
     private readonly ILogger _logger;
     private readonly QuietTime _quiet = new();
     private readonly SpaceWatch _space;
@@ -73,7 +74,7 @@ internal sealed class ReplicaStorage : IDisposable
 
     public ReplicaStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
     {
-        (_system, _logger, _post) = (host.System, logger, post);
+        (_system, _recovers, _logger, _post) = (host.System, recovers, logger, post);
         _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config), new StateFileOptions(
             config.Identity(), ReplyTable.SizeFor(config), recovers, TellProgress()));
         try
@@ -119,6 +120,12 @@ internal sealed class ReplicaStorage : IDisposable
         {
             _votes.Adopt();
         }
+        else if (config.Durability == Durability.Memory && _votes is { IsEmpty: true, WasRotating: true })
+        {
+            // A long generation is not synced before the other file is overwritten, so the power may take both. The
+            // image remains: with a first record the replica does not count as blank.
+            new VoteWriter(_votes).Mark(VoteRecordKind.Silent, default, default, default);
+        }
     }
 
     public PagedState Pages => _file.State;
@@ -135,8 +142,11 @@ internal sealed class ReplicaStorage : IDisposable
     /// </summary>
     public IVoteLog? Votes => _votes;
 
-    /// <summary>The start found no vote log, or one whose end may be lost.</summary>
-    public bool MayHaveLostVotes => _votes!.IsEmpty || _votes.MayHaveLostItsEnd;
+    /// <summary>
+    /// The start found no vote log, or one whose end may be lost. A boot between the clean stop for a recovery and this
+    /// start counts as that too: the power has failed, and the others may need this replica for a cold restart.
+    /// </summary>
+    public bool MayHaveLostVotes => _votes!.IsEmpty || _votes.MayHaveLostItsEnd || (_recovers && _votes.IsOfEarlierBoot);
 
     /// <summary>Lets the replica take up its log.</summary>
     /// <returns>What is wrong with the log, or null; it was logged.</returns>
@@ -392,10 +402,14 @@ internal sealed class ReplicaStorage : IDisposable
         }
     }
 
-    /// <summary>The log begins with the saved image; without one it must keep all.</summary>
+    /// <summary>
+    /// The log begins with the saved image. If the image is missing, old or wrong, the log stays as it is: with the
+    /// right one it may be the last copy.
+    /// </summary>
     private void RestartLog()
     {
-        if (Pages.IsTrusted && _file.SavedCheckpoint == _replica!.StableCheckpoint)
+        if (_replica!.StateIsWhole && _file.SavedCheckpoint == _replica.StableCheckpoint
+            && _file.SavedCheckpoint == _replica.LowWaterMark)
         {
             _replica.RestartLog();
         }

@@ -50,11 +50,16 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
 
     /// <summary>Brings the digests above those of pages up to date.</summary>
     /// <param name="families">Families of pages that have changed.</param>
-    public void Update(PageSet families)
+    /// <param name="isRootLast">All else is synced before the root is written.</param>
+    public void Update(PageSet families, bool isRootLast = false)
     {
         PageSet changed = families;
         for (int level = _layout.PageLevel - 1; level >= 0; level--)
         {
+            if (level == 0 && isRootLast)
+            {
+                disk.Sync(StatePart.Digests);
+            }
             var above = new PageSet(_layout.NodesAt(Math.Max(level - 1, 0)));
             for (long index = changed.Next(0); index >= 0; index = changed.Next(index + 1))
             {
@@ -73,13 +78,19 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
     }
 
     /// <summary>
-    /// Makes the file anew from all that the image holds; what cannot be read of that counts as zeros. A stop on
-    /// the way leaves a file without a root.
+    /// Rebuilds the file from the image; what cannot be read counts as zeros. A crash or a power failure on the way
+    /// leaves a file without a root.
     /// </summary>
+    /// <param name="endPage">Pages from this one on count as zeros too.</param>
     /// <param name="onProgress">Told now and then how many pages were read.</param>
     /// <returns>How many pages were in use.</returns>
-    public long Build(Action<long>? onProgress)
+    public long Build(long endPage, Action<long>? onProgress)
     {
+        if (Exists)
+        {
+            disk.Punch(StatePart.Digests, _layout.OffsetOf(0, 0), Digest.SizeBytes);
+            disk.Sync(StatePart.Digests);
+        }
         disk.Resize(StatePart.Digests, 0);
         disk.Resize(StatePart.Digests, _layout.SizeBytes);
         long read = 0;
@@ -87,7 +98,7 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
         byte[] content = [];
         while (disk.TryNextData(StatePart.Image, position, out long start, out position))
         {
-            long end = (position + PageBytes - 1) / PageBytes;
+            long end = Math.Min(endPage, (position + PageBytes - 1) / PageBytes);
             for (long first = start / PageBytes; first < end; first += PiecePages)
             {
                 int count = (int)Math.Min(PiecePages, end - first);
@@ -99,7 +110,7 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
             }
         }
         using PageSet families = FamiliesIn(0, pages);
-        Update(families);
+        Update(families, isRootLast: true);
         disk.Sync(StatePart.Digests);
         return read;
     }

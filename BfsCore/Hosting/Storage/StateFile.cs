@@ -151,11 +151,6 @@ public sealed unsafe partial class StateFile : IDisposable
         if (problem == null && found != null)
         {
             found = Replay(disk, found.Value);
-            PunchUnused(disk, StatePart.Image, found.Value.Used * PagedState.PageBytes, sizeBytes);
-            if (digests.Exists)
-            {
-                PunchUnused(disk, StatePart.Digests, found.Value.Used * Digest.SizeBytes, pages * Digest.SizeBytes);
-            }
         }
         StateMeta meta = (found ?? Nothing(pages)) with { Cluster = options.Cluster };
         if (disk.Length(StatePart.Image) != sizeBytes)
@@ -164,11 +159,22 @@ public sealed unsafe partial class StateFile : IDisposable
             disk.Sync(StatePart.Image);
         }
         long computed = 0;
-        if (options.ComputesDigests || problem != null || !digests.Has(meta.Root))
+        bool hadDigests = problem == null && digests.Has(meta.Root);
+        if (options.ComputesDigests || !hadDigests)
         {
-            computed = digests.Build(options.OnProgress);
+            computed = digests.Build(meta.Used, options.OnProgress);
             problem ??= digests.Root == meta.Root
                 ? null : $"state.image does not have the digest of checkpoint {meta.Checkpoint}";
+        }
+        // An image that is not the one described may be a good one of another checkpoint: nothing of it is removed.
+        if (hadDigests || problem == null)
+        {
+            PunchUnused(disk, StatePart.Image, meta.Used * PagedState.PageBytes, sizeBytes);
+            PunchUnused(disk, StatePart.Digests, meta.Used * Digest.SizeBytes, pages * Digest.SizeBytes);
+        }
+        else if (meta.Used < pages && disk.TryNextData(StatePart.Image, meta.Used * PagedState.PageBytes, out _, out _))
+        {
+            computed = digests.Build(pages, options.OnProgress);
         }
         var file = new StateFile(disk, meta, written) { PagesChecked = computed };
         try
@@ -260,6 +266,8 @@ public sealed unsafe partial class StateFile : IDisposable
         {
             return meta;
         }
+        // The last process may have ended before it synced the journal.
+        disk.Sync(StatePart.Journal);
         journal.Apply(disk, meta.Used);
         bool alreadyApplied = journal.Target.Checkpoint == meta.Checkpoint && journal.Target.Root == meta.Root;
         return alreadyApplied ? meta : journal.Target with { Cluster = meta.Cluster };

@@ -60,8 +60,14 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// <summary>Otherwise its reserve can be written only once.</summary>
     internal bool IsWrittenInPlace => _parts.All(part => part.IsWrittenInPlace);
 
-    /// <summary>No generation was found: the log is new, or it was lost.</summary>
+    /// <summary>No record was found: the log is new, or it was lost.</summary>
     public bool IsEmpty { get; private set; }
+
+    /// <summary>The system has booted since the log was last written, whether after a clean stop or not.</summary>
+    internal bool IsOfEarlierBoot { get; private set; }
+
+    /// <summary>The start found the two files in the middle of changing places.</summary>
+    internal bool WasRotating { get; private set; }
 
     /// <summary>
     /// The end of the log may be lost: the system was started anew after it was last written, and that was no clean
@@ -82,6 +88,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
             {
                 log._parts[i] = VoteLogPart.Open(system, PathOf(directory, i), ReserveBytes);
             }
+            system.SyncDirectory(directory);
             log.FindEnd();
             return log;
         }
@@ -106,15 +113,23 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
             _parts[_current].FindEnd();
         }
         VoteLogPart current = _parts[_current];
-        IsEmpty = current.Generation == 0;
+        IsEmpty = current.Bytes == 0;
+        IsOfEarlierBoot = current.Header.Boot != _boot;
+        WasRotating = torn || _parts.Any(p => p.Header.IsOverwritten);
         MayHaveLostItsEnd = torn || _parts.Any(p => p.IsDamaged) || current.Header.MayLackItsEnd(_boot);
         _before = _current;
-        if (IsEmpty)
+        if (current.Generation == 0)
         {
-            current.Begin(1);
+            current.Begin(NextGeneration());
             current.MakeValid(_boot);
         }
     }
+
+    /// <summary>
+    /// The number seeds the checksums, so it must not be one that an interrupted rotation used. That left records and no
+    /// header: hence a random step.
+    /// </summary>
+    private ulong NextGeneration() => Math.Max(_parts[0].Generation, _parts[1].Generation) + 1 + _system.NextRandom();
 
     /// <summary>
     /// Whether the power may have taken the end of the log in a directory (<see cref="MayHaveLostItsEnd"/>), without
@@ -177,10 +192,11 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
             old.Sync();
             _syncedGeneration = old.Generation;
         }
-        _current = 1 - _current;
-        VoteLogPart part = _parts[_current];
-        part.Begin(Math.Max(old.Generation, part.Generation) + 1);
+        VoteLogPart part = _parts[1 - _current];
+        part.Invalidate();
+        part.Begin(NextGeneration());
         part.Shorten(KeptBytes);
+        _current = 1 - _current;
     }
 
     /// <summary>There is nothing to do: what only large writes need is given back.</summary>
@@ -207,9 +223,10 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
             _besideFailure = null;
             throw failure;
         }
-        _current = 1 - _current;
-        _parts[_current].MakeValid(_boot);
-        _before = _current;
+        _parts[1 - _current].MakeValid(_boot);
+        // Should the new file be lost or damaged, the old one must not pass for the whole log.
+        MarkEndAsLost(_parts[_current]);
+        _before = _current = 1 - _current;
         if (Durability == Durability.Disk)
         {
             // So that the next generation can begin.
@@ -224,7 +241,15 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     }
 
     /// <summary>The log was taken up: from here on it is written under the present start of the system.</summary>
-    public void Adopt() => _parts[_current].Adopt(_boot);
+    public void Adopt()
+    {
+        _parts[_current].Adopt(_boot);
+        if (_parts[1 - _current].Header.Generation > _parts[_current].Generation)
+        {
+            // It is torn, which the next start would take for another power failure.
+            _parts[1 - _current].Invalidate();
+        }
+    }
 
     /// <summary>Brings everything to the disk; needed only before the machine may lose power.</summary>
     /// <param name="clean">Nothing will be appended after this.</param>
@@ -256,16 +281,18 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     internal void CountEndAsLost()
     {
         _boot = Guid.Empty;
-        foreach (VoteLogPart part in _parts)
+        Array.ForEach(_parts, MarkEndAsLost);
+    }
+
+    private static void MarkEndAsLost(VoteLogPart part)
+    {
+        try
         {
-            try
-            {
-                part.Adopt(_boot);
-            }
-            catch (IOException)
-            {
-                // The file system takes nothing at all any more, and is not the same once it does again.
-            }
+            part.Adopt(Guid.Empty);
+        }
+        catch (IOException)
+        {
+            // The file system takes nothing at all any more, and is not the same once it does again.
         }
     }
 

@@ -4,7 +4,8 @@ namespace BfsCore.Hosting.Storage;
 
 /// <summary>
 /// What a file of the vote log begins with: "BFSVOTES", generation u64, the system's boot id (16), clean u64, where the
-/// generation's first records end u64. Without the mark the file is no generation.
+/// generation's first records end u64. Without that mark the file is no generation; while it is being
+/// overwritten with the next one, it begins with "BFSBEGUN".
 /// </summary>
 /// <param name="Boot">Changes with every start of the system; what was written before may have gone with the
 /// power.</param>
@@ -13,22 +14,27 @@ namespace BfsCore.Hosting.Storage;
 internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool IsClean, long BegunTo)
 {
     private const ulong Mark = 0x5345544F56534642;
+    private const ulong OverwrittenMark = 0x4E55474542534642;
     private const int Bytes = 48;
+
+    /// <summary>No generation, as the file takes the records of the next one: the other file has the log.</summary>
+    public bool IsOverwritten { get; init; }
 
     public static VoteLogHeader Read(IStorageFile file)
     {
         Span<byte> bytes = stackalloc byte[Bytes];
-        return file.ReadSome(0, bytes) == Bytes && BinaryPrimitives.ReadUInt64LittleEndian(bytes) == Mark
+        ulong mark = file.ReadSome(0, bytes) == Bytes ? BinaryPrimitives.ReadUInt64LittleEndian(bytes) : 0;
+        return mark == Mark
             ? new VoteLogHeader(BinaryPrimitives.ReadUInt64LittleEndian(bytes[8..]), new Guid(bytes.Slice(16, 16)),
                 BinaryPrimitives.ReadUInt64LittleEndian(bytes[32..]) == 1,
                 BinaryPrimitives.ReadInt64LittleEndian(bytes[40..]))
-            : default;
+            : new VoteLogHeader { IsOverwritten = mark == OverwrittenMark };
     }
 
     public void Write(IStorageFile file)
     {
         Span<byte> bytes = stackalloc byte[Bytes];
-        BinaryPrimitives.WriteUInt64LittleEndian(bytes, Generation > 0 ? Mark : 0);
+        BinaryPrimitives.WriteUInt64LittleEndian(bytes, Generation > 0 ? Mark : IsOverwritten ? OverwrittenMark : 0);
         BinaryPrimitives.WriteUInt64LittleEndian(bytes[8..], Generation);
         _ = Boot.TryWriteBytes(bytes[16..]);
         BinaryPrimitives.WriteUInt64LittleEndian(bytes[32..], IsClean ? 1UL : 0);

@@ -165,15 +165,12 @@ internal sealed class VoteLogPart : IDisposable
         return record;
     }
 
-    /// <summary>
-    /// The file is no generation from now on, and takes the records of the next one, which counts once its header is
-    /// written.
-    /// </summary>
-    public void Begin(ulong generation)
-    {
-        WriteHeader(default);
+    /// <summary>The file is no generation from now on.</summary>
+    public void Invalidate() => WriteHeader(new VoteLogHeader { IsOverwritten = true });
+
+    /// <summary>A file that is no generation takes the records of one, which counts once its header is written.</summary>
+    public void Begin(ulong generation) =>
         (Generation, _next, _begunAt) = (generation, VoteLogPosition.First(generation), 0);
-    }
 
     /// <summary>From now on the file is its generation, which begins with what was appended so far.</summary>
     public void MakeValid(Guid boot) => WriteHeader(new VoteLogHeader(Generation, boot, IsClean: false, End));

@@ -152,7 +152,7 @@ public sealed class ReplicaDisk
         if (random.PerMille(500) && !IsFull && StateMeta.Decode(state.ReadMeta()) is { Checkpoint.Value: > 0 } meta)
         {
             var digests = new DigestFile(state, meta.Pages);
-            digests.Build(onProgress: null);
+            digests.Build(meta.Pages, onProgress: null);
             state.ReplaceMeta((meta with { Root = digests.Root, Used = meta.Pages }).Encode());
         }
     }
@@ -209,8 +209,11 @@ public sealed class ReplicaDisk
 
     internal bool MayLackVotes(SimProcess process) => VoteLogFile.MayLackItsEnd(process, Directory);
 
-    /// <summary>States are small here, so that the host's usual threshold would never be reached.</summary>
-    private long SaveAfterBytes => _options.ImageSavesPerMille switch
+    /// <summary>
+    /// States are small here, so the host's usual threshold would never be reached. Runs that measure latency keep it:
+    /// with a low one, checkpoints wait for saves.
+    /// </summary>
+    private long SaveAfterBytes => (_options.MostMeanMicros > 0 ? 0 : _options.ImageSavesPerMille) switch
     {
         0 => StateFile.LargeBytes,
         < 1000 => 16 * PagedState.PageBytes,

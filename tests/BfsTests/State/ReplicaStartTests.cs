@@ -30,6 +30,8 @@ public sealed class ReplicaStartTests : IDisposable
         Restarts = 0,
         Recoveries = 0,
         Intrusions = 0,
+        ViewRotationCheckpoints = 0,
+        ViewChangeTimeoutMillis = 60_000,
         HealMicros = 60_000_000,
     });
 
@@ -47,6 +49,15 @@ public sealed class ReplicaStartTests : IDisposable
         Assert.Equal(committed, Node.Disk.DurableThrough);
         Node.Restart();
         Assert.Equal((committed, false), (Node.Replica.LastCommitted, Node.Replica.IsSilent));
+    }
+
+    [Fact]
+    public void A_power_failure_between_the_stop_and_the_start_of_a_recovery_counts()
+    {
+        RunAndStop();
+        Node.Disk.FailPower(PowerLoss.All);
+        Node.Restart(recover: true);
+        Assert.True(Node.Replica.IsSilent);
     }
 
     [Fact]
@@ -77,6 +88,8 @@ public sealed class ReplicaStartTests : IDisposable
     {
         SimFileSystem old = Backup();
         RunAndStop();
+        // A later view in the stable store would tell too.
+        Assert.Equal(0, Node.Replica.View.Value);
         Restore(old, "votes.0", "votes.1");
         Node.Restart();
         Assert.True(Node.Replica.IsSilent);
