@@ -39,6 +39,7 @@ install_tools() {
   [ "$(id -u)" != 0 ] || need mkfs.btrfs btrfs-progs # Only root can mount disks.
   need python3 python3
   need spin spin
+  need xz xz-utils
   [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}" ||
     printf 'test.sh: cannot install %s; tests that use them will fail\n' "${missing[*]}" >&2
 }

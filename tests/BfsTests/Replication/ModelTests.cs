@@ -1,0 +1,24 @@
+using BfsTests.Mounted;
+
+namespace BfsTests.Replication;
+
+/// <summary>The Promela models in models/, with their smallest bounds (docs/models.md).</summary>
+public sealed class ModelTests : IDisposable
+{
+    private readonly ClusterFixture _scripts = new();
+
+    public void Dispose() => _scripts.Dispose();
+
+    [Fact]
+    public void The_rules_hold_in_the_models_and_faults_that_are_put_back_are_found()
+    {
+        string table = _scripts.Script("scripts/check-models.sh", "--quick").Succeeded().Output;
+        Assert.Matches("(?m)^durability .* holds$", table);
+        Assert.Matches("(?m)^members .* holds$", table);
+        Assert.Matches("RECOVERY_IN_OLD_VIEW .* violates durable", table);
+        Assert.Matches("STALE_MARK .* violates durable", table);
+        Assert.Matches("BLANKS_COUNT .* violates durable", table);
+        Assert.Matches("REPLAY_WITH_FOUNDERS .* violates same_state", table);
+        Assert.Matches("CONFIRMED_BEFORE_DURABLE .* violates never_undone", table);
+    }
+}
