@@ -4,20 +4,24 @@ using BfsCore.Hosting;
 namespace BfsTests.Mounted;
 
 /// <summary>
-/// What people have stored opens whole in every later version. The archives in Stored are cluster directories that the
-/// first build of a format made, without programs and logs; they are never made anew.
+/// What people have stored opens whole in every later version. The archives in Stored are cluster directories that
+/// earlier builds made, without programs and text logs; they are never made again. Stored/make.sh makes those of
+/// releases.
 /// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]
 public sealed class StoredClusterTests : IDisposable
 {
+    /// <summary>Where a vote log's header has the boot id of the system that wrote it.</summary>
+    private const int BootIdAt = 16;
+
     private readonly ClusterFixture _cluster = new();
 
     public void Dispose() => _cluster.Dispose();
 
     [Theory]
-    [InlineData("format2-clean")]
-    [InlineData("format2-killed")]
+    [InlineData("format2-clean.tar.gz")]
+    [InlineData("format2-killed.tar.gz")]
     public void A_drive_that_the_first_build_of_its_format_made_opens_whole(string stored)
     {
         Unpack(stored);
@@ -34,6 +38,46 @@ public sealed class StoredClusterTests : IDisposable
             _cluster.Work(drive, "cat new hard; ls folder | wc -l"));
     }
 
+    /// <param name="rebooted">The machine has booted since, so the logs may have lost their ends.</param>
+    [Theory]
+    [InlineData("b27a0fb-clean.tar.xz", true)]
+    [InlineData("b27a0fb-killed.tar.xz", false)]
+    [InlineData("b27a0fb-killed.tar.xz", true)]
+    [InlineData("8c01875-clean.tar.xz", true)]
+    [InlineData("8c01875-killed.tar.xz", false)]
+    [InlineData("8c01875-killed.tar.xz", true)]
+    public void A_drive_that_a_release_made_opens_whole(string stored, bool rebooted)
+    {
+        string drive = Open(stored, rebooted);
+        AssertWhole(drive);
+        _cluster.Work(drive, "echo new > new; sync new");
+    }
+
+    /// <summary>
+    /// Stopping such a cluster, the release discarded the batches that follow the image. The operator accepts that.
+    /// </summary>
+    [Fact]
+    public void A_cluster_whose_logs_begin_above_its_images_goes_on_from_the_images()
+    {
+        Unpack("8c01875-stranded.tar.xz");
+        _cluster.Work(_cluster.Home, "rm replica-?/votes.?");
+        _cluster.Bfs("cluster", "start", "--vote").Succeeded();
+        string drive = _cluster.Mount("drive", "--client", "1026");
+        AssertWhole(drive);
+        _cluster.Work(drive, "echo new > new; sync new");
+    }
+
+    /// <summary>The release confirmed a revocation before it was durable, and then accepted no other change.</summary>
+    [Fact]
+    public void A_revocation_that_a_power_failure_undid_is_ordered_again()
+    {
+        string drive = Open("8c01875-unrevoked.tar.xz", rebooted: true, "--client", "1026");
+        AssertWhole(drive);
+        _cluster.Bfs("client", "revoke", "1027").Succeeded();
+        Assert.Equal([1025, 1027],
+            ClusterFile.Read(_cluster.Files.ClusterFile).Changes.Select(change => change.Principal));
+    }
+
     /// <summary>
     /// The last build before large files were freed by and by, and names were made on a full drive, was killed after it
     /// had refused and removed such: its log is executed as it did that.
@@ -41,7 +85,7 @@ public sealed class StoredClusterTests : IDisposable
     [Fact]
     public void What_an_earlier_build_logged_is_executed_as_that_did()
     {
-        Unpack("rules1-killed");
+        Unpack("rules1-killed.tar.gz");
         _cluster.Bfs("cluster", "start").Succeeded();
         string drive = _cluster.Mount();
         Assert.Equal("after\nfolder\nheld\nnumbers\ntail\nwider\nafter\nheld\n300\n", _cluster.Work(drive, """
@@ -82,6 +126,20 @@ public sealed class StoredClusterTests : IDisposable
             """));
     }
 
+    private string Open(string stored, bool rebooted, params string[] mountOptions)
+    {
+        Unpack(stored);
+        Guid boot = rebooted ? Guid.NewGuid() : Guid.Parse(File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim());
+        foreach (string log in Directory.GetFiles(_cluster.Home, "votes.*", SearchOption.AllDirectories))
+        {
+            using FileStream file = File.Open(log, FileMode.Open, FileAccess.Write);
+            file.Position = BootIdAt;
+            file.Write(boot.ToByteArray());
+        }
+        _cluster.Bfs("cluster", "start").Succeeded();
+        return _cluster.Mount("drive", mountOptions);
+    }
+
     /// <summary>Its ports may be in use here, so that it gets others.</summary>
     private void Unpack(string stored)
     {
@@ -90,8 +148,8 @@ public sealed class StoredClusterTests : IDisposable
         Directory.Delete(_cluster.Home, recursive: true);
         Directory.CreateDirectory(_cluster.Home);
         string archive =
-            Path.Combine(ClusterFixture.Project, "tests", "BfsTests", "Mounted", "Stored", $"{stored}.tar.gz");
-        _cluster.Work(_cluster.Home, $"tar -xzf '{archive}'");
+            Path.Combine(ClusterFixture.Project, "tests", "BfsTests", "Mounted", "Stored", stored);
+        _cluster.Work(_cluster.Home, $"tar -xf '{archive}'");
         ClusterConfig config = ClusterFile.Read(_cluster.Files.ClusterFile);
         ClusterFile.Write(_cluster.Files.ClusterFile, config with
         {
