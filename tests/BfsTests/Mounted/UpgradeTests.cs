@@ -14,10 +14,10 @@ namespace BfsTests.Mounted;
 public sealed class UpgradeTests : IDisposable
 {
     /// <summary>
-    /// A build of the version before the present one. Whoever makes <see cref="ProtocolVersion.Latest"/> one
-    /// more names here a commit before that, and in <see cref="CapabilitiesCount"/> something that has changed.
+    /// A build of the version before the present one. When <see cref="ProtocolVersion.Latest"/> goes up, name a commit
+    /// before that here, and replace <see cref="GenerationsFollowClock"/> by something that has changed.
     /// </summary>
-    private const string Before = "1a51a99";
+    private const string Before = "8c01875";
 
     /// <summary>What no build speaks yet.</summary>
     private static readonly int Later = ProtocolVersion.Latest + 1;
@@ -48,14 +48,15 @@ public sealed class UpgradeTests : IDisposable
                 // Two of each, and mounts of both: all have the same state.
                 _cluster.Bfs("mount", elsewhere, "-o", Environment.IsPrivilegedProcess ? "allow_other" : "rw")
                     .Succeeded();
-                Assert.False(CapabilitiesCount(elsewhere));
+                Assert.False(GenerationsFollowClock(elsewhere));
                 _cluster.PassCheckpoint(elsewhere);
             }
         }
         ClusterFixture.WaitFor(() => Version() == ProtocolVersion.Latest);
         Assert.All(_cluster.Status().GetProperty("replicas").EnumerateArray(),
             r => Assert.Equal(ProtocolVersion.Latest, r.GetProperty("speaksVersion").GetInt32()));
-        Assert.True(CapabilitiesCount(elsewhere));
+        // Inodes that were reserved before keep their generations.
+        ClusterFixture.WaitFor(() => GenerationsFollowClock(elsewhere));
         _cluster.PassCheckpoint(elsewhere);
 
         _cluster.Work(drive, "touch enough");
@@ -101,13 +102,20 @@ public sealed class UpgradeTests : IDisposable
             StringComparison.Ordinal);
     }
 
-    /// <summary>Something that the present version does otherwise than the one before.</summary>
-    private bool CapabilitiesCount(string drive)
-    {
-        string capable = Environment.IsPrivilegedProcess
-            ? "setpriv --reuid 1000 --inh-caps +dac_override --ambient-caps +dac_override" : "unshare -r";
-        return _cluster.Work(drive, $"mkdir -p -m 0 closed; {capable} touch closed/file || true").Length == 0;
-    }
+    /// <summary>
+    /// Before version 8 the generation in a new file's handle is a count of the files made so far, and so is small.
+    /// </summary>
+    private bool GenerationsFollowClock(string drive) => long.Parse(_cluster.Work(drive, """
+        file=$(mktemp -p .)
+        sync "$file"
+        python3 - "$file" <<'END'
+        import ctypes, sys
+        # Its size and type; then FUSE's node id, in two words, and the generation.
+        handle, mount = (ctypes.c_uint * 34)(128), ctypes.c_int()
+        assert ctypes.CDLL(None).name_to_handle_at(-100, sys.argv[1].encode(), handle, ctypes.byref(mount), 0) == 0
+        print(handle[4])
+        END
+        """), CultureInfo.InvariantCulture) > 1 << 20;
 
     /// <summary>What the replicas use; null while too few say so.</summary>
     private int? Version() =>
