@@ -26,8 +26,7 @@ public sealed partial class BftClient
             _network.UseSecret(Id.Value, i, chosenHere: true, _keyCounter, secret);
         }
         _network.MulticastToReplicas(_newKey);
-        _memberCheck.ForgetAnswers();
-        AskForMembers();
+        _members.OnNewKeys(_now.MonotonicMicros);
         foreach (ClientSlot slot in _slots)
         {
             if (slot.Busy)
@@ -128,102 +127,21 @@ public sealed partial class BftClient
         }
     }
 
-    /// <summary>
-    /// Asks every replica for its last change of the members, and for those that are missing here. The query also tells
-    /// it where this client is, whoever has forwarded the NEW-KEY.
-    /// </summary>
-    private void AskForMembers()
-    {
-        _memberCheck.Asking(_now.MonotonicMicros);
-        QueryMember(default);
-        _members.Missing.ForEach(QueryMember);
-    }
-
-    private void AskForMembersAgain()
-    {
-        if (_memberCheck.MayAsk(_now.MonotonicMicros))
-        {
-            AskForMembers();
-        }
-    }
-
-    private void QueryMember(Digest wanted)
-    {
-        Span<byte> query = stackalloc byte[MemberQuery.SizeBytes];
-        MemberQuery.WriteForMac(query, wanted, Id.Value, _memberCheck.Serial);
-        for (int i = 0; i < _n && !_unreplicated; i++)
-        {
-            _toReplica[i]!.Sign(query[..MemberQuery.HeaderBytes],
-                query.Slice(MemberQuery.HeaderBytes, MessageHeader.TagBytes));
-            _network.SendToReplica(new ReplicaId(i), query);
-        }
-    }
-
     private void OnMember(ReadOnlySpan<byte> message)
     {
-        if (!MemberMessage.TryParse(message, out MemberMessage member) || member.Replica.Value >= _n)
+        if (_members.Hear(message, _now.MonotonicMicros))
         {
-            return;
-        }
-        long now = _now.MonotonicMicros;
-        bool isAuthentic = _fromReplica[member.Replica.Value]!.Verify(member.Header, member.Mac);
-        if (_members.Hear(member, isAuthentic, now) is { } change)
-        {
-            _memberCheck.Extend(now);
-            if (_members.Missing.Contains(change.Previous))
-            {
-                QueryMember(change.Previous);
-            }
-        }
-        if (!FollowMembers() && isAuthentic)
-        {
-            _memberCheck.Answered(member.Replica, member.Serial, _members.IsUndisputed, now);
-            ReleaseChecked();
-        }
-    }
-
-    /// <returns>Whether replicas were replaced: then keys change, and all replies so far are void.</returns>
-    private bool FollowMembers()
-    {
-        ClusterConfig before = _members.Members;
-        IReadOnlyList<MemberChange> changes = _members.Advance();
-        if (changes.Count == 0)
-        {
-            return false;
-        }
-        ReplicaInfo[] successors = [.. MemberChain.Replaced(before, _members.Members)];
-        foreach (ReplicaInfo successor in successors)
-        {
-            _exchange.Replace(successor.Id.Value, successor.PublicKey);
-            _network.Move(successor.Id, successor.Host, successor.Port);
-        }
-        if (successors.Length > 0)
-        {
-            // A successor may know of further changes.
-            _memberCheck.Extend(_now.MonotonicMicros);
             Array.Clear(_unchecked);
             ChooseKeys();
         }
-        foreach (MemberChange change in changes)
-        {
-            MembersChanged?.Invoke(change);
-        }
-        return successors.Length > 0;
-    }
-
-    private void CheckMembersIfDue()
-    {
-        if (_memberCheck.StartIfDue(_now.MonotonicMicros))
-        {
-            AskForMembers();
-        }
+        ReleaseChecked();
     }
 
     /// <summary>Holds a complete certificate back if the replicas that made it may have been replaced.</summary>
     private bool HoldsForMemberCheck(int index, in Digest digest)
     {
-        CheckMembersIfDue();
-        if (_memberCheck.IsValid(_now.MonotonicMicros))
+        _members.CheckIfDue(_now.MonotonicMicros);
+        if (_members.AreCurrent(_now.MonotonicMicros))
         {
             return false;
         }
@@ -232,22 +150,9 @@ public sealed partial class BftClient
         return true;
     }
 
-    private void RunMemberCheck()
-    {
-        if (_memberCheck.IsRunning)
-        {
-            _memberCheck.Tick(_now.MonotonicMicros);
-            ReleaseChecked();
-        }
-        if (_memberCheck.IsRunning)
-        {
-            AskForMembersAgain();
-        }
-    }
-
     private void ReleaseChecked()
     {
-        for (int i = 0; i < _slots.Length && _memberCheck.IsValid(_now.MonotonicMicros); i++)
+        for (int i = 0; i < _slots.Length && _members.AreCurrent(_now.MonotonicMicros); i++)
         {
             if (_unchecked[i] is { } held)
             {
@@ -304,7 +209,7 @@ public sealed partial class BftClient
         if (Grant.TryParse(message, _n, out Grant grant) && grant.Client == Id
             && (_unreplicated || _fromReplica[grant.Replica.Value]!.Verify(grant.Header, grant.Mac)))
         {
-            CheckMembersIfDue();
+            _members.CheckIfDue(_now.MonotonicMicros);
             Lease.OnGrant(grant, _now.MonotonicMicros);
         }
     }

@@ -62,8 +62,7 @@ public sealed partial class BftClient
     private readonly RoundTripEstimate _durable = new();
     private readonly ResultTimes _results;
     private readonly ReplicaChoice _choice;
-    private readonly MemberChain _members;
-    private readonly MemberCheck _memberCheck;
+    private readonly ClientMembers _members;
 
     /// <summary>Per slot, a certificate that waits for the check of the members, and since when.</summary>
     private readonly (Digest Digest, long SinceMicros)?[] _unchecked;
@@ -92,8 +91,8 @@ public sealed partial class BftClient
         Array.Fill(_lastKeySentMicros, -KeyAnswerIntervalMicros);
         _choice = new ReplicaChoice(_n, config.Quorum);
         _results = new ResultTimes(_n, config.WeakQuorum);
-        _members = new MemberChain(config);
-        _memberCheck = new MemberCheck(_n, membersMayChange: config.CanRecover && !config.Administrator.IsEmpty);
+        _members = new ClientMembers(id, config, network, exchange, _toReplica, _fromReplica,
+            change => MembersChanged?.Invoke(change));
         _unchecked = new (Digest, long)?[config.SlotsPerClient];
         Lease = new ClientLease(_n, config.Quorum, SendLease);
         _newKey = new byte[NewKey.SizeFor(_n)];
@@ -160,7 +159,7 @@ public sealed partial class BftClient
     {
         get
         {
-            long next = Math.Min(Lease.NextDeadlineMicros, _memberCheck.DeadlineMicros);
+            long next = Math.Min(Lease.NextDeadlineMicros, _members.DeadlineMicros);
             if (_free.Count == _slots.Length)
             {
                 return next;
@@ -326,7 +325,10 @@ public sealed partial class BftClient
     {
         _now = now;
         Lease.Tick(now.MonotonicMicros);
-        RunMemberCheck();
+        if (_members.Tick(now.MonotonicMicros))
+        {
+            ReleaseChecked();
+        }
         if (_free.Count == _slots.Length)
         {
             return;
@@ -387,7 +389,7 @@ public sealed partial class BftClient
     private void Retry(ClientSlot slot)
     {
         Retransmissions++;
-        AskForMembersAgain();
+        _members.AskAgain(_now.MonotonicMicros);
         slot.Asked = _choice.All;
         NoteMissingResult(slot);
         if (slot.ReadOnly && slot.Attempts > 0)

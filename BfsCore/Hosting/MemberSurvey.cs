@@ -14,6 +14,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     private const int MaxRounds = 8;
 
     private readonly MemberChain _chain = new(config);
+    private Statement[] _vouched = [];
 
     /// <summary>The last change that is in force at a replica.</summary>
     private sealed record Statement(ReplicaId Replica, long Number, Digest Last, MemberChange? Change, bool IsSigned);
@@ -22,6 +23,10 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
 
     /// <summary>The replicas that answered in the last round.</summary>
     public IReadOnlyList<ReplicaId> Answered { get; private set; } = [];
+
+    /// <summary>How many of those asked in the last round vouched for this change, or for a later one.</summary>
+    public int CountVouchers(MemberChange change) =>
+        _vouched.Count(s => s.Number > change.Number || s.Last == change.Digest);
 
     /// <summary>Asks the replicas, then their successors, until there are no others.</summary>
     public async Task FollowAsync()
@@ -45,16 +50,11 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
         Answered = [.. statements.Select(s => s.Replica)];
         // Earlier builds do not sign. Their word counts only as long as the others make no quorum.
         bool signedOnly = statements.Count(s => s.IsSigned) >= Members.Quorum;
-        foreach (Statement statement in statements)
+        _vouched = Array.FindAll(statements, s => s.IsSigned || !signedOnly);
+        Array.ForEach(_vouched, s => _chain.Vouch(s.Replica, s.Number, s.Last));
+        foreach (MemberChange change in statements.Select(s => s.Change).OfType<MemberChange>())
         {
-            if (statement.Change is { } change)
-            {
-                _chain.Add(change);
-            }
-            if (statement.IsSigned || !signedOnly)
-            {
-                _chain.Vouch(statement.Replica, statement.Number, statement.Last);
-            }
+            _chain.Add(change);
         }
         await FetchMissingAsync().ConfigureAwait(false);
         foreach (MemberChange change in _chain.Advance())

@@ -44,7 +44,10 @@ public static class MembershipClient
         return survey.Members;
     }
 
-    /// <summary>Has a change made, and returns when f+1 replicas vouch that it is in force.</summary>
+    /// <summary>
+    /// Has a change made, and returns when 2f+1 replicas vouch that it is durable: every cold restart then includes a
+    /// correct one that knows.
+    /// </summary>
     /// <param name="config">As <see cref="RefreshAsync"/> returned it.</param>
     /// <param name="change">Signed.</param>
     /// <exception cref="MembershipException">It does not fit, another one came first, or the replicas do not
@@ -56,19 +59,21 @@ public static class MembershipClient
         {
             throw new MembershipException(problem);
         }
-        var survey = new MemberSurvey(directory, config, AnswerPatience);
-        await RequireSupportAsync(survey).ConfigureAwait(false);
+        await RequireSupportAsync(new MemberSurvey(directory, config, AnswerPatience)).ConfigureAwait(false);
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
             await SendAsync(config, change).ConfigureAwait(false);
+            // Always the members before the change: a successor does not run yet.
+            var survey = new MemberSurvey(directory, config, AnswerPatience);
             await survey.AskAsync().ConfigureAwait(false);
-            if (survey.Members.Changes.FirstOrDefault(c => c.Number == change.Number) is { } made)
+            MemberChange? made = survey.Members.Changes.FirstOrDefault(c => c.Number == change.Number);
+            if (made is not null && made.Digest != change.Digest)
             {
-                if (made.Digest != change.Digest)
-                {
-                    throw new MembershipException("somebody else changed the members at the same time: try again");
-                }
+                throw new MembershipException("somebody else changed the members at the same time: try again");
+            }
+            if (made is not null && survey.CountVouchers(change) >= config.Quorum)
+            {
                 return;
             }
             if (Stopwatch.GetElapsedTime(start) > patience)

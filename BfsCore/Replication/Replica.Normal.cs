@@ -117,7 +117,11 @@ public sealed partial class Replica
             Drop(DropReason.Malformed);
             return;
         }
-        _agreedTime.Accept(prePrepare.TimeNanos, _now);
+        if (entry.Seq > LastCommitted)
+        {
+            // A batch that comes again after it has committed says nothing about the primary's clock.
+            _agreedTime.Accept(prePrepare.TimeNanos, _now);
+        }
         entry.Anew = (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
         _incompleteBatches++;
         NoteStrangers(entry);

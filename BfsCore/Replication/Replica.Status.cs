@@ -94,7 +94,7 @@ public sealed partial class Replica
     private void EndIdleness(MessageTag tag)
     {
         if (_idle && tag is not (MessageTag.StatusActive or MessageTag.Lease or MessageTag.NewKey
-            or MessageTag.KeyRequest))
+            or MessageTag.KeyRequest or MessageTag.MemberQuery))
         {
             _idle = false;
             _statusDeadlineMicros = Math.Min(_statusDeadlineMicros, _now.MonotonicMicros + _statusIntervalMicros);

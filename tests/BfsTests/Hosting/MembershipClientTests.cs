@@ -111,6 +111,14 @@ public sealed class MembershipClientTests : IDisposable
     }
 
     [Fact]
+    public async Task A_change_is_confirmed_by_a_quorum_only()
+    {
+        _replicas[2].Executes = _replicas[3].Executes = false;
+        var error = await Assert.ThrowsAsync<MembershipException>(() => RevokeAsync(TimeSpan.FromMilliseconds(300)));
+        Assert.True(error.MayStillHappen);
+    }
+
+    [Fact]
     public async Task Replicas_of_a_build_that_does_not_sign_are_followed()
     {
         MemberChange first = Revocation(null, 0);

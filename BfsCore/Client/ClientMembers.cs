@@ -1,0 +1,135 @@
+using BfsCore.Crypto;
+using BfsCore.Messages;
+
+namespace BfsCore.Client;
+
+/// <summary>A client's side of changes of the members: asks the replicas, and follows what they confirm.</summary>
+/// <param name="toReplica">The client's present session keys; likewise <paramref name="fromReplica"/>.</param>
+/// <param name="changed">Called for each confirmed change, in order.</param>
+internal sealed class ClientMembers(ClientId id, ClusterConfig config, INetwork network, IKeyExchange exchange,
+    MacKey?[] toReplica, MacKey?[] fromReplica, Action<MemberChange> changed)
+{
+    private readonly MemberChain _chain = new(config);
+    private readonly MemberCheck _check = new(config.N, config.CanRecover && !config.Administrator.IsEmpty);
+
+    public long DeadlineMicros => _check.DeadlineMicros;
+
+    /// <summary>Whether the members were checked lately enough to accept their results.</summary>
+    public bool AreCurrent(long nowMicros) => _check.IsValid(nowMicros);
+
+    /// <summary>
+    /// Follows a NEW-KEY. The query tells each replica where this client is, whoever has forwarded the NEW-KEY.
+    /// </summary>
+    public void OnNewKeys(long nowMicros)
+    {
+        _check.ForgetAnswers();
+        Ask(nowMicros);
+    }
+
+    /// <summary>Answers are missing: replicas may have been replaced, or may send them elsewhere.</summary>
+    public void AskAgain(long nowMicros)
+    {
+        if (_check.MayAsk(nowMicros))
+        {
+            Ask(nowMicros);
+        }
+    }
+
+    public void CheckIfDue(long nowMicros)
+    {
+        if (_check.StartIfDue(nowMicros))
+        {
+            Ask(nowMicros);
+        }
+    }
+
+    /// <returns>Whether a check has just ended.</returns>
+    public bool Tick(long nowMicros)
+    {
+        if (!_check.IsRunning)
+        {
+            return false;
+        }
+        _check.Tick(nowMicros);
+        if (_check.IsRunning)
+        {
+            AskAgain(nowMicros);
+        }
+        return !_check.IsRunning;
+    }
+
+    /// <summary>A MEMBER message. Any bytes are allowed.</summary>
+    /// <returns>Whether replicas were replaced: the client must choose new keys.</returns>
+    public bool Hear(ReadOnlySpan<byte> message, long nowMicros)
+    {
+        if (!MemberMessage.TryParse(message, out MemberMessage member) || member.Replica.Value >= config.N)
+        {
+            return false;
+        }
+        bool isAuthentic = fromReplica[member.Replica.Value]!.Verify(member.Header, member.Mac);
+        if (_chain.Hear(member, isAuthentic, nowMicros) is { } change)
+        {
+            _check.Extend(nowMicros);
+            if (_chain.Missing.Contains(change.Previous))
+            {
+                Query(change.Previous);
+            }
+        }
+        if (Follow())
+        {
+            // A successor may know of further changes.
+            _check.Extend(nowMicros);
+            return true;
+        }
+        if (isAuthentic)
+        {
+            _check.Answered(member.Replica, member.Serial, _chain.IsUndisputed, nowMicros);
+        }
+        return false;
+    }
+
+    /// <returns>Whether replicas were replaced.</returns>
+    private bool Follow()
+    {
+        ClusterConfig before = _chain.Members;
+        IReadOnlyList<MemberChange> changes = _chain.Advance();
+        if (changes.Count == 0)
+        {
+            return false;
+        }
+        ReplicaInfo[] successors = [.. MemberChain.Replaced(before, _chain.Members)];
+        foreach (ReplicaInfo successor in successors)
+        {
+            exchange.Replace(successor.Id.Value, successor.PublicKey);
+            network.Move(successor.Id, successor.Host, successor.Port);
+        }
+        foreach (MemberChange change in changes)
+        {
+            changed(change);
+        }
+        return successors.Length > 0;
+    }
+
+    /// <summary>Asks every replica for its last change, and for those that are missing here.</summary>
+    private void Ask(long nowMicros)
+    {
+        if (config.Mode != ClusterMode.NoRep)
+        {
+            _check.Asking(nowMicros);
+            Query(default);
+            _chain.Missing.ForEach(Query);
+        }
+    }
+
+    private void Query(Digest wanted)
+    {
+        Span<byte> query = stackalloc byte[MemberQuery.SizeBytes];
+        MemberQuery.WriteForMac(query, wanted, id.Value, _check.Serial);
+        for (int i = 0; i < config.N; i++)
+        {
+            toReplica[i]!.Sign(query[..MemberQuery.HeaderBytes],
+                query.Slice(MemberQuery.HeaderBytes, MessageHeader.TagBytes));
+            network.SendToReplica(new ReplicaId(i), query);
+        }
+    }
+}
