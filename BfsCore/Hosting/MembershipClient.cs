@@ -89,8 +89,8 @@ public static class MembershipClient
     }
 
     /// <summary>
-    /// A replica that knows no changes of members would execute one as nothing at all, and diverge. A faulty replica can
-    /// pretend to be such a one, so up to f of them are taken for faulty.
+    /// A replica that knows no changes of members would execute one as nothing at all, and diverge. A faulty replica
+    /// can pretend to be such a one, so up to f of them are taken for faulty.
     /// </summary>
     private static async Task RequireSupportAsync(MemberSurvey survey)
     {

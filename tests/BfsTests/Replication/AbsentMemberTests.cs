@@ -65,7 +65,7 @@ public sealed class AbsentMemberTests : IDisposable
         Assert.Equal(_cluster.Changes.Select(c => c.Digest), _learned.Select(c => c.Digest));
     }
 
-    /// <summary>The three retired machines answer at once, the one correct replica that the client knows late.</summary>
+    /// <summary>Three retired machines answer at once, the one correct replica of old late.</summary>
     [Fact]
     public void Retired_keys_are_no_quorum_for_a_client_that_was_away()
     {
