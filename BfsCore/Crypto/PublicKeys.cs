@@ -7,6 +7,10 @@ public static class PublicKeys
 {
     public const int PointBytes = 65;
 
+    /// <summary>Importing a key costs several times as much as a check, and it is mostly the administrator's.</summary>
+    [ThreadStatic]
+    private static (byte[] Point, PublicKey? Key) s_last;
+
     /// <summary>A public key from its uncompressed point; null when the bytes are no point of the curve.</summary>
     public static ECParameters? ParsePoint(ReadOnlySpan<byte> point)
     {
@@ -36,19 +40,11 @@ public static class PublicKeys
     /// <summary>Verifies a signature made by <see cref="ISigner.Sign"/>. Any bytes are allowed.</summary>
     public static bool Verify(ReadOnlySpan<byte> publicKey, ReadOnlySpan<byte> message, ReadOnlySpan<byte> signature)
     {
-        if (ParsePoint(publicKey) is not { } parameters)
+        if (s_last.Key is null || !publicKey.SequenceEqual(s_last.Point))
         {
-            return false;
+            s_last = (publicKey.ToArray(), new PublicKey(publicKey));
         }
-        try
-        {
-            using var key = P256.Signer(parameters);
-            return key.VerifyData(message, signature, HashAlgorithmName.SHA256);
-        }
-        catch (CryptographicException)
-        {
-            return false;
-        }
+        return s_last.Key.Verify(message, signature);
     }
 }
 
