@@ -49,9 +49,10 @@ internal sealed class Fleet(World world, SimRandom random)
         machine.Replica is { IsSilent: false, ImageNeeded: false, StateIsWhole: true, IsAdopting: false };
 
     /// <summary>Ends the process, and starts another one after a while.</summary>
-    public void Restart(Machine machine)
+    /// <param name="cleanly">It saves first, as on SIGTERM.</param>
+    public void Restart(Machine machine, bool cleanly = false)
     {
-        Stop(machine);
+        Stop(machine, cleanly);
         int stops = machine.Stops;
         world.Events.After(random.Below(random.Choose(20_000, 300_000, 300_000, 1_500_000)), () =>
         {
@@ -62,7 +63,7 @@ internal sealed class Fleet(World world, SimRandom random)
         });
     }
 
-    public void Stop(Machine machine)
+    private void Stop(Machine machine, bool cleanly = false)
     {
         machine.Stops++;
         if (machine.IsUp)
@@ -70,7 +71,7 @@ internal sealed class Fleet(World world, SimRandom random)
             world.Note($"stop of {machine}");
             machine.MustReplay = machine.Flaws == Flaws.None && IsComplete(machine)
                 ? machine.Replica.LastCommitted : default;
-            machine.Node.Crash();
+            (cleanly ? machine.Node.Stop : (Action)machine.Node.Crash)();
         }
     }
 
@@ -154,7 +155,7 @@ internal sealed class Fleet(World world, SimRandom random)
         {
             _ = machine.Replica.HandOver();
         }
-        Restart(machine);
+        Restart(machine, cleanly: random.PerMille(500));
         EndLies(machine);
         machine.RecoveryPending = true;
     }

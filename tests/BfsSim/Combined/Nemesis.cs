@@ -169,7 +169,8 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
 
     private bool Crash()
     {
-        Array.ForEach(random.PerMille(350) ? _machines : SomeMachines(), fleet.Restart);
+        bool cleanly = random.PerMille(250);
+        Array.ForEach(random.PerMille(350) ? _machines : SomeMachines(), m => fleet.Restart(m, cleanly));
         if (random.PerMille(200))
         {
             random.Choose(world.Clients).Restart();
@@ -356,7 +357,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
             After(random.Below(LongestFaultMicros / 4), () =>
             {
                 machine.Node.Speaks = ProtocolVersion.Latest;
-                fleet.Restart(machine);
+                fleet.Restart(machine, cleanly: random.PerMille(700));
             });
         }
         return true;

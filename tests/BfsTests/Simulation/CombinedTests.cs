@@ -1,0 +1,62 @@
+using BfsSim;
+using BfsSim.Combined;
+
+namespace BfsTests.Simulator;
+
+/// <summary>The simulation that combines all faults and operations.</summary>
+public sealed class CombinedTests(ITestOutputHelper output)
+{
+    private const int FixedSeeds = 120;
+
+    [Fact]
+    public void Fixed_seeds_violate_nothing_and_miss_no_pair_of_features()
+    {
+        var results = new SimResult[FixedSeeds];
+        Background.For(FixedSeeds, i => results[i] = Run(1 + i));
+        var pairs = new PairTable();
+        Array.ForEach(results, result => pairs.Add(result.Occurred!));
+        using var table = new StringWriter();
+        pairs.Write(table);
+        output.WriteLine(table.ToString());
+        Assert.Empty(pairs.Missing);
+        Assert.Contains(results, result => result.Tally["losses reported to clients"] > 0);
+    }
+
+    [Fact]
+    public void The_same_seed_gives_the_same_trace()
+    {
+        for (long seed = 1; seed <= 4; seed++)
+        {
+            Assert.Equal(Run(seed).TraceHash, Run(seed).TraceHash);
+        }
+    }
+
+    [Fact]
+    public void A_missing_pair_fails_a_long_run_only()
+    {
+        var pairs = new PairTable();
+        for (int run = 0; run < PairTable.EnoughRuns; run++)
+        {
+            Assert.False(pairs.Fails);
+            var occurred = new FeatureSet();
+            Feature absent = run % 2 == 0 ? Feature.Liar : Feature.Crash;
+            FeatureSet.All.Where(f => f != absent).ToList().ForEach(occurred.Add);
+            pairs.Add(occurred);
+        }
+        Assert.True(pairs.Fails);
+        Assert.Equal(["Liar with Crash"], pairs.Missing);
+    }
+
+    private static SimResult Run(long seed)
+    {
+        using var simulation = new CombinedSimulation(seed);
+        try
+        {
+            return simulation.Run();
+        }
+        catch (Exception e)
+        {
+            throw new SimulationException($"{e.Message}; again: {RunTotals.CommandFor(seed, SimProfiles.CombinedName)}", e);
+        }
+    }
+}
