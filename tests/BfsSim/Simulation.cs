@@ -308,8 +308,8 @@ public sealed class Simulation : ISimulation
                 _trace.Add(next.From);
                 _trace.Add(next.To);
                 _trace.Add(next.Message);
-                Trace?.Invoke(
-                    $"{_events.NowMicros,10} {next.From,2} > {next.To,-2} {TraceText.Describe(next.Message!)}");
+                Trace?.Invoke($"{_events.NowMicros,10} {next.From,2} > {next.To,-2} "
+                    + $"{TraceText.Describe(next.Message!, Config)}");
                 _network.Hear(next.From, next.To, next.Message!);
                 _statements.Heard(next.To, next.Message!);
                 _votes.Heard(next.To, next.Message!);

@@ -1,19 +1,34 @@
+using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Replication;
 
 namespace BfsSim;
 
 /// <summary>A line per message for a reader of a trace.</summary>
 internal static class TraceText
 {
-    public static string Describe(byte[] message)
+    public static string Describe(byte[] message, ClusterConfig config)
     {
         if (!MessageHeader.TryReadTag(message, out MessageTag tag))
         {
             return $"malformed, {message.Length} bytes";
+        }
+        if (tag == MessageTag.ViewChange && ViewChange.TryParse(message, config, out ViewChange viewChange))
+        {
+            var facts = ViewChangeFacts.From(viewChange);
+            return $"{tag} {viewChange.View} h {viewChange.StableCheckpoint} C {List(facts.Checkpoints)} "
+                + $"P {List(facts.Prepared)} Q {List(facts.PrePrepared)}";
+        }
+        if (tag == MessageTag.NewView && NewView.TryParse(message, config, out NewView newView))
+        {
+            return $"{tag} {newView.View} from {newView.Checkpoint} with {newView.BatchCount} batches";
         }
         string head =
             Convert.ToHexStringLower(message.AsSpan(MessageHeader.SizeBytes,
             Math.Min(32, message.Length - MessageHeader.SizeBytes)));
         return $"{tag} {message.Length} bytes {head}";
     }
+
+    private static string List(IEnumerable<ViewChangeEntry> entries) =>
+        $"[{string.Join(' ', entries.Select(e => $"{e.Seq}:{e.Digest.ToString()[..4]}:{e.View}"))}]";
 }

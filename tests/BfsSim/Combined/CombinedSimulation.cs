@@ -249,12 +249,14 @@ internal sealed class CombinedSimulation : ISimulation
         {
             return;
         }
-        LedgerEntry before = Probe();
-        _world.Run(PauseMicros);
-        LedgerEntry after = Probe();
-        long elapsed = (after.ElapsedNanos - before.ElapsedNanos) / 1000;
-        SimulationException.Require(elapsed >= PauseMicros / 4 || _world.Options.ClockSkewMillis * 1000 > PauseMicros,
-            $"agreed elapsed time advanced by {elapsed} us in more than {PauseMicros} us");
+        LedgerEntry before = Probe(), after = before;
+        // Agreed time waits out a step back of some seconds.
+        for (long pause = PauseMicros; after.ElapsedNanos - before.ElapsedNanos < PauseMicros * 500; pause *= 2)
+        {
+            SimulationException.Require(pause < PatienceMicros / 2, "agreed elapsed time stands still");
+            _world.Run(pause);
+            after = Probe();
+        }
         long skew = after.ClockNanos - SimNode.WallStartNanos - _nemesis.ClockOffsetNanos
             - (_world.Events.NowMicros * 1000);
         SimulationException.Require(Math.Abs(skew) < PatienceMicros * 1000,

@@ -71,6 +71,7 @@ internal sealed class Fleet(World world, SimRandom random)
             world.Note($"stop of {machine}");
             machine.MustReplay = machine.Flaws == Flaws.None && IsComplete(machine)
                 ? machine.Replica.LastCommitted : default;
+            machine.IsSynced = cleanly;
             (cleanly ? machine.Node.Stop : (Action)machine.Node.Crash)();
         }
     }
@@ -81,6 +82,7 @@ internal sealed class Fleet(World world, SimRandom random)
         {
             return;
         }
+        machine.IsSynced = false;
         machine.Node.Restart(machine.RecoveryPending);
         world.Note($"start of {machine}");
         SimulationException.Require(machine.Replica.LastCommitted >= machine.MustReplay,
@@ -108,7 +110,7 @@ internal sealed class Fleet(World world, SimRandom random)
         world.Promises.AllowUndoing();
         world.Executions.AllowUndoing();
         MayNeedOperator = Array.Exists(_machines,
-            m => m.Has(Flaws.Lies | Flaws.Retiring) || !(m.Has(Flaws.Gone) || victims.Contains(m)));
+            m => m.Has(Flaws.Lies | Flaws.Retiring) || !(m.Has(Flaws.Gone) || (victims.Contains(m) && !m.IsSynced)));
         return true;
     }
 

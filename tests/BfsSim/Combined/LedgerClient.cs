@@ -112,9 +112,9 @@ internal sealed class LedgerClient : SimNode, IClientHandler
     void IClientHandler.Completed(long tag, ReadOnlySpan<byte> result)
     {
         SimulationException.Require(_outstanding.Remove(tag, out Call? call), $"result for an unknown tag {tag}");
-        _world.Note($"{call} completes");
         _world.Tally.Add(SimResult.OperationsName);
         Last = _world.Promises.Completed(call, result);
+        _world.Note($"{call} completes: {Last?.ToString() ?? "refused"}");
         if (Last is null)
         {
             _world.Occurred.Add(Feature.RevokedClient);

@@ -38,6 +38,9 @@ internal sealed class Machine(ReplicaNode node)
     /// <summary>It lost power, and has not voted since.</summary>
     public bool Forgot { get; set; }
 
+    /// <summary>It is down after a clean stop, so a power failure makes it forget nothing.</summary>
+    public bool IsSynced { get; set; }
+
     /// <summary>Its monitor starts it for a recovery until one has ended.</summary>
     public bool RecoveryPending { get; set; }
 

@@ -282,7 +282,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         }
         world.Note($"replica {machine.Address} is to be replaced");
         machine.Flaws |= Flaws.Retiring;
-        if (random.PerMille(300))
+        if (world.Promises.Durable.Version >= PromiseChecker.SafeVersion && random.PerMille(400))
         {
             RetiredKey.Abuse(world, machine.Address, random.Fork());
         }

@@ -15,7 +15,8 @@ internal static class RetiredKey
     public static void Abuse(World world, int replica, SimRandom random)
     {
         SimKeyExchange keys = world.NewKeys();
-        if (world.Admin.Confirmed.LastOrDefault(c => c.Principal == replica) is { } installed)
+        MemberChange? installed = world.Admin.Confirmed.LastOrDefault(c => c.Principal == replica);
+        if (installed is not null)
         {
             keys.Replace(replica, installed.PublicKey);
         }
@@ -23,8 +24,8 @@ internal static class RetiredKey
         byte[] operation = new byte[RecoveryRequest.SizeBytes];
         RecoveryRequest.Write(operation, default);
         byte[] request = new byte[Request.SizeFor(operation.Length, format) + Request.SignatureBytes];
-        Request.MarkSigned(request, Request.Write(request, format, new ClientId(replica), 0, readOnly: false, 0,
-            ulong.MaxValue, Request.AllReplicas, RequestFlags.None, operation));
+        Request.MarkSigned(request, Request.Write(request, format, new ClientId(replica), 0, readOnly: false,
+            (ulong)(installed?.Number ?? 0), ulong.MaxValue, Request.AllReplicas, RequestFlags.None, operation));
         keys.Sign(replica, request.AsSpan(0, Request.HeaderBytes), request.AsSpan(^Request.SignatureBytes));
 
         // From about when the change is ordered.

@@ -134,7 +134,7 @@ internal sealed class World : IDisposable
             return;
         }
         Hash.Add(message);
-        Trace?.Invoke($"{Events.NowMicros,10} {from,2} > {to,-2} {TraceText.Describe(message)}");
+        Trace?.Invoke($"{Events.NowMicros,10} {from,2} > {to,-2} {TraceText.Describe(message, Config)}");
         Network.Hear(from, to, message);
         _nodes[to].Deliver(from, message);
     }
