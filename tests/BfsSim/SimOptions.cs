@@ -107,12 +107,6 @@ public sealed record SimOptions
     /// <summary>How many stable checkpoints a replica saves as an image.</summary>
     public required int ImageSavesPerMille { get; init; }
 
-    /// <summary>Not each saved image begins the log anew.</summary>
-    public bool LogsOutliveImages { get; init; }
-
-    /// <summary>Replicas run the host's storage code over a simulated disk.</summary>
-    public bool RealStorage { get; init; }
-
     /// <summary>Views change regularly, every so many checkpoints; zero: they do not.</summary>
     public required int ViewRotationCheckpoints { get; init; }
 

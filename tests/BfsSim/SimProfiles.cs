@@ -62,7 +62,6 @@ public static class SimProfiles
             [FullName] = Full,
             [LongLogName] = options => BlackedOut(options) with
             {
-                LogsOutliveImages = true,
                 ImageSavesPerMille = 1000,
                 Restarts = 2,
             },

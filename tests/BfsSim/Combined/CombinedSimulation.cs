@@ -111,12 +111,10 @@ internal sealed class CombinedSimulation : ISimulation
             DelaySpreadMicros = Math.Min(options.DelaySpreadMicros, 5_000),
             SlowestDiskMicros = _random.Choose(500, 5_000, 20_000, 100_000),
             ImageSavesPerMille = _random.Choose(100, 300, 1000),
-            LogsOutliveImages = _random.PerMille(500),
             ViewRotationCheckpoints = _random.Choose(0, 0, 0, 4),
             ViewChangeTimeoutMillis = _random.Choose(100, 300),
             KeyRefreshMillis = _random.Choose(0, 1_000, 4_000),
             TellVersions = true,
-            RealStorage = true,
             Leases = false,
             HealMicros = micros,
         };

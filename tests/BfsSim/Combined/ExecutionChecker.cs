@@ -7,9 +7,8 @@ namespace BfsSim.Combined;
 
 /// <summary>
 /// What trusted replicas execute, checked at every step. The same batches from the same checkpoint give the same
-/// results and the same digest, whether they are executed live, replayed from a disk or caught up with. Replicas commit
-/// the same batch at each number, except where a power failure of more than f may have undone it. Stable checkpoints
-/// are equal without exception.
+/// results and the same digest, whether they are executed live, replayed from a disk or caught up with. Replicas agree
+/// on each committed batch and stable checkpoint, except where a power failure of more than f may have undone it.
 /// </summary>
 internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines) : IReplicaObserver, IRestartObserver
 {
@@ -95,8 +94,7 @@ internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines)
         if (stable)
         {
             HighestStable = seq > HighestStable ? seq : HighestStable;
-            SimulationException.Require(
-                machines[replica.Value].Replica.IsAdopting || _stable.TryAdd(seq, state) || _stable[seq] == state,
+            SimulationException.Require(seq <= _undoableThrough || _stable.TryAdd(seq, state) || _stable[seq] == state,
                 $"stable checkpoint {seq} of {replica} is {state}, another correct replica had {_stable[seq]}");
         }
         else if (_inputs[replica.Value]?.Value is { } inputs)

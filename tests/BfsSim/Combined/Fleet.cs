@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Replication;
 using BfsSim.Byzantine;
+using BfsSim.Storage;
 
 namespace BfsSim.Combined;
 
@@ -32,6 +33,12 @@ internal sealed class Fleet(World world, SimRandom random)
     {
         foreach (Machine machine in _machines.Where(m => m.IsUp))
         {
+            if (machine.Has(Flaws.Gone))
+            {
+                // A process that had ended on a full disk starts again by itself.
+                Stop(machine);
+                continue;
+            }
             machine.Forgot &= machine.Replica.IsSilent;
             machine.RecoveryPending &= machine.Replica.Recovery.Phase != RecoveryPhase.Recovered;
             Flaws over = Flaws.Blank | (machine.RecoveryPending ? Flaws.None : Flaws.Tainted)
@@ -85,7 +92,7 @@ internal sealed class Fleet(World world, SimRandom random)
         machine.IsSynced = false;
         machine.Node.Restart(machine.RecoveryPending);
         world.Note($"start of {machine}");
-        SimulationException.Require(machine.Replica.LastCommitted >= machine.MustReplay,
+        SimulationException.Require(!machine.IsUp || machine.Replica.LastCommitted >= machine.MustReplay,
             $"{machine} had committed {machine.MustReplay} before its process ended");
     }
 
@@ -96,7 +103,7 @@ internal sealed class Fleet(World world, SimRandom random)
         foreach (Machine machine in victims)
         {
             Restart(machine);
-            machine.Node.Disk.FailPower(random.Choose(0, random.Below(8), random.Below(60), 1000, 1000));
+            machine.Node.Disk.FailPower(random.Choose(PowerLoss.None, PowerLoss.Some, PowerLoss.All, PowerLoss.All));
             (machine.Forgot, machine.MustReplay) = (true, default);
             if (machine.Has(Flaws.LyingDisk))
             {
@@ -126,7 +133,7 @@ internal sealed class Fleet(World world, SimRandom random)
     public void SetDiskFull(Machine machine, bool full)
     {
         world.Note($"the disk of replica {machine.Address} {(full ? "is full" : "has room")}");
-        machine.Node.Disk.IsFull = full;
+        (machine.Node.Disk.IsFull, machine.MustReplay) = (full, default);
         machine.Flaws |= full ? Flaws.Unsaved : Flaws.None;
         _savedWhenFull[machine.Address] = machine.Node.Disk.SavedCheckpoint;
     }
