@@ -11,7 +11,7 @@ namespace BfsSim.Combined;
 /// </summary>
 internal sealed class CombinedSimulation : ISimulation
 {
-    private const long PatienceMicros = 90_000_000;
+    private const long PatienceMicros = 60_000_000;
 
     /// <summary>How long an operator waits where no progress is promised.</summary>
     private const long OperatorMicros = 1_500_000;
@@ -296,6 +296,7 @@ internal sealed class CombinedSimulation : ISimulation
     {
         Tally tally = _world.Tally;
         tally.Add("messages", _world.Network.Sent);
+        tally.Add("events", _world.Events.Happened);
         tally.Add("virtual ms", _world.Events.NowMicros / 1000);
         tally.Add("losses reported to clients", _world.Promises.LossReports);
         tally.Add($"service: {(_world.Options.Files ? "files" : "map")}");

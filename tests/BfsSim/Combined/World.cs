@@ -18,7 +18,7 @@ internal sealed class World : IDisposable
     /// <summary>Clients that are not members at first.</summary>
     public const int SpareClients = 1;
 
-    private const long MaxEvents = 5_000_000;
+    private const long MaxEvents = 2_000_000;
     private const long ServiceBytes = 1 << 20;
 
     private readonly ulong _secret;
@@ -94,7 +94,8 @@ internal sealed class World : IDisposable
         return key;
     }
 
-    public SimKeyExchange NewKeys() => new(Config.N, _secret);
+    /// <summary>Like a host's, the counter of a new machine begins with the time.</summary>
+    public SimKeyExchange NewKeys() => new(Config.N, _secret, (ulong)Events.NowMicros);
 
     public LedgerEntry HeadOf(Machine machine) => _services[machine.Address].Head;
 

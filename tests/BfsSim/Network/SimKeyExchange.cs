@@ -9,11 +9,12 @@ namespace BfsSim.Network;
 /// NEW-KEY without public keys: signatures and wrapping keys are hashes over a secret of the simulation, so that they
 /// are cheap and the same in every run.
 /// </summary>
-public sealed class SimKeyExchange(int replicas, ulong clusterSecret) : IKeyExchange
+/// <param name="counter">Where its counter begins.</param>
+public sealed class SimKeyExchange(int replicas, ulong clusterSecret, ulong counter = 0) : IKeyExchange
 {
     /// <summary>Members that have another key than at first, and which one.</summary>
     private readonly Dictionary<int, int> _replaced = [];
-    private ulong _counter;
+    private ulong _counter = counter;
 
     public void Replace(int principal, ReadOnlyMemory<byte> publicKey) =>
         _replaced[principal] = BitConverter.ToInt32(publicKey.Span[1..]);
