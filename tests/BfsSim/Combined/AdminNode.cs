@@ -8,8 +8,8 @@ using BfsSim.Nodes;
 namespace BfsSim.Combined;
 
 /// <summary>
-/// The administrator: makes one member change at a time and, like the commands, takes it as confirmed when f+1 replicas
-/// answer a MEMBER-QUERY with it.
+/// The administrator: makes one member change at a time and, like the commands, takes it as confirmed when 2f+1
+/// replicas answer a MEMBER-QUERY with it.
 /// </summary>
 internal sealed class AdminNode(int address, World world, SimRandom random)
     : SimNode(address, world.Events, random, clockSkewMillis: 0)
@@ -74,7 +74,7 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
             return;
         }
         _vouchers |= 1UL << (int)source.Value;
-        if (BitOperations.PopCount(_vouchers) >= world.Config.WeakQuorum)
+        if (BitOperations.PopCount(_vouchers) >= world.Config.Quorum)
         {
             world.Note($"member change {change.Number} is confirmed");
             world.Tally.Add("member changes");
