@@ -269,7 +269,7 @@ internal sealed class CombinedSimulation : ISimulation
     }
 
     /// <summary>
-    /// Beyond the budget nothing need complete, but blank replicas must not serve an empty state while one has the data.
+    /// Beyond the budget: nothing need complete, but blank replicas must not serve an empty state.
     /// </summary>
     private void LoseMostDisks()
     {

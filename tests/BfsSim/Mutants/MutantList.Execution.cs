@@ -14,7 +14,7 @@ public static partial class MutantList
             "if (_execution.Replies.Compare(client, request.Slot, request.Session, request.Timestamp) <= 0)",
             "if (request.Timestamp == 0)"),
         new("rollback", "a tentative execution is undone when the new view chose otherwise", "§5.1.2, pitfall 26",
-            EnterViewFile, "_execution.RollBack(_execution.LastCommittedCheckpoint(_stable));", "")
+            EnterViewFile, "_execution.RollBack(_execution.LastCheckpointThrough(LastCommitted, _stable));", "")
         {
             Profile = SimProfiles.UndoneName,
         },
@@ -33,8 +33,7 @@ public static partial class MutantList
         },
         new("tentative-view", "tentative replies make a certificate only if they are of one view", "§5.1.2",
             "BfsCore/Client/ClientSlot.cs",
-            "_views[other] == _views[replica] && _states[other] == _states[replica]",
-                "_states[other] == _states[replica]")
+            "_views[BitOperations.TrailingZeroCount(rest)] == _views[replica] ?", "true ?")
         {
             Profile = SimProfiles.LeaverName,
         },
@@ -56,8 +55,7 @@ public static partial class MutantList
         },
         new("read-state", "tentative replies to a read make a certificate only if they are of one state", "§5.1.3",
             "BfsCore/Client/ClientSlot.cs",
-            "_views[other] == _views[replica] && _states[other] == _states[replica]",
-                "_views[other] == _views[replica]")
+            "ulong rest = InStateOf(replica);", "ulong rest = ReadOnly ? _received : InStateOf(replica);")
         {
             Profile = SimProfiles.ReaderName,
         },
@@ -72,8 +70,8 @@ public static partial class MutantList
             RequestsFile,
             "|| !_execution.IsReadOnly(request))", "|| request.Operation.Length == 0)"),
         new("read-quorum", "a read-only result has 2f+1 equal replies (f+1)", "§5.1.3, pitfall 14", ClientRepliesFile,
-            ": slot.CountAgreeing(digest) >= _config.Quorum",
-            ": slot.CountAgreeing(digest) >= (slot.ReadOnly ? _config.WeakQuorum : _config.Quorum)")
+            "PopCount(agreeing) >= _config.Quorum",
+            "PopCount(agreeing) >= (slot.ReadOnly ? _config.WeakQuorum : _config.Quorum)")
         {
             Profile = SimProfiles.ReaderName,
         },
@@ -81,17 +79,17 @@ public static partial class MutantList
             + "is read", "§5.1.1, §5.3.1", "BfsCore/State/PagedState.Checkpoints.cs",
             "return _stamps[page] != _epoch;", "return _epoch >= 0;") { Profile = SimProfiles.FilesName },
         new("reply-quorum", "a tentative result has 2f+1 equal replies (f+1)", "§5.1.2", ClientRepliesFile,
-            ": slot.CountAgreeing(digest) >= _config.Quorum",
-            ": slot.CountAgreeing(digest) >= (slot.ReadOnly ? _config.Quorum : "
+            "PopCount(agreeing) >= _config.Quorum",
+            "PopCount(agreeing) >= (slot.ReadOnly ? _config.Quorum : "
             + "_config.WeakQuorum)") { Profile = SimProfiles.ConspiratorName },
         new("reply-one", "a final result has f+1 equal replies while reads are ordered (one)", "§2.3.2",
             ClientRepliesFile,
-            "slot.CountFinal(digest) >= _config.WeakQuorum)", "slot.CountFinal(digest) >= 1)"),
+            "PopCount(final) >= _config.WeakQuorum", "PopCount(final) >= 1"),
         new("reply-mixed", "while the read-only path is on, every result has 2f+1 replies", "§5.1.3, pitfall 14",
             ClientRepliesFile,
-            "|| (!_config.ReadOnlyOptimization && slot.CountFinal", "|| (slot.CountFinal"),
+            "_config.ReadOnlyOptimization ? 0 : slot.WhoSaidFinally", "slot.WhoSaidFinally"),
         new("own-disk", "a durable result is on the disks of all, or a quorum knows that it is safe", "§4.2",
-            "BfsCore/Client/ClientSlot.cs", "WhoAgrees(digest) & ~_onOwnDisk)", "WhoAgrees(digest))")
+            "BfsCore/Client/ClientSlot.cs", "PopCount(alike & ~_onOwnDisk)", "PopCount(alike)")
         {
             Profile = SimProfiles.BlackoutName,
             Survives = "takes a power failure of all before the last disk has it, and a liar that denies it in the "

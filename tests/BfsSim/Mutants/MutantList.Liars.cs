@@ -14,7 +14,7 @@ public static partial class MutantList
         },
         new("late-changes", "a late change does not undo what others have done since", "file-protocol.md, Changes",
             "BfsReplica/Snfsd/FileService.cs",
-            "caller.IsLate && (inode.IsChangedByOthers(caller) || (inode.Nlink == 0 && inode.CtimeNanos == 0));",
+            "caller.IsLate && (inode.IsChangedByOthers(caller) || inode.IsReserved);",
             "caller.IsLate && inode.Mode == 0;")
         {
             Profile = SimProfiles.LateMountName,
@@ -87,13 +87,13 @@ public static partial class MutantList
         },
         new("replaced-key", "the key of a replica that was replaced is worth nothing any more", "protocol.md, Members",
             MembersFile,
-            "        _keys.Replace(change.Principal, change.PublicKey);\n        _outbox.Move", "        _outbox.Move")
+            "_keys.Replace(replica.Value, successor.PublicKey);", "")
         {
             Profile = SimProfiles.ReplacedName,
             Stops = true,
         },
         new("replaced-votes", "what a replaced replica voted for counts only in complete certificates",
-            "protocol.md, Members", MembersFile, "_refreshWanted = !IsRestoring;", "_refreshWanted |= false;")
+            "protocol.md, Members", MembersFile, "_refreshWanted = true;", "_refreshWanted |= false;")
         {
             Profile = SimProfiles.ReplacedName,
             Survives = "takes a liar beside the one that is replaced, and there must be none",

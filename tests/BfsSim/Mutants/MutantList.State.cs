@@ -85,8 +85,7 @@ public static partial class MutantList
             Seeds = 4000,
         },
         new("assured-since", "what is on enough disks binds a new view since a view that its holders remember",
-            "pitfall 34", RejoiningFile,
-            "if (binds && _assuredInView < _viewAtStart)", "if (binds && _viewAtStart < default(View))")
+            "pitfall 34", SetsFile, "batch with { View = view }", "batch with { View = view.Next }")
         {
             Seeds = 4000,
             Stops = true,

@@ -19,6 +19,7 @@ public static partial class MutantList
         .. _leases.Select(m => m with { Profile = SimProfiles.LeasesName }),
         .. _powerFailures.Select(m => m with { Profile = SimProfiles.PowerName }),
         .. _blackouts.Select(m => m with { Profile = SimProfiles.BlackoutName }),
+        .. _combined.Select(m => m with { Profile = SimProfiles.CombinedName }),
         .. _restarts.Select(m => m with { Profile = SimProfiles.RestartsName }),
         .. _liveness.Select(m => m with { Profile = null, Stops = true, Seeds = 300 }),
     ];

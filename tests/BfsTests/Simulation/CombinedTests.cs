@@ -56,7 +56,8 @@ public sealed class CombinedTests(ITestOutputHelper output)
         }
         catch (Exception e)
         {
-            throw new SimulationException($"{e.Message}; again: {RunTotals.CommandFor(seed, SimProfiles.CombinedName)}", e);
+            throw new SimulationException(
+                $"{e.Message}; again: {RunTotals.CommandFor(seed, SimProfiles.CombinedName)}", e);
         }
     }
 }

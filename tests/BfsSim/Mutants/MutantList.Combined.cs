@@ -1,0 +1,97 @@
+namespace BfsSim.Mutants;
+
+/// <summary>What keeps acknowledged data where faults and operations coincide.</summary>
+public static partial class MutantList
+{
+    private const string StateExecutionFile = "BfsCore/Replication/Execution.cs";
+    private const string BatchTimeFile = "BfsCore/Replication/BatchTime.cs";
+
+    private static readonly Mutant[] _combined =
+    [
+        new("replay-members", "execution follows the members that the state names, on every path",
+            "protocol.md, Members", StateExecutionFile, "_members.Follow(Replies.Members.Digest);", ""),
+        new("members-missing", "execution waits for a member change that the state names", "protocol.md, Members",
+            StateExecutionFile, "IsWhole && _members.Missing.IsZero", "IsWhole"),
+        new("members-durable", "a member change is confirmed only when it is durable", "protocol.md, Members",
+            MembersFile, "seq <= LastCommitted && seq <= _disk.Assured", "seq <= LastCommitted"),
+        new("retired-request", "a retired key's request is not executed for the successor", "protocol.md, Members",
+            StateExecutionFile, "_version < 8 || request.Session == Members.Incarnation(_members.InForce, replica)",
+            "true")
+        {
+            Stops = true,
+        },
+        new("member-queued", "a state transfer drops the replicas' queued requests", "protocol.md, Members",
+            "BfsCore/Replication/Replica.StateTransfer.cs", "ForgetRequestOf(new ReplicaId(i));", "")
+        {
+            Stops = true,
+        },
+        new("replica-chain", "a replica that missed replacements follows the signed chain", "protocol.md, Members",
+            MembersFile, "ApplyChain(_follower.Hear(member, _now.MonotonicMicros));", "")
+        {
+            Stops = true,
+        },
+        new("client-chain", "so does a client", "protocol.md, Members", "BfsCore/Client/BftClient.Keys.cs",
+            "_members.Advance()", "Array.Empty<MemberChange>()")
+        {
+            Stops = true,
+        },
+        new("loss-report", "a client is told of operations that a power failure undid",
+            "protocol.md, After a power failure", ClientRepliesFile, "OperationsLost?.Invoke();", ""),
+        new("loss-held", "a durable result waits until a loss is ruled out", "protocol.md, After a power failure",
+            ClientRepliesFile, "slot.Kind == RequestKind.Durable && !_losses.IsSettled", "false"),
+        new("handle-reuse", "file handles are not reused after a power failure", "protocol.md, After a power failure",
+            "BfsReplica/Snfsd/FileService.cs", "_volume.ChangeSuper().Generations.Next(caller.ClockNanos)",
+            "_volume.ChangeSuper().NextGeneration++"),
+        new("blank-restart", "blank replicas take no part in a cold restart", "protocol.md, After a power failure",
+            "BfsCore/Replication/Replica.Restoring.cs", "IsBlank |= blank || records == 0;", "IsBlank = false;"),
+        new("recovery-restart", "a recovering replica leaves its view in a cold restart",
+            "protocol.md, After a power failure", RejoiningFile,
+            "others.AllAreBlank && DescribeProgress().Prepared.Value == 0 && _view.Value == 0",
+            "Estimating || (others.AllAreBlank && DescribeProgress().Prepared.Value == 0 && _view.Value == 0)")
+        {
+            Stops = true,
+        },
+        new("silent-restart", "a replica that was silent already joins a cold restart",
+            "protocol.md, After a power failure", RejoiningFile, "IsSilent && IsColdRestart(_estimate)",
+            "IsSilent && !_knowsBound && IsColdRestart(_estimate)")
+        {
+            Stops = true,
+        },
+        new("survivor-undo", "a replica that kept its power undoes what a cold restart dropped",
+            "protocol.md, After a power failure", EnterViewFile, "GiveUpUndone(newView);", ""),
+        new("learned-named", "a VIEW-CHANGE names all executed batches", "protocol.md, After a power failure",
+            ViewChangeFile, "NameExecutedBatches();", "")
+        {
+            Stops = true,
+        },
+        new("mark-view", "a durability mark makes batches safe in its own view only",
+            "protocol.md, What is on the disks", "BfsCore/Replication/Replica.Disk.cs",
+            "_viewActive && _assuredInView == _view ? _assuredInLog : default", "_assuredInLog"),
+        new("mark-lowered", "a durability mark does not outlive its batches", "protocol.md, What is on the disks",
+            "BfsCore/Replication/Replica.Disk.cs", "_assuredInLog > seq", "false")
+        {
+            Stops = true,
+        },
+        new("kept-rotated", "kept batches outlive a rotation of the log", "protocol.md, What a replica remembers",
+            "BfsCore/Replication/Replica.Log.cs", "LogKept();",
+            "LogKept(); if (_viewActive && _newView is not null) { LogEntered(); }")
+        {
+            Stops = true,
+        },
+        new("silent-replay", "batches that committed in silence are replayed",
+            "protocol.md, What a replica remembers", RejoiningFile,
+            "LogMark(VoteRecordKind.SilentThrough, bound, default);",
+            "LogMark(VoteRecordKind.Silent, bound, default);"),
+        new("clock-back", "agreed dates follow clocks that are set back", "protocol.md, Time", BatchTimeFile,
+            "proposed < Clock - (SkewsOfCorrection * (config.MaxClockSkewMillis * 1_000_000L))", "false"),
+        new("clock-forward", "a clock that is set forward does not expire timeouts", "protocol.md, Time",
+            BatchTimeFile, "Math.Clamp(clock - Clock, 1, MaxStepNanos)", "Math.Max(clock - Clock, 1)"),
+        new("clock-recovery", "recoveries go on after clocks are set back", "protocol.md, Time",
+            "BfsCore/Replication/Replica.Recoveries.cs",
+            "timeNanos - last.TimeNanos is > -RecoveryIntervalNanos and < RecoveryIntervalNanos",
+            "timeNanos - last.TimeNanos < RecoveryIntervalNanos")
+        {
+            Stops = true,
+        },
+    ];
+}
