@@ -42,10 +42,11 @@
 #define REPLIES_OF_ANY_VIEW 6  /* The client adds up "safe" replies of different views. */
 #define LEARNED_NOT_NAMED 7    /* Only the VIEW-CHANGE of a cold restart names committed batches. */
 #define LEARNED_AMONG_OTHERS 8 /* Only that of a cold restart removes other batches from Q. */
-#define NO_MARK 9              /* No mark: 2f+1 replies "on my disk" suffice. */
-#define NO_MARK_VIEW 10        /* The mark has no view. */
-#define WHOLE_Q 11             /* Nothing is ever removed from Q. */
-#define NO_FAST_PATH 12        /* As WHOLE_Q, and the replies "on my disk" of all replicas do not suffice. */
+#define OLDER_P_STAYS 9        /* A mark does not raise the view of the batch's entry in P. */
+#define NO_MARK 10             /* No mark: 2f+1 replies "on my disk" suffice. */
+#define NO_MARK_VIEW 11        /* The mark has no view. */
+#define WHOLE_Q 12             /* Nothing is ever removed from Q. */
+#define NO_FAST_PATH 13        /* As WHOLE_Q, and the replies "on my disk" of all replicas do not suffice. */
 #define Is(variant) (VARIANT == variant)
 #define PRUNES_Q (!Is(WHOLE_Q) && !Is(NO_FAST_PATH))
 
@@ -184,7 +185,7 @@ inline nameBatch() {
   R[r].qA = (R[r].batch == A -> R[r].entered : R[r].qA);
   R[r].qB = (R[r].batch == B -> R[r].entered : R[r].qB);
   if
-  :: R[r].mark && (R[r].silent || R[r].pView < R[r].mark) ->
+  :: R[r].mark && (!R[r].p || (R[r].pView < R[r].mark && !Is(OLDER_P_STAYS))) ->
      R[r].p = R[r].batch;
      R[r].pView = (Is(NO_MARK_VIEW) -> R[r].entered : R[r].mark)
   :: else
@@ -204,7 +205,7 @@ inline leaveView() {
 inline restartCold() {
   printf("replica %d restarts cold, for view %d\n", r, R[r].view + 1);
   if
-  :: R[r].p && !R[r].mark ->
+  :: R[r].p ->
      R[r].qA = (PRUNES_Q && R[r].p == B && R[r].qA <= R[r].pView -> 0 : R[r].qA);
      R[r].qB = (PRUNES_Q && R[r].p == A && R[r].qB <= R[r].pView -> 0 : R[r].qB);
      R[r].p = NONE; R[r].pView = 0

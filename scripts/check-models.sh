@@ -40,6 +40,7 @@ small durability durable      VIEWS=3 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=MARK
 small durability durable      VIEWS=3 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=REPLIES_OF_ANY_VIEW
 small durability durable      VIEWS=2 FAILURES=SUBSETS VARIANT=LEARNED_NOT_NAMED
 small durability durable      VIEWS=2 FAILURES=SUBSETS VARIANT=LEARNED_AMONG_OTHERS
+full  durability durable      VIEWS=3 FAILURES=SUBSETS VARIANT=OLDER_P_STAYS
 small durability durable      VIEWS=2 VARIANT=NO_MARK
 full  durability can_continue VIEWS=3 VARIANT=NO_MARK_VIEW
 small durability durable      VIEWS=2 VARIANT=WHOLE_Q
