@@ -25,7 +25,9 @@ internal sealed class PosixException(string call, int errno) : IOException($"{Na
     };
 }
 
-/// <summary>System calls, one each and with their errors: FileStream adds locks and drops the result of close.</summary>
+/// <summary>
+/// System calls, one each and with their errors: FileStream adds locks and drops the result of close.
+/// </summary>
 internal static unsafe partial class Posix
 {
     public const int ReadOnly = 0;
@@ -58,7 +60,8 @@ internal static unsafe partial class Posix
 
     public static void RemoveIfPresent(string path) => Unless(PosixException.NoEntry, unlink(path), "unlink");
 
-    public static void EnsureDirectory(string path) => Unless(PosixException.Exists, mkdir(path, DirectoryMode), "mkdir");
+    public static void EnsureDirectory(string path) =>
+        Unless(PosixException.Exists, mkdir(path, DirectoryMode), "mkdir");
 
     /// <summary>A process that has exited meanwhile is no error.</summary>
     public static void Signal(int pid, int signal) => _ = kill(pid, signal);

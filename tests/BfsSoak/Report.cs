@@ -68,7 +68,8 @@ internal sealed class Report(Run run, Cluster cluster, Nemesis nemesis, Fault[] 
     private void ShowEvidence((string Name, string Text)[] logs)
     {
         Entry[] history = [.. File.ReadLines(run.History.Path).Select(Entry.Parse)];
-        Show("the last events", history.Where(e => e.Step is Step.Note or Step.Error).Select(e => $"{e}"), HistoryLines);
+        Show("the last events", history.Where(e => e.Step is Step.Note or Step.Error).Select(e => $"{e}"),
+            HistoryLines);
         if (run.Observer.Violation is (_, Entry violation))
         {
             Show($"the history of {violation.Subject}", history.TakeWhile(e => e != violation).Append(violation)

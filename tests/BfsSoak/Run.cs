@@ -6,7 +6,9 @@ namespace BfsSoak;
 /// <summary>The soak has found something, or cannot go on.</summary>
 internal sealed class SoakFailure(string message) : Exception(message);
 
-/// <summary>What all parts of a run share: its directory, its history, and waiting that ends at the first failure.</summary>
+/// <summary>
+/// What all parts of a run share: its directory, its history, and waiting that ends at the first failure.
+/// </summary>
 internal sealed class Run : IDisposable
 {
     /// <summary>For anything that is sure to come. It asserts no speed, and suffices on a very busy machine.</summary>

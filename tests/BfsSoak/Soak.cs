@@ -5,7 +5,9 @@ using BfsSoak.Workload;
 
 namespace BfsSoak;
 
-/// <summary>One run: sets a cluster up, plays episodes while the workload runs, and verifies the drive at the end.</summary>
+/// <summary>
+/// One run: sets a cluster up, plays episodes while the workload runs, and verifies the drive at the end.
+/// </summary>
 internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
 {
     private const int ReadIntervalMillis = 250;
@@ -24,7 +26,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         if (new[] { "git", "gcc", "make", "sqlite3", "rsync" }.Where(p => !Command.Exists(p)).ToArray()
             is [_, ..] missing)
         {
-            throw new SoakFailure($"the workload needs {string.Join(", ", missing)}: install the packages of these names");
+            throw new SoakFailure($"the workload needs more programs: install {string.Join(", ", missing)}");
         }
         Fault[] faults = PossibleFaults(run);
         run.Say($"seed {options.Seed}; starting {Cluster.N} replicas and 3 mounts");
@@ -106,8 +108,8 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         _clients.DropRevoked();
         Mount[] mounts = _clients.Working;
         _clients.Tell(Worker.Finish);
-        run.Await("the writers to finish", () =>
-            mounts.FirstOrDefault(m => !m.HasFinished || m.IsReading) is { } busy ? $"mount {busy.Name} is busy" : null);
+        run.Await("the writers to finish", () => mounts.FirstOrDefault(m => !m.HasFinished || m.IsReading)
+            is { } busy ? $"mount {busy.Name} is busy" : null);
         run.History.Add("soak", Step.Quiet);
         run.Say($"reading {run.Observer.Files.Length} files on every mount");
         ReadEverything(mounts);

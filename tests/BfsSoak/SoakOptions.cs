@@ -77,9 +77,11 @@ internal sealed record SoakOptions
         for (int i = 0; i < arguments.Length; i++)
         {
             string name = arguments[i];
-            string Value() => ++i < arguments.Length ? arguments[i] : throw new FormatException($"{name} needs a value");
-            int Number(int least) => int.TryParse(Value(), CultureInfo.InvariantCulture, out int number) && number >= least
-                ? number : throw new FormatException($"{name} needs a number of at least {least}");
+            string Value() =>
+                ++i < arguments.Length ? arguments[i] : throw new FormatException($"{name} needs a value");
+            int Number(int least) =>
+                int.TryParse(Value(), CultureInfo.InvariantCulture, out int number) && number >= least
+                    ? number : throw new FormatException($"{name} needs a number of at least {least}");
             options = name switch
             {
                 "--minutes" => options with { Minutes = Number(1) },
@@ -105,7 +107,8 @@ internal sealed record SoakOptions
     /// <summary>The command that plays the same episodes.</summary>
     /// <param name="faults">Those that were possible.</param>
     public string Repeat(Fault[] faults, int episodes) => $"scripts/soak.sh --seed {Seed} --episodes {episodes}"
-        + (faults.Length == Enum.GetValues<Fault>().Length ? "" : $" --faults {string.Join(',', faults.Select(f => f.Name()))}")
+        + (faults.Length == Enum.GetValues<Fault>().Length ? ""
+            : $" --faults {string.Join(',', faults.Select(f => f.Name()))}")
         + (Size == "1G" ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
 
     private static string FullPath(string option, string path) =>

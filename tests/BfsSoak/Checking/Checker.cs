@@ -132,9 +132,15 @@ internal sealed class Checker
                 ?? CheckAgreement(entry);
     }
 
-    private string? CheckAgreement(Entry entry) => !_quiet || _finalReads.TryAdd(entry.Subject, (entry.Mount, entry.Detail))
-        || _finalReads[entry.Subject].Detail == entry.Detail
-            ? null : $"nobody writes, but mount {_finalReads[entry.Subject].Mount} read something else";
+    private string? CheckAgreement(Entry entry)
+    {
+        if (!_quiet || _finalReads.TryAdd(entry.Subject, (entry.Mount, entry.Detail)))
+        {
+            return null;
+        }
+        (string mount, string detail) = _finalReads[entry.Subject];
+        return detail == entry.Detail ? null : $"nobody writes, but mount {mount} read something else";
+    }
 
     private string? CheckDate(Entry entry) =>
         Math.Abs(entry.Number(0)) > DateToleranceSeconds && !Held(Step.Skew, _files[entry.Subject].CreatedAt)

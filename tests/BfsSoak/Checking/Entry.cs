@@ -23,13 +23,17 @@ internal enum Step
     /// <summary>A reader is about to open the file, or a program to start in the directory.</summary>
     Open,
 
-    /// <summary>Detail: "missing", or the owner and then the blocks as <see cref="Blocks.Describe"/> has them.</summary>
+    /// <summary>
+    /// Detail: "missing", or the owner and then the blocks as <see cref="Blocks.Describe"/> has them.
+    /// </summary>
     Read,
 
     /// <summary>Subject: a mount. Detail: the user who must own its files.</summary>
     Mounted,
 
-    /// <summary>The mount's relay is about to be killed, or its client revoked: its calls may fail from now on.</summary>
+    /// <summary>
+    /// The mount's relay is about to be killed, or its client revoked: its calls may fail from now on.
+    /// </summary>
     Doomed,
 
     /// <summary>The revocation of the mount's client was confirmed.</summary>

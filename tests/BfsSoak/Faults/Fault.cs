@@ -1,6 +1,8 @@
 namespace BfsSoak.Faults;
 
-/// <summary>The faults and operations of a soak; docs/soak.md describes them under these names, in lower case.</summary>
+/// <summary>
+/// The faults and operations of a soak; docs/soak.md describes them under these names, in lower case.
+/// </summary>
 internal enum Fault
 {
     Primary,
@@ -25,7 +27,7 @@ internal enum Fault
     Clock,
 }
 
-internal static class Faults
+internal static class FaultRules
 {
     public static string Name(this Fault fault) => fault.ToString().ToLowerInvariant();
 

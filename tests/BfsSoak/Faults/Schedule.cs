@@ -19,7 +19,9 @@ internal sealed record Episode(Injection[] Injections, int HoldMillis)
         string.Join(' ', [i.Fault.Name(), .. i.Targets.Select(id => $"{id}")]))) + $"; held {HoldMillis / 1000.0:F1} s";
 }
 
-/// <summary>The episodes of a seed. They depend on nothing else, and prefer pairs of faults that were rare so far.</summary>
+/// <summary>
+/// The episodes of a seed. They depend on nothing else, and prefer pairs of faults that were rare so far.
+/// </summary>
 internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
 {
     private const int MaxFaults = 4;
@@ -78,7 +80,8 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
             : fault == Fault.Restore ? before.All(b => b.Targets.Length == 0)
             : (!fault.NeedsQuorum() || before.SelectMany(b => b.Targets).Distinct().Count() <= Cluster.F)
                 // A replica's first start needs its name, and the right time for its signing counter.
-                && (!fault.ErasesVotes() || !before.Any(b => b.Fault is Fault.Clock or Fault.Names));
+                && !(fault == Fault.Wipe && before.Any(b => b.Fault == Fault.Names))
+                && !(fault.ErasesVotes() && before.Any(b => b.Fault == Fault.Clock));
     });
 
     private int[] TargetsOf(Fault fault, int? victim)
@@ -91,7 +94,8 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
             Fault.Clock => Cluster.N,
             _ => Math.Min(_random.Next(1, Cluster.N + 3), Cluster.N),
         };
-        return count == 1 && victim is { } only ? [only] : [.. Shuffled(Enumerable.Range(0, Cluster.N))[..count].Order()];
+        return count == 1 && victim is { } only ? [only]
+            : [.. Shuffled(Enumerable.Range(0, Cluster.N))[..count].Order()];
     }
 
     private T[] Shuffled<T>(IEnumerable<T> items)

@@ -51,7 +51,9 @@ internal sealed partial class Cluster : IDisposable
 
     public Status? Status => _watcher?.Latest;
 
-    /// <summary>How many recoveries the monitors have begun on schedule, as of the last <see cref="Inspect"/>.</summary>
+    /// <summary>
+    /// How many recoveries the monitors have begun on schedule, as of the last <see cref="Inspect"/>.
+    /// </summary>
     public int ScheduledRecoveries => _everyReplica.Sum(r => ScheduledRecovery().Count(r.Log));
 
     public void Start(bool scheduledRecoveries)
@@ -103,7 +105,8 @@ internal sealed partial class Cluster : IDisposable
     }
 
     /// <summary>Starts the replicas that faults took down, unless another fault is in the way.</summary>
-    public void StartReplicas() => Run.InParallel(Replicas.Where(r => r is { IsDown: true, Obstacles: 0 }), r => r.Start());
+    public void StartReplicas() =>
+        Run.InParallel(Replicas.Where(r => r is { IsDown: true, Obstacles: 0 }), r => r.Start());
 
     /// <summary>A condition for <see cref="Run.Await"/>: all replicas take part and have caught up.</summary>
     public Func<string?> CaughtUp()

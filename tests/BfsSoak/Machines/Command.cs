@@ -53,7 +53,9 @@ internal static class Command
         ? Run("umount", "--lazy", "--no-canonicalize", "--internal-only", mountPoint)
         : Run("fusermount3", "-u", "-z", mountPoint);
 
-    /// <summary>The processes that were started with "NAME=VALUE" in their environment, and their descendants.</summary>
+    /// <summary>
+    /// The processes that were started with "NAME=VALUE" in their environment, and their descendants.
+    /// </summary>
     public static int[] ProcessesWith(string variable) => [.. Directory.GetDirectories("/proc")
         .Select(path => int.TryParse(Path.GetFileName(path), out int pid) ? pid : 0)
         .Where(pid => pid != 0 && EnvironmentOf(pid).Contains(variable + '\0'))];

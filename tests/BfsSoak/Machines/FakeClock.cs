@@ -41,7 +41,8 @@ internal static class FakeClock
         return run.PathOf("clock.so");
     }
 
-    public static string[] Variables(string library, string file) => [$"LD_PRELOAD={library}", $"BFS_SOAK_CLOCK={file}"];
+    public static string[] Variables(string library, string file) =>
+        [$"LD_PRELOAD={library}", $"BFS_SOAK_CLOCK={file}"];
 
     public static void Set(string file, TimeSpan offset)
     {

@@ -69,7 +69,8 @@ internal sealed class Machine
     public string Insist(string command, params string[] arguments)
     {
         Outcome? outcome = null;
-        _run.Retry($"bfs {command} on {Name}", () => (outcome = Bfs(command, arguments)).Failed ? outcome.Output : null);
+        _run.Retry($"bfs {command} on {Name}",
+            () => (outcome = Bfs(command, arguments)).Failed ? outcome.Output : null);
         return outcome!.Output;
     }
 

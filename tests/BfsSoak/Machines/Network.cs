@@ -2,7 +2,9 @@ using System.Text;
 
 namespace BfsSoak.Machines;
 
-/// <summary>A bridge with a network namespace for each machine, and their names. It exists in the sandbox only.</summary>
+/// <summary>
+/// A bridge with a network namespace for each machine, and their names. It exists in the sandbox only.
+/// </summary>
 internal sealed class Network
 {
     /// <summary>Reserved for tests (RFC 2544).</summary>
@@ -48,7 +50,9 @@ internal sealed class Network
             """, NamespaceOf(machine), $"to-{machine.Name}", AddressOf(machine));
     }
 
-    /// <summary>Packets in this direction vanish without an error, as they go to a hardware address that nobody has.</summary>
+    /// <summary>
+    /// Packets in this direction vanish without an error, as they go to a hardware address that nobody has.
+    /// </summary>
     public void Cut(Machine from, Machine to) => Command.Must("nsenter", $"--net={NamespaceOf(from)}", "ip",
         "neighbour", "replace", AddressOf(to), "lladdr", "02:00:00:00:00:01", "nud", "permanent", "dev", "eth0");
 
