@@ -45,6 +45,9 @@ internal sealed class Checker
             Step.Read => CheckRead(entry),
             Step.Dated => CheckDate(entry),
             Step.Checkpoint => CheckDigest(entry),
+            // A replica also repairs its state if it had run ahead of a rollback, or had no room to save it.
+            Step.Diverged when !Held(Step.Rollback, _line) && !Held(Step.Full, _line) =>
+                $"it has diverged: {entry.Detail}",
             _ => null,
         };
         Record(entry);

@@ -57,6 +57,9 @@ internal enum Step
     /// <summary>Subject: a replica. Detail: its stable checkpoint's number and digest.</summary>
     Checkpoint,
 
+    /// <summary>Subject: a replica that found its state to differ from the others'. Detail: what says so.</summary>
+    Diverged,
+
     /// <summary>For whoever reads the history.</summary>
     Note,
 }

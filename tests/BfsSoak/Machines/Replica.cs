@@ -1,4 +1,5 @@
 using System.Text;
+using BfsSoak.Checking;
 
 namespace BfsSoak.Machines;
 
@@ -74,8 +75,14 @@ internal sealed class Replica(Run run, int id, Machine machine)
         using FileStream file = new(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
         file.Position = Math.Min(_logRead, file.Length);
         using var reader = new StreamReader(file);
-        _log.Append(reader.ReadToEnd().Replace("\0", ""));
+        string added = reader.ReadToEnd().Replace("\0", "");
+        _log.Append(added);
         _logRead = file.Position;
+        // A repair is often over before "bfs status" sees it.
+        if (added.Split('\n').FirstOrDefault(line => line.Contains("the state is repaired")) is { } repair)
+        {
+            run.History.Add("log", Step.Diverged, Directory, repair);
+        }
     }
 
     /// <summary>Directories in which a recovery has put its state aside.</summary>

@@ -15,7 +15,7 @@ internal sealed record Status(double Seconds, int Primary, long View, ReplicaSta
         $"view {View}; " + string.Join("; ", Replicas.Select(r => $"replica {r.Id}: {r.Is}, executed {r.Executed}"));
 }
 
-/// <summary>Follows "bfs status --watch", records checkpoints, and fails the run if a replica diverges.</summary>
+/// <summary>Follows "bfs status --watch", and records checkpoints, changes and divergence.</summary>
 internal sealed class StatusWatcher : IDisposable
 {
     private readonly Run _run;
@@ -61,7 +61,7 @@ internal sealed class StatusWatcher : IDisposable
             }
             if (replica.Is.StartsWith("diverged", StringComparison.Ordinal))
             {
-                _run.Fail($"replica {replica.Id} has diverged");
+                _run.History.Add("status", Step.Diverged, $"replica-{replica.Id}", "bfs status says so");
             }
         }
         _latest = status;

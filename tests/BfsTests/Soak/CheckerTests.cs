@@ -44,6 +44,7 @@ public sealed class CheckerTests
     [InlineData(Synced + "soak Doomed b; a/w Error a/append-1 EACCES write", "no fault allows")]
     [InlineData(Synced + Open + "b/read Error a/append-1 ESTALE read", "no fault allows")]
     [InlineData("soak Full; soak Calm; a/p Open round-1; a/p Error round-1 FAILED git", "no fault allows")]
+    [InlineData("soak Rollback; s Diverged replica-1; soak Calm; s Diverged replica-1", "has diverged")]
     [InlineData("s Checkpoint replica-0 128 aa; s Checkpoint replica-1 128 bb", "differs from that of replica-0")]
     [InlineData(Overwritten + "soak Quiet; " + ReadOverwritten + "0 1 2; "
         + "c/read Open a/overwrite-1; c/read Read a/overwrite-1 0 1 1", "mount b read something else")]
