@@ -32,8 +32,9 @@ internal static class Sandbox
                 ? ["setpriv", "--pdeathsig", "KILL", .. s_unshare, "bash", "-c",
                     "umask 022; mount --make-rshared / && \"$@\"; exit $?", "soak", .. Self, "--isolated"]
                 : Self;
-            using var child = Process.Start("env",
-                [Marker(scratch), .. words, .. arguments, "--seed", $"{options.Seed}", "--scratch", scratch]);
+            // With diagnostics, each .NET process that is killed leaves three files in the temporary directory.
+            using var child = Process.Start("env", [Marker(scratch), "DOTNET_EnableDiagnostics=0", .. words,
+                .. arguments, "--seed", $"{options.Seed}", "--scratch", scratch]);
             child.WaitForExit();
             return child.ExitCode;
         }

@@ -32,6 +32,7 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
         HashSet<int> impaired = [];
         List<(Injection Injection, ActiveFault Fault)> active = Inject(episode, impaired);
         run.Sleep(episode.HoldMillis);
+        cluster.Inspect();
         if (impaired.Count is > 0 and <= Cluster.F)
         {
             clients.Remount();
