@@ -51,6 +51,7 @@ public sealed partial class Replica
             _disk.Confirm(LastCommitted);
         }
         _kept.HoldTo(newView);
+        _sets.HoldTo(newView);
         StartFrom(newView, s);
         _wanted.Clear();
         _newViewLast = newView.Checkpoint + newView.BatchCount;

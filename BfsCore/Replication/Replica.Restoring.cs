@@ -347,6 +347,7 @@ public sealed partial class Replica
             _abandoned.Clear();
         }
         restored.Kept.HoldTo(newView);
+        _sets.HoldTo(newView);
         _newView = message.ToArray();
         _newViewLast = newView.Checkpoint + newView.BatchCount;
         _execution.ExpectNothingAbove(_newViewLast);

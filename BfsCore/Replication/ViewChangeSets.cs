@@ -95,6 +95,22 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
+    /// <summary>
+    /// Removes from P what a new view has gone on without: it did not commit, or was undone. After a cold restart
+    /// nobody else may have it in Q, and with one replica missing it would keep every later view from being decided.
+    /// </summary>
+    internal void HoldTo(in NewView newView)
+    {
+        foreach (ViewChangeEntry p in _prepared.Values.ToList())
+        {
+            long index = p.Seq - newView.Checkpoint - 1;
+            if (index >= newView.BatchCount || (index >= 0 && newView.BatchAt((int)index) != p.Digest))
+            {
+                _prepared.Remove(p.Seq.Value);
+            }
+        }
+    }
+
     /// <summary>What this replica's own VIEW-CHANGE said, when it is read back after a restart.</summary>
     public void Replace(ViewChangeFacts facts)
     {

@@ -216,7 +216,13 @@ public sealed class ColdRestartTests
         a.Cluster.Filter = (_, _, _) => true;
         a.Pass(3_000_000);
         Assert.Equal(2, a.CounterAt(3));
+        if (restarted)
+        {
+            a.Restart(3);
+        }
+        // What had prepared there holds up no later view.
         a.Cluster.Ended.Add(2);
+        Array.ForEach([0, 1, 3], i => a.Replicas[i].LeaveView());
         Assert.Equal(3, a.Add(client: 1, kind: RequestKind.Durable));
     }
 
