@@ -79,12 +79,13 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
-    /// <summary>The same; P keeps an entry for this batch alone, or gets one.</summary>
+    /// <summary>The same; P names no other batch there, and this one with no earlier view than the mark.</summary>
     /// <param name="assuredIn">The view in which a quorum was known to have it on its disks; null if in none.</param>
     internal void AddCommitted(in ViewChangeEntry batch, View? assuredIn)
     {
         AddCommitted(batch, binds: false);
-        if (_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known) && known.Digest == batch.Digest)
+        if (_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known) && known.Digest == batch.Digest
+            && !(known.View < assuredIn))
         {
             return;
         }

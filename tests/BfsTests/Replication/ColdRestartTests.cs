@@ -179,6 +179,19 @@ public sealed class ColdRestartTests
     }
 
     [Fact]
+    public void A_committed_batch_replaces_others_in_Q_and_binds_with_the_view_of_its_mark()
+    {
+        var seq = new SeqNum(1);
+        Digest committed = Digest.Read(Enumerable.Repeat((byte)1, Digest.SizeBytes).ToArray());
+        var sets = new ViewChangeSets(f: 1);
+        sets.AddCommitted(new ViewChangeEntry(seq, committed, new View(0)), binds: true);
+        sets.AddPrePrepared(new ViewChangeEntry(seq, default, new View(1)));
+        sets.AddCommitted(new ViewChangeEntry(seq, committed, new View(2)), assuredIn: new View(1));
+        Assert.Equal([new ViewChangeEntry(seq, committed, new View(2))], sets.PrePrepared);
+        Assert.Equal([new ViewChangeEntry(seq, committed, new View(1))], sets.Prepared);
+    }
+
+    [Fact]
     public void What_a_silent_replica_executed_before_it_knew_its_bound_is_replayed()
     {
         using var a = new AdministeredCluster(period: 4);
