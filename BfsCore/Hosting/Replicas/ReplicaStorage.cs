@@ -106,6 +106,10 @@ internal sealed class ReplicaStorage : IDisposable
 
     private void OpenLog(string directory, ClusterConfig config)
     {
+        if (VoteLogRepair.Rejoin(_system, directory, _file.SavedCheckpoint))
+        {
+            _logger.LogWarning("the vote log began above the image; the batches in between were in its other file");
+        }
         _votes = VoteLogFile.Open(_system, directory);
         _votes.Durability = config.Durability;
         _votes.SyncEnded = () => _post(() => { });

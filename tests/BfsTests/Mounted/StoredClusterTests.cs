@@ -54,6 +54,21 @@ public sealed class StoredClusterTests : IDisposable
     }
 
     /// <summary>
+    /// The release replayed its log with the founding members, so that the added client's root was not squashed, and
+    /// all replicas diverged.
+    /// </summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_cluster_that_log_replay_had_stopped_starts(bool rebooted)
+    {
+        string drive = Open("8c01875-diverged.tar.xz", rebooted, "--client", "1026");
+        AssertWhole(drive);
+        Assert.Equal("150 65534\n", _cluster.Work(drive, "stat -c %u shared/* | uniq -c | xargs"));
+        _cluster.PassCheckpoint(drive);
+    }
+
+    /// <summary>
     /// Stopping such a cluster, the release discarded the batches that follow the image. The operator accepts that.
     /// </summary>
     [Fact]
