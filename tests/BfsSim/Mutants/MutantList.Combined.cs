@@ -24,21 +24,25 @@ public static partial class MutantList
             "BfsCore/Replication/Replica.StateTransfer.cs", "ForgetRequestOf(new ReplicaId(i));", "")
         {
             Stops = true,
+            Seeds = 5000,
         },
         new("replica-chain", "a replica that missed replacements follows the signed chain", "protocol.md, Members",
             MembersFile, "ApplyChain(_follower.Hear(member, _now.MonotonicMicros));", "")
         {
             Stops = true,
         },
-        new("client-chain", "so does a client", "protocol.md, Members", "BfsCore/Client/BftClient.Keys.cs",
-            "_members.Advance()", "Array.Empty<MemberChange>()")
+        new("client-chain", "so does a client", "protocol.md, Members", "BfsCore/Client/ClientMembers.cs",
+            "_chain.Advance()", "Array.Empty<MemberChange>()")
         {
             Stops = true,
         },
         new("loss-report", "a client is told of operations that a power failure undid",
             "protocol.md, After a power failure", ClientRepliesFile, "OperationsLost?.Invoke();", ""),
         new("loss-held", "a durable result waits until a loss is ruled out", "protocol.md, After a power failure",
-            ClientRepliesFile, "slot.Kind == RequestKind.Durable && !_losses.IsSettled", "false"),
+            ClientRepliesFile, "slot.Kind == RequestKind.Durable && !_losses.IsSettled", "false")
+        {
+            Seeds = 5000,
+        },
         new("handle-reuse", "file handles are not reused after a power failure", "protocol.md, After a power failure",
             "BfsReplica/Snfsd/FileService.cs", "_volume.ChangeSuper().Generations.Next(caller.ClockNanos)",
             "_volume.ChangeSuper().NextGeneration++"),
@@ -56,21 +60,30 @@ public static partial class MutantList
             "IsSilent && !_knowsBound && IsColdRestart(_estimate)")
         {
             Stops = true,
+            Seeds = 5000,
         },
         new("survivor-undo", "a replica that kept its power undoes what a cold restart dropped",
-            "protocol.md, After a power failure", EnterViewFile, "GiveUpUndone(newView);", ""),
+            "protocol.md, After a power failure", EnterViewFile, "GiveUpUndone(newView);", "")
+        {
+            Seeds = 5000,
+        },
         new("learned-named", "a VIEW-CHANGE names all executed batches", "protocol.md, After a power failure",
             ViewChangeFile, "NameExecutedBatches();", "")
         {
             Stops = true,
+            Seeds = 5000,
         },
         new("mark-view", "a durability mark makes batches safe in its own view only",
             "protocol.md, What is on the disks", "BfsCore/Replication/Replica.Disk.cs",
-            "_viewActive && _assuredInView == _view ? _assuredInLog : default", "_assuredInLog"),
+            "_viewActive && _assuredInView == _view ? _assuredInLog : default", "_assuredInLog")
+        {
+            Seeds = 5000,
+        },
         new("mark-lowered", "a durability mark does not outlive its batches", "protocol.md, What is on the disks",
             "BfsCore/Replication/Replica.Disk.cs", "_assuredInLog > seq", "false")
         {
             Stops = true,
+            Seeds = 5000,
         },
         new("kept-rotated", "kept batches outlive a rotation of the log", "protocol.md, What a replica remembers",
             "BfsCore/Replication/Replica.Log.cs", "LogKept();",

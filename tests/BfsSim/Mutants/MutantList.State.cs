@@ -46,8 +46,8 @@ public static partial class MutantList
             "        _sets.Replace(ViewChangeFacts.From(own));\n", ""),
         new("floor", "nothing is voted for up to the last stable checkpoint that the log speaks of", "pitfall 33",
             "BfsCore/Replication/Replica.Restoring.cs",
-            "private SeqNum LowWaterMark => Last(_stable, _floor);",
-                "private SeqNum LowWaterMark => Last(_stable, default);"),
+            "SeqNum LowWaterMark => Last(_stable, _floor);",
+                "SeqNum LowWaterMark => Last(_stable, default);"),
         new("image-needed", "a fetched state is saved before the log begins above it", "pitfalls 33, 35",
             "BfsCore/Replication/Replica.StateTransfer.cs",
             "        _fetched = seq;\n", "")
