@@ -21,6 +21,10 @@ internal static class Cli
             ? path
             : throw new CommandException("--cluster needs a directory") { ExitCode = 2 });
 
+    /// <summary>Fetches the changes of members that this machine has missed, from the replicas that answer.</summary>
+    public static ClusterConfig PresentMembers(ClusterDirectory directory, ClusterConfig known) =>
+        MembershipClient.FollowAsync(directory, known).GetAwaiter().GetResult();
+
     /// <summary>One line for people who watch.</summary>
     public static void Say(string line) => Console.Out.WriteLine(line);
 

@@ -212,7 +212,13 @@ internal static class ClusterCommands
         command.SetAction(parsed =>
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
-            var processes = new ReplicaProcesses(directory, ClusterFile.Read(directory.ClusterFile));
+            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
+            var processes = new ReplicaProcesses(directory, config);
+            if (processes.Local.Count < config.N)
+            {
+                // The members may have changed while this machine was down.
+                processes = new ReplicaProcesses(directory, Cli.PresentMembers(directory, config));
+            }
             if (processes.Local.Count == 0)
             {
                 throw new CommandException(

@@ -73,7 +73,7 @@ internal static class DoctorCommand
         const string check = "cluster";
         try
         {
-            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
+            ClusterConfig config = Cli.PresentMembers(directory, ClusterFile.Read(directory.ClusterFile));
             return (config, Finding.Well(check, $"{directory.ClusterFile}: {config.N} replicas"));
         }
         catch (ClusterFileException e)

@@ -44,7 +44,9 @@ internal static class ReplicaCommands
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
-            var processes = new ReplicaProcesses(directory, config);
+            // After a lost disk members/ may be missing, and the replica's key may be a later one.
+            var processes =
+                new ReplicaProcesses(directory, name == "start" ? Cli.PresentMembers(directory, config) : config);
             processes.RequireLocal(replica);
             return action(processes, replica, parsed);
         });

@@ -47,7 +47,7 @@ internal static class StatusCommand
             ClusterConfig config;
             try
             {
-                config = ClusterFile.Read(directory.ClusterFile);
+                config = Cli.PresentMembers(directory, ClusterFile.Read(directory.ClusterFile));
             }
             catch (ClusterFileException e) when (parsed.GetValue(check))
             {
@@ -129,20 +129,23 @@ internal static class StatusCommand
         ClusterStatus status = StatusSample.Take(directory, config, null, StatusSample.Interval);
         if (json || Console.IsOutputRedirected)
         {
-            for (; ; status = StatusSample.Take(directory, config, status, WatchInterval))
+            for (; ; status = Next(status))
             {
                 Console.Out.WriteLine(StatusJson.Write(status));
             }
         }
         AnsiConsole.Live(TableOf(status)).Start(context =>
         {
-            for (; ; status = StatusSample.Take(directory, config, status, WatchInterval))
+            for (; ; status = Next(status))
             {
                 context.UpdateTarget(TableOf(status).Title(Markup.Escape(directory.Path))
                     .Caption(string.Join('\n', StatusText.Notes(status).Prepend(StatusText.Summary(status)))));
             }
         });
         return 0;
+
+        ClusterStatus Next(ClusterStatus last) =>
+            StatusSample.Take(directory, Cli.PresentMembers(directory, last.Config), last, WatchInterval);
 
         static Table TableOf(ClusterStatus status) => StatusText.Table(status, AnsiConsole.Profile.Width);
     }

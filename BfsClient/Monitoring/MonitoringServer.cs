@@ -137,7 +137,7 @@ internal sealed class MonitoringServer(ClusterDirectory directory)
     {
         if (_status is null || _age.Elapsed >= LeastAge)
         {
-            _status = StatusSample.Take(directory, Config(), _status,
+            _status = StatusSample.Take(directory, Cli.PresentMembers(directory, Config()), _status,
                 _status is null ? StatusSample.Interval : TimeSpan.Zero);
             _age.Restart();
         }

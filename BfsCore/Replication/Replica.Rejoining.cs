@@ -46,7 +46,7 @@ public sealed partial class Replica
     /// <summary>The same for a blank one that has not heard from all: the one with the data may be starting.</summary>
     private const long ListenForAbsentMicros = 60_000_000;
 
-    /// <summary>While it listens, a bit for each replica that has sent its status, and for each that is ahead.</summary>
+    /// <summary>While it listens: the replicas that have sent their status, and those that are ahead.</summary>
     private (ulong Heard, ulong Ahead) _listenedTo;
 
     /// <summary>It votes for nothing because it may have forgotten votes.</summary>

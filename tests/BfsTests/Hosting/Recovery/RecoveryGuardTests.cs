@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using BfsCore;
@@ -36,6 +37,9 @@ public sealed class RecoveryGuardTests : IDisposable
         LastCommitted = SavedCheckpoint,
         Recovery = new RecoveryReport { Phase = RecoveryPhase.Recovered },
     })];
+
+    /// <summary>The nonces of the queries that the last replica has had.</summary>
+    private readonly ConcurrentDictionary<ulong, bool> _queries = [];
 
     private readonly PlayedReplica _replica = new();
     private ClusterConfig _config;
@@ -146,6 +150,22 @@ public sealed class RecoveryGuardTests : IDisposable
     }
 
     [Fact]
+    public async Task The_watchdog_insists_only_with_enough_others_to_end_the_recovery()
+    {
+        _answers[2] = _answers[2] with { Activity = ReplicaActivity.Silent };
+        _answers[3] = _answers[3] with { Activity = ReplicaActivity.Silent };
+        await StartAsync();
+        Task watching = _monitor!.WatchAsync();
+        // It asks once a second, and is overdue from the third time on.
+        ClusterFixture.WaitFor(() => _queries.Count > 3 || _replica.Stops > 0);
+        Assert.Equal(0, _replica.Stops);
+        _answers[2] = _answers[2] with { Activity = ReplicaActivity.Active };
+        ClusterFixture.WaitFor(() => _replica.Stops > 0);
+        await _monitor.StopAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => watching);
+    }
+
+    [Fact]
     public async Task The_last_copy_is_not_compared_with_blank_replicas()
     {
         await StartAsync();
@@ -244,6 +264,7 @@ public sealed class RecoveryGuardTests : IDisposable
             UdpReceiveResult query = await _sockets[replica].ReceiveAsync().ConfigureAwait(false);
             if (MonitorProtocol.TryReadQuery(query.Buffer, out ulong nonce))
             {
+                _ = replica == 3 && _queries.TryAdd(nonce, true);
                 MonitorProtocol.WriteAnswer(answer, nonce, _answers[replica]);
                 await _sockets[replica].SendAsync(answer, query.RemoteEndPoint).ConfigureAwait(false);
             }
