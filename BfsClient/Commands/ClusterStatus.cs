@@ -70,6 +70,9 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
     /// <summary>Those of them that started without their vote log.</summary>
     public IReadOnlyList<int> Blank => [.. Enumerable.Range(0, config.N).Where(i => answers[i] is { IsBlank: true })];
 
+    /// <summary>All answer and none has a history: the blank ones are about to find that out, and to vote.</summary>
+    public bool IsFirstStart => Blank.Count > 0 && answers.All(a => a is { HasNoHistory: true });
+
     /// <summary>Enough answer, and vote, for the drive to work.</summary>
     public bool HasQuorum => Reachable - Silent >= config.Quorum;
 

@@ -24,9 +24,6 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan EndPatience = TimeSpan.FromSeconds(5);
 
-    /// <summary>Blank replicas of a new cluster find out within this time that there is no history.</summary>
-    private static readonly TimeSpan FirstStartPatience = TimeSpan.FromSeconds(1.5);
-
     private readonly Lazy<(string Directory, ProgramManifest Manifest)> _source = new(() =>
         (Programs.ReplicaSource, ProgramManifest.Of(Programs.ReplicaSource)));
 
@@ -43,19 +40,24 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         }
     }
 
-    /// <summary>Says so if the drive waits because replicas are blank.</summary>
+    /// <summary>
+    /// Waits until the replicas of a new cluster vote, or says that the drive waits because replicas are blank.
+    /// </summary>
     public void ReportBlank(Action<string> say)
     {
-        var watch = Stopwatch.StartNew();
-        while (StatusText.BlankAdvice(Ask(BlankPatience)) is { } advice)
+        ClusterStatus status = Ask(BlankPatience);
+        for (var watch = Stopwatch.StartNew(); IsUndecided() && watch.Elapsed < GoOnPatience;)
         {
-            if (watch.Elapsed >= FirstStartPatience)
-            {
-                say(advice);
-                return;
-            }
-            Thread.Sleep(10 * PollMillis);
+            Thread.Sleep(5 * PollMillis);
+            status = Ask(AnswerPatience);
         }
+        if (StatusText.BlankAdvice(status) is { } advice)
+        {
+            say(advice);
+        }
+
+        bool IsUndecided() => status.IsFirstStart || (status is { Reachable: 0 } or { Blank.Count: > 0 }
+            && Local.Any(id => status.Answers[id.Value] is null && PidOf(id) is not null));
     }
 
     /// <summary>The process that is this replica, or null. Its lock vouches for it.</summary>

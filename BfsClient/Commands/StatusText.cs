@@ -63,7 +63,8 @@ internal static class StatusText
         + (status.Warnings.FirstOrDefault() is { } warning ? $"[yellow]; {Markup.Escape(warning)}[/]" : "");
 
     /// <summary>What to do when too many replicas are blank for a quorum; null if that is not so.</summary>
-    public static string? BlankAdvice(ClusterStatus status) => status.Blank.Count <= status.Config.F ? null
+    public static string? BlankAdvice(ClusterStatus status) =>
+        status.Blank.Count <= status.Config.F || status.IsFirstStart ? null
         : $"replicas {string.Join(", ", status.Blank)} are blank (new, or their state was lost or restored) and do not "
             + "vote, so that they cannot outvote a replica that has the data; the drive waits. Start all other "
             + "replicas. If it still waits, continue from the most advanced state: on each machine, those with blank "
@@ -76,6 +77,10 @@ internal static class StatusText
         if (BlankAdvice(status) is { } advice)
         {
             return $"[red]{counts}, but {advice}[/]";
+        }
+        if (status is { IsFirstStart: true, HasQuorum: false })
+        {
+            return $"[yellow]{counts}: they are starting a new drive[/]";
         }
         if (status.Reachable < config.Quorum)
         {

@@ -117,6 +117,9 @@ public readonly record struct MonitorAnswer
     /// It started without its vote log, or with a restored one, and has not voted since. Earlier builds do not say.
     /// </summary>
     internal bool IsBlank { get; init; }
+
+    /// <summary>It knows of no batch, as in a new cluster. Earlier builds do not say.</summary>
+    internal bool HasNoHistory { get; init; }
 }
 
 /// <summary>
@@ -131,9 +134,9 @@ public readonly record struct MonitorAnswer
 /// stableDigest (32), requestsExecuted i64, uptimeMicros i64, missingPeers u64, transferTarget i64, transferPages i64,
 /// transferMissing i64, viewChanges i64, viewChangeFrom i64, viewChangeTo i64, viewChangeAgoMicros i64,
 /// viewChangeTookMicros i64, cutFrom u64, cutTo u64, pagesChecked i64, pagesScrubbed i64, pagesDamaged i64,
-/// pagesFetched i64, filesWereDamaged u64, recoveryPhase u8, recoveryAlarm u8, isBlank u8, zero u8, spaceLeft u32 (one
-/// more than the megabytes; 0: not known), bound i64, requestSeq i64, point i64, viewBefore i64, viewAfter i64, and the
-/// microseconds of estimation, request, and check and fetch, i64 each; slowRecoveries u64.
+/// pagesFetched i64, filesWereDamaged u64, recoveryPhase u8, recoveryAlarm u8, isBlank u8, hasNoHistory u8, spaceLeft
+/// u32 (one more than the megabytes; 0: not known), bound i64, requestSeq i64, point i64, viewBefore i64, viewAfter
+/// i64, and the microseconds of estimation, request, and check and fetch, i64 each; slowRecoveries u64.
 /// </summary>
 public static class MonitorProtocol
 {
@@ -220,6 +223,7 @@ public static class MonitorProtocol
         BinaryPrimitives.WriteUInt64LittleEndian(message[232..], answer.FilesWereDamaged ? 1u : 0u);
         WriteRecovery(message[RecoveryAt..], answer);
         message[BlankAt] = answer.IsBlank ? (byte)1 : (byte)0;
+        message[BlankAt + 1] = answer.HasNoHistory ? (byte)1 : (byte)0;
         if (answer.SpaceLeftBytes is { } left)
         {
             BinaryPrimitives.WriteUInt32LittleEndian(message[SpaceLeftAt..],
@@ -270,6 +274,7 @@ public static class MonitorProtocol
             Recovery = ReadRecovery(message[RecoveryAt..]),
             RecoveryAlarm = message[RecoveryAt + 1] != 0,
             IsBlank = message[BlankAt] != 0,
+            HasNoHistory = message[BlankAt + 1] != 0,
             SlowRecoveries = BinaryPrimitives.ReadUInt64LittleEndian(message[(RecoveryAt + 72)..]),
             SpaceLeftBytes = BinaryPrimitives.ReadUInt32LittleEndian(message[SpaceLeftAt..]) is > 0 and var megabytes
                 ? (megabytes - 1L) << 20 : null,

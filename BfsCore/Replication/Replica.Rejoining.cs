@@ -58,6 +58,9 @@ public sealed partial class Replica
     /// </summary>
     internal bool IsBlank { get; private set; }
 
+    /// <summary>A batch has prepared here, as far as it remembers.</summary>
+    internal bool HasHistory => DescribeProgress().Prepared.Value > 0;
+
     /// <summary>
     /// Votes may be forgotten: to be called before <see cref="RestoreLog"/> or <see cref="RestartLog"/>.
     /// </summary>

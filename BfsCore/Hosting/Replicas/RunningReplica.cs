@@ -407,6 +407,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 : replica.IsSilent && replica.Recovery.Phase is RecoveryPhase.None or RecoveryPhase.Recovered
                 ? ReplicaActivity.Silent : ReplicaActivity.Active,
             IsBlank = replica.IsBlank,
+            HasNoHistory = !replica.HasHistory,
             IsPrimary = replica.IsPrimary,
             View = replica.View.Value,
             LastExecuted = replica.LastExecuted.Value,

@@ -9,7 +9,7 @@ using Spectre.Console;
 
 namespace BfsTests.Commands;
 
-/// <summary>"bfs status" names wrong clocks and refused recoveries.</summary>
+/// <summary>"bfs status" names wrong clocks, refused recoveries and blank replicas.</summary>
 public sealed class StatusWarningTests
 {
     private const long Second = 1_000_000_000;
@@ -65,6 +65,21 @@ public sealed class StatusWarningTests
         Assert.Equal(1, status.Health);
         Assert.EndsWith("the drive works; replica 2 is not being recovered: clients[1] is wrong",
             StatusText.Summary(status).RemoveMarkup(), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(true, "are blank")]
+    [InlineData(false, "starting a new drive")]
+    public void Blank_replicas_are_a_problem_only_beside_a_history(bool oneHasHistory, string expected)
+    {
+        MonitorAnswer?[] answers = [.. s_active.Select(answer => answer!.Value with
+        {
+            Activity = ReplicaActivity.Silent,
+            IsBlank = true,
+            HasNoHistory = !(oneHasHistory && answer.Value.Id == 3),
+        })];
+        Assert.Contains(expected, StatusText.Summary(new ClusterStatus(s_config, answers, answers)),
+            StringComparison.Ordinal);
     }
 
     private static ClusterStatus WithClocks(Func<int, (long Wall, long Agreed)> clocks) =>
