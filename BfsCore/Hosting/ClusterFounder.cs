@@ -1,6 +1,7 @@
 using System.Net;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
+using BfsCore.Replication;
 
 namespace BfsCore.Hosting;
 
@@ -79,10 +80,10 @@ public static class ClusterFounder
         ClusterFile.Write(directory.ClusterFile, config);
         for (int i = 0; i < config.N && OperatingSystem.IsLinux() && config.Mode != ClusterMode.NoRep; i++)
         {
-            // A replica without a log has lost it, and would have to be silent at first; these have nothing to
-            // remember.
+            // A replica whose log has no record has lost it, and is blank; these have nothing to remember.
             MakePrivate(directory.Replica(new ReplicaId(i)));
             using VoteLogFile log = VoteLogFile.Open(directory.Replica(new ReplicaId(i)));
+            new VoteWriter(log).Mark(VoteRecordKind.Base, default, default, default);
             log.Sync();
             DurableFile.SyncDirectory(directory.Replica(new ReplicaId(i)));
         }

@@ -342,8 +342,7 @@ public sealed partial class Replica
     /// </summary>
     private bool IsColdRestart(StableEstimate others)
     {
-        bool hasHistory = DescribeProgress().Prepared.Value > 0;
-        return (!IsBlank && others.MostForgot) || (others.NoneHasHistory && !(hasHistory && others.AnyIsBlank));
+        return (!IsBlank && others.MostForgot) || (others.NoneHasHistory && !(HasHistory && others.AnyIsBlank));
     }
 
     private void RestartCold(StableEstimate others)

@@ -90,6 +90,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         try
         {
             ServiceMark.Check(directory.Replica(id), service.Name);
+            bool neverRan = !File.Exists(Path.Combine(directory.Replica(id), "state.meta"));
             // Multicast goes to all: links cannot be cut.
             _transport = UdpTransport.ForReplica(_testFaults ? _config with { MulticastGroup = null } : _config, id);
             _storage = ReadState(() => new ReplicaStorage(directory, _config, id, start.Recovers, logger, _loop.Post));
@@ -136,6 +137,11 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 if (_restoredMark is not null)
                 {
                     _logger.LogWarning("its state was restored from an old copy: it does not vote until that is safe");
+                    _replica.RejoinAsBlank();
+                }
+                else if (neverRan && _storage.MayHaveLostVotes)
+                {
+                    // The log of the founding, from another boot or machine: it may be a copy put on a new disk.
                     _replica.RejoinAsBlank();
                 }
                 readsState = true;
