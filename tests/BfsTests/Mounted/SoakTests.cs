@@ -54,7 +54,8 @@ public sealed class SoakTests : IDisposable
             "#!/bin/sh\nprintf x >> \"$(find \"$3\" -type f | head -1)\"; exec /usr/bin/diff \"$@\"\n");
         _cluster.Work("/", $"""
             chmod +x {wrapped}/diff
-            ! PATH={wrapped}:$PATH {ClusterFixture.Project}/scripts/workload.sh round {_cluster.PathOf("changed")} {tree}
+            export PATH={wrapped}:$PATH
+            ! {ClusterFixture.Project}/scripts/workload.sh round {_cluster.PathOf("changed")} {tree}
             """);
     }
 }
