@@ -150,7 +150,8 @@ internal sealed class ReplicaStorage : IDisposable
     /// The start found no vote log, or one whose end may be lost. A boot between the clean stop for a recovery and this
     /// start counts as that too: the power has failed, and the others may need this replica for a cold restart.
     /// </summary>
-    public bool MayHaveLostVotes => _votes!.IsEmpty || _votes.MayHaveLostItsEnd || (_recovers && _votes.IsOfEarlierBoot);
+    public bool MayHaveLostVotes =>
+        _votes!.IsEmpty || _votes.MayHaveLostItsEnd || (_recovers && _votes.IsOfEarlierBoot);
 
     /// <summary>Lets the replica take up its log.</summary>
     /// <returns>What is wrong with the log, or null; it was logged.</returns>

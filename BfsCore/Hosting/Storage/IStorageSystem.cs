@@ -7,7 +7,7 @@ namespace BfsCore.Hosting.Storage;
 /// </summary>
 internal interface IStorageSystem
 {
-    /// <summary>Changes with every boot: what was written under another one may have been lost with the power.</summary>
+    /// <summary>Changes with every boot: what was written under another one may be lost.</summary>
     Guid BootId { get; }
 
     /// <summary>A monotonic clock.</summary>

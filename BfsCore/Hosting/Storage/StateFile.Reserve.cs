@@ -109,12 +109,16 @@ public sealed partial class StateFile
     /// <summary>
     /// Its space, if the disk still lets us: a journal that was applied or is not complete changes nothing.
     /// </summary>
-    private void GiveJournalBack()
+    private void GiveJournalBack(bool syncs = false)
     {
         _hasReserve = false;
         try
         {
             _disk.Resize(StatePart.Journal, 0);
+            if (syncs)
+            {
+                _disk.Sync(StatePart.Journal);
+            }
         }
         catch (IOException)
         {

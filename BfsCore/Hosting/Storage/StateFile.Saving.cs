@@ -177,7 +177,8 @@ public sealed unsafe partial class StateFile
         }
         else
         {
-            GiveJournalBack();
+            // Its header may have reached the disk, and the next save overwrites the new pages that it relies on.
+            GiveJournalBack(syncs: true);
         }
         throw CannotSave(save.Target, failure);
     }

@@ -153,7 +153,8 @@ public sealed unsafe partial class StateFile : IDisposable
             found = Replay(disk, found.Value);
         }
         StateMeta meta = (found ?? Nothing(pages)) with { Cluster = options.Cluster };
-        if (disk.Length(StatePart.Image) != sizeBytes)
+        // Also if the length is right: a first start may have been killed before it was synced.
+        if (found == null || disk.Length(StatePart.Image) != sizeBytes)
         {
             disk.Resize(StatePart.Image, sizeBytes);
             disk.Sync(StatePart.Image);
@@ -310,6 +311,9 @@ public sealed unsafe partial class StateFile : IDisposable
             _image.ExpectHoleFrom(_meta.Used);
             WriteMeta(_meta);
             StateJournal.Void(_disk, JournalBytes);
+            // The header of an incomplete journal would fit again when the same checkpoint is saved once more, before
+            // its new pages are on the disk.
+            _disk.Sync(StatePart.Journal);
         }
         else
         {

@@ -126,8 +126,8 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     }
 
     /// <summary>
-    /// The number seeds the checksums, so it must not be one that an interrupted rotation used. That left records and no
-    /// header: hence a random step.
+    /// The number seeds the checksums, so it must not be one that an interrupted rotation used. That left records and
+    /// no header: hence a random step.
     /// </summary>
     private ulong NextGeneration() => Math.Max(_parts[0].Generation, _parts[1].Generation) + 1 + _system.NextRandom();
 

@@ -168,7 +168,7 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>The file is no generation from now on.</summary>
     public void Invalidate() => WriteHeader(new VoteLogHeader { IsOverwritten = true });
 
-    /// <summary>A file that is no generation takes the records of one, which counts once its header is written.</summary>
+    /// <summary>An invalid file takes the records of a generation, which counts once its header is written.</summary>
     public void Begin(ulong generation) =>
         (Generation, _next, _begunAt) = (generation, VoteLogPosition.First(generation), 0);
 

@@ -261,7 +261,8 @@ public sealed class ReplicaNode : SimNode, IDisposable
         Replica replica;
         try
         {
-            SimulationException.Require(!(storage.WasDamaged && MustBeIntact), $"replica {Address}: {storage.StatusText}");
+            SimulationException.Require(!(storage.WasDamaged && MustBeIntact),
+                $"replica {Address}: {storage.StatusText}");
             replica = NewReplica(storage);
         }
         catch

@@ -22,7 +22,8 @@ internal sealed class DurableContent(SimFileSystem disk)
     public bool HasBatch(SeqNum seq, Digest batch) => Refreshed()._log.Batches.Contains((seq, batch));
 
     /// <summary>The batch that the log says committed at a number.</summary>
-    public Digest? Committed(SeqNum seq) => Refreshed()._log.Committed.TryGetValue(seq, out Digest batch) ? batch : null;
+    public Digest? Committed(SeqNum seq) =>
+        Refreshed()._log.Committed.TryGetValue(seq, out Digest batch) ? batch : null;
 
     private DurableContent Refreshed()
     {

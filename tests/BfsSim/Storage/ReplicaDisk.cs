@@ -189,7 +189,8 @@ public sealed class ReplicaDisk
     }
 
     internal ReplicaStorage OpenStorage(SimProcess process, bool recovers, Action<Action> post) =>
-        new(new StorageHost(process, Directory, FreeBytes, SaveAfterBytes), _config, recovers, NullLogger.Instance, post);
+        new(new StorageHost(process, Directory, FreeBytes, SaveAfterBytes), _config, recovers, NullLogger.Instance,
+            post);
 
     internal FileStableStore OpenCounters(SimProcess process) =>
         new(process, Path.Combine(Directory, "stable.store"), _config.N + _config.Clients.Count);
@@ -220,8 +221,10 @@ public sealed class ReplicaDisk
         _ => 2 * PagedState.PageBytes,
     };
 
-    private long FreeBytes() => _files.FreeBytes ?? (SpaceBytes is not { } space ? 1L << 40
-        : Math.Max(0, MarginBytes + space - (SimFile.PageBytes * (_files.Find("state.image")?.UsedPages.Count() ?? 0))));
+    private long ImageBytes => (long)SimFile.PageBytes * (_files.Find("state.image")?.UsedPages.Count() ?? 0);
+
+    private long FreeBytes() =>
+        _files.FreeBytes ?? (SpaceBytes is { } space ? Math.Max(0, MarginBytes + space - ImageBytes) : 1L << 40);
 
     private void InterruptOpening()
     {

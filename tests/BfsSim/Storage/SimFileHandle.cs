@@ -3,7 +3,7 @@ using BfsCore.State;
 
 namespace BfsSim.Storage;
 
-/// <summary>A simulated file that a process has open. Its mappings are copies, made of the pages that are in use.</summary>
+/// <summary>A simulated file that a process has open. Its mappings are copies of the pages in use.</summary>
 internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : ISparseFile
 {
     private const int PageBytes = SimFile.PageBytes;
@@ -56,10 +56,14 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
         return memory;
     }
 
-    private static Span<byte> PageOf(SparseMemory memory, long page) => new(memory.Start + (page * PageBytes), PageBytes);
+    private static Span<byte> PageOf(SparseMemory memory, long page) =>
+        new(memory.Start + (page * PageBytes), PageBytes);
 
     private sealed class Image(SimFileHandle handle, SimFile file) : IImageMemory
     {
+        /// <summary>As if pages were large, so that the replica runs between the steps of a small save too.</summary>
+        private const int PageCost = 64;
+
         private readonly SparseMemory _memory = Load(file);
         private readonly HashSet<long> _replaced = [];
 
@@ -96,12 +100,9 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
                     file.PageAt(page).CopyTo(PageOf(_memory, page));
                     _replaced.Remove(page);
                 }
-                // As if pages were large, so that the replica runs between the steps of a small save too.
                 yield return PageCost;
             }
         }
-
-        private const int PageCost = 64;
 
         public void BeforeModifying(long page, PageSet modified, PageSet saving)
         {

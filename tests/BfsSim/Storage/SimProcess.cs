@@ -117,7 +117,7 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
         }
     }
 
-    /// <summary>The process has been killed, in the middle of its background work. It can only read from now on.</summary>
+    /// <summary>Kills the process in the middle of its background work. From now on it can only read.</summary>
     public void End()
     {
         foreach (Job job in _jobs.ToArray())

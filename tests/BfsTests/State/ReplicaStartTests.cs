@@ -113,7 +113,7 @@ public sealed class ReplicaStartTests : IDisposable
         Assert.Equal(_simulation.Replicas[0].Replica.LastCommitted, Node.Replica.LastCommitted);
     }
 
-    /// <summary>With durability in memory a long generation is replaced before it is synced, so both may be lost.</summary>
+    /// <summary>With durability in memory a long generation is rotated before it is synced.</summary>
     [Fact]
     public void A_log_that_lost_both_generations_with_the_power_is_not_blank()
     {

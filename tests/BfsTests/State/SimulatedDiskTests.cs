@@ -93,11 +93,16 @@ public sealed class SimulatedDiskTests
             : string.Concat(bytes.Take(file.Read(0, bytes)).Chunk(Sector).Select(s => (char)s.Distinct().Single()));
     }
 
-    private static HashSet<string> Outcomes(Action<SimulatedMachine> write) => [.. Enumerable.Range(0, 500).Select(seed =>
+    private static HashSet<string> Outcomes(Action<SimulatedMachine> write)
     {
-        var machine = new SimulatedMachine(seed);
-        write(machine);
-        machine.FailPower(PowerLoss.Some);
-        return Content(machine.Files);
-    })];
+        var found = new HashSet<string>();
+        for (int seed = 0; seed < 500; seed++)
+        {
+            var machine = new SimulatedMachine(seed);
+            write(machine);
+            machine.FailPower(PowerLoss.Some);
+            found.Add(Content(machine.Files));
+        }
+        return found;
+    }
 }

@@ -3,7 +3,7 @@ using BfsSim.Storage;
 
 namespace BfsTests.State;
 
-/// <summary>The simulator's disk with one process at a time. Time stands still, so background work never ends.</summary>
+/// <summary>The simulator's disk with one process at a time. Time stands still: workers never run.</summary>
 internal sealed class SimulatedMachine
 {
     public const string Directory = "replica";
