@@ -1,3 +1,5 @@
+using BfsCore.Messages;
+
 namespace BfsCore.Replication;
 
 /// <summary>What holds between any two inputs. The simulator asks after each.</summary>
@@ -25,6 +27,20 @@ public sealed partial class Replica
         if (!_viewActive && _leaving[Id.Value].View > _view)
         {
             return $"it told others that it left for {_leaving[Id.Value].View}, and is in {_view}";
+        }
+        if (_viewActive && StateIsWhole && _assuredInLog > LowWaterMark && !TryFindOwnBatch(_assuredInLog, out _))
+        {
+            return $"its mark says that {_assuredInLog} is on the disks, and it knows no such batch";
+        }
+        for (int i = 0; i < _n && _execution.IsReady; i++)
+        {
+            if (_pending[(_config.Clients.Count + i) * _config.SlotsPerClient] is { } waiting
+                && Request.TryParse(waiting.Message, _format, out Request request)
+                && MemberRequest.TryParse(request.Operation, out ReadOnlySpan<byte> change)
+                && MemberChange.DigestOf(change) == _members.Last)
+            {
+                return $"it waits for a request of replica {i} for a member change that is in force";
+            }
         }
         int incomplete = 0;
         for (SeqNum seq = LastCommitted.Next; _viewActive && seq <= HighWaterMark; seq = seq.Next)

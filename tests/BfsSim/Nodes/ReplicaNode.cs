@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting.Replicas;
+using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Network;
@@ -112,7 +113,10 @@ public sealed class ReplicaNode : SimNode, IDisposable
     /// </summary>
     /// <param name="recover">Its monitor starts it, to recover (§4.3.2).</param>
     /// <param name="votesAnyway">See <see cref="Replica.VoteAnyway"/>.</param>
-    public void Restart(bool recover = false, bool votesAnyway = false)
+    public void Restart(bool recover = false, bool votesAnyway = false) =>
+        Restart(recover, votesAnyway, isRetry: false);
+
+    private void Restart(bool recover, bool votesAnyway, bool isRetry)
     {
         SimulationException.Require(Crashed, "a replica was started twice");
         _process = Disk.StartProcess(() => !Crashed);
@@ -133,6 +137,12 @@ public sealed class ReplicaNode : SimNode, IDisposable
         catch (IOException e) when (IsDiskFull(e))
         {
             RestartLater(recover, votesAnyway);
+            return;
+        }
+        catch (StateFileException) when (!MustBeIntact && !isRetry)
+        {
+            // Damaged digests end one start, and the next computes them again.
+            Restart(recover, votesAnyway, isRetry: true);
             return;
         }
         Revive();
@@ -277,6 +287,11 @@ public sealed class ReplicaNode : SimNode, IDisposable
 
     private Replica NewReplica(ReplicaStorage storage)
     {
+        // A successor's key fits no members without its own installation, so its host fetches those before it starts.
+        foreach (MemberChange change in _installed)
+        {
+            Disk.KeepMember(change);
+        }
         ClusterConfig members = Disk.Members is { Count: > 0 } changes ? _config.After(changes) : _config;
         LoadKeys(members);
         _port = new NodePort(_network, this, _config.N);

@@ -95,9 +95,14 @@ public sealed class ReplicaDisk
     /// <summary>Whether the image has reached a number, or the log has the batch, after a power failure.</summary>
     public bool Holds(SeqNum seq, Digest batch) => seq <= SavedCheckpoint || _durable.HasBatch(seq, batch);
 
-    /// <summary>Writes a file of members/, unless there is one with that number.</summary>
+    /// <summary>Writes a file of members/, in place of another change with that number and those after it.</summary>
     public void KeepMember(MemberChange change)
     {
+        if (Members.Any(kept => kept.Number == change.Number && kept.Digest != change.Digest))
+        {
+            HashSet<string> stale = [.. _members.Where(k => k.Change.Number >= change.Number).Select(k => k.Name)];
+            Remove(stale.Contains);
+        }
         if (Members.All(kept => kept.Number != change.Number))
         {
             _members.Add(($"member.{_members.Count}", change));
