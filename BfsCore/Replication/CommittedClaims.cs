@@ -10,6 +10,15 @@ public sealed class CommittedClaims
     {
         public SeqNum Seq;
         public VoteSet Votes { get; } = new(n);
+
+        /// <summary>Each replica's latest claim, with the last view that it had entered.</summary>
+        public (Digest Digest, View View)?[] Latest { get; } = new (Digest, View)?[n];
+
+        public void Clear()
+        {
+            Votes.Clear();
+            Array.Clear(Latest);
+        }
     }
 
     private readonly Row[] _rows;
@@ -27,7 +36,11 @@ public sealed class CommittedClaims
     /// <summary>
     /// Records a claim for a number in (committed, committed + window]; a replica's first one stands.
     /// </summary>
-    public void Add(SeqNum seq, ReplicaId replica, in Digest digest, SeqNum committed)
+    public void Add(SeqNum seq, ReplicaId replica, in Digest digest, SeqNum committed) =>
+        Add(seq, replica, digest, committed, entered: default);
+
+    /// <param name="entered">The last view that the replica had entered.</param>
+    internal void Add(SeqNum seq, ReplicaId replica, in Digest digest, SeqNum committed, View entered)
     {
         if (seq <= committed || seq - committed > _rows.Length)
         {
@@ -37,16 +50,29 @@ public sealed class CommittedClaims
         if (row.Seq != seq)
         {
             row.Seq = seq;
-            row.Votes.Clear();
+            row.Clear();
         }
         row.Votes.Add(replica, digest);
+        row.Latest[replica.Value] = (digest, entered);
+    }
+
+    /// <summary>How many replicas have claimed a batch after they entered a view, or a later one.</summary>
+    internal int CountSince(SeqNum seq, Digest digest, View view)
+    {
+        Row row = _rows[seq.Value % _rows.Length];
+        int count = 0;
+        foreach ((Digest Digest, View View)? latest in row.Latest)
+        {
+            count += row.Seq == seq && latest is { } claim && claim.Digest == digest && claim.View >= view ? 1 : 0;
+        }
+        return count;
     }
 
     public void Clear()
     {
         foreach (Row row in _rows)
         {
-            row.Votes.Clear();
+            row.Clear();
         }
     }
 

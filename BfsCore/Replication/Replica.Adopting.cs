@@ -118,9 +118,10 @@ public sealed partial class Replica
         SeqNum first = Last(agreed, new SeqNum(LastCommitted.Value - (2 * _config.LogSize))).Next;
         for (SeqNum seq = first; seq <= Last(last, LastCommitted); seq = seq.Next)
         {
-            // Beyond the view's own batches, one that it never voted for may have committed in this view or later.
+            // Beyond the view's own batches, one that it only learned of may have committed in this view or later.
             if (_execution.TryFindCommitted(seq, out Digest own)
-                && (seq <= last ? own != newView.BatchAt((int)(seq - newView.Checkpoint) - 1) : _sets.Names(seq, own)))
+                && (seq <= last ? own != newView.BatchAt((int)(seq - newView.Checkpoint) - 1)
+                    : _sets.Names(seq, own) && _claims.CountSince(seq, own, _view) < _config.WeakQuorum))
             {
                 UndoCommittedAbove(agreed);
                 return;

@@ -36,7 +36,7 @@ public sealed partial class Replica
                 continue;
             }
             // Also if it prepared there: who saw it commit in an earlier view may never send a commit in this one.
-            _outbox.VoteAgain(status.Replica, MessageTag.Committed, _view, seq, digest);
+            _outbox.VoteAgain(status.Replica, MessageTag.Committed, _lastEntered, seq, digest);
             if (!prepared && _log.Find(seq) is { Complete: true, ItemCount: > 0 } entry && entry.Digest == digest)
             {
                 SendBatch(status.Replica, entry);
@@ -91,7 +91,7 @@ public sealed partial class Replica
         }
         if (VerifyReplica(claim.Replica, claim.Header, claim.Authenticator, source))
         {
-            _claims.Add(claim.Seq, claim.Replica, claim.Digest, LastCommitted);
+            _claims.Add(claim.Seq, claim.Replica, claim.Digest, LastCommitted, claim.View);
             ExecuteClaimed();
         }
     }

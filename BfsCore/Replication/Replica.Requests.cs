@@ -198,8 +198,14 @@ public sealed partial class Replica
 
     private void SendLastReply(int client, int slot, ulong session, ulong timestamp)
     {
+        bool onOwnDisk = IsOnOwnDiskOnly(client, slot);
+        if (onOwnDisk && !_viewActive)
+        {
+            // It would count for the next view, which may have the request in another batch than this disk has.
+            return;
+        }
         ReplyFlags flags = (_execution.IsTentativeReply(client, slot) ? ReplyFlags.Tentative : ReplyFlags.None)
-            | (IsOnOwnDiskOnly(client, slot) ? ReplyFlags.OwnDisk : ReplyFlags.None);
+            | (onOwnDisk ? ReplyFlags.OwnDisk : ReplyFlags.None);
         SendReply(client, slot, session, timestamp, flags,
             _execution.Replies.Last(client, slot).ResultDigest, new SeqNum(_execution.Replies.VerifierOf(client, slot)),
             _execution.Replies.Result(client, slot));
