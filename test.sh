@@ -35,6 +35,7 @@ install_tools() {
   need awk gawk
   need setpriv util-linux
   need setfacl acl
+  need setfattr attr
   need setcap libcap2-bin
   [ "$(id -u)" != 0 ] || need mkfs.btrfs btrfs-progs # Only root can mount disks.
   need python3 python3
