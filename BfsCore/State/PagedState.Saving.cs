@@ -45,9 +45,9 @@ public sealed unsafe partial class PagedState
             {
                 long page = _checkpoints[i].PageIndex(slot);
                 _dirty.Add(page);
-                if (_checkpoints[i].IsInImage(slot))
+                if (_checkpoints[i].IsInImage(slot) || _cleared.Contains(page))
                 {
-                    // At the checkpoint it was as the image has it.
+                    // At the checkpoint it was as the image has it, also if a reader has had it copied since.
                     _saving.Remove(page);
                 }
             }

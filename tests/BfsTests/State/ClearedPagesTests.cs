@@ -45,6 +45,25 @@ public sealed class ClearedPagesTests : IDisposable
         Assert.Equal(200 * PageBytes, state.Read(0, (int)SizeBytes).IndexOfAnyExcept((byte)0));
     }
 
+    [Fact]
+    public void A_page_cleared_after_a_checkpoint_and_then_fetched_keeps_its_content_in_the_saved_image()
+    {
+        using (StateFile file = StateFile.Open(_directory, SizeBytes))
+        {
+            PagedState state = file.State;
+            state.Modify(0, (int)SizeBytes).Fill(5);
+            Save(file, 1);
+            state.TakeCheckpoint(new SeqNum(2));
+            state.DiscardBefore(new SeqNum(2));
+            state.ClearPage(9 * PageBytes);
+            Assert.Equal(5, state.PageAt(new SeqNum(2), 9)[0]);
+            file.Save(new SeqNum(2));
+        }
+        using StateFile again = StateFile.Open(_directory, SizeBytes);
+        Assert.Equal(-1, again.State.Read(0, (int)SizeBytes).IndexOfAnyExcept((byte)5));
+        Assert.False(again.State.IsDamaged);
+    }
+
     /// <summary>Nobody reads the disk for pages that are removed, damaged or not.</summary>
     [Fact]
     public void Pages_that_were_not_compared_yet_need_not_be()
