@@ -140,7 +140,7 @@ internal sealed class ViewClock(ReplicaId id, ClusterConfig config, Func<bool> f
 
     public void Enter(View view, long nowMicros)
     {
-        _deadlineMicros = long.MaxValue;
+        _deadlineMicros = _followMicros = long.MaxValue;
         _batchWait = _requestWait = default;
         _watch.EnterView(view, nowMicros);
     }
@@ -269,19 +269,23 @@ internal sealed class ViewClock(ReplicaId id, ClusterConfig config, Func<bool> f
     /// </summary>
     private bool FollowsLoneLeaver(in ViewStanding standing, long nowMicros)
     {
-        if (!standing.IsActive || !standing.AnotherHasLeft)
+        if (!standing.IsActive)
         {
             _followMicros = long.MaxValue;
-        }
-        else if (_followMicros == long.MaxValue)
-        {
-            _followMicros = Math.Max(nowMicros + (AwayTimeouts * _longestTimeoutMicros), _restUntilMicros);
         }
         else if (nowMicros >= _followMicros)
         {
+            // Checked only now: each key refresh discards the other's VIEW-CHANGE until it is retransmitted.
             _followMicros = long.MaxValue;
-            _restUntilMicros = nowMicros + (RestTimeouts * _longestTimeoutMicros);
-            return true;
+            if (standing.AnotherHasLeft)
+            {
+                _restUntilMicros = nowMicros + (RestTimeouts * _longestTimeoutMicros);
+                return true;
+            }
+        }
+        else if (standing.AnotherHasLeft && _followMicros == long.MaxValue)
+        {
+            _followMicros = Math.Max(nowMicros + (AwayTimeouts * _longestTimeoutMicros), _restUntilMicros);
         }
         return false;
     }

@@ -15,6 +15,16 @@ public sealed class KeyChangeTests
         new InMemoryCluster(c => c with { KeyRefreshMillis = keyRefreshMillis }).Start();
 
     [Fact]
+    public void A_replica_that_left_alone_is_followed_although_keys_change_meanwhile()
+    {
+        using InMemoryCluster cluster = NewCluster(keyRefreshMillis: 1_500);
+        cluster.Pass(100_000);
+        cluster.Replicas[1].LeaveView();
+        cluster.Pass(15_000_000);
+        Assert.All(cluster.Replicas, r => Assert.Equal((2, true), (r.View.Value, r.ViewActive)));
+    }
+
+    [Fact]
     public void They_change_every_period()
     {
         using InMemoryCluster cluster = NewCluster(10_000);
