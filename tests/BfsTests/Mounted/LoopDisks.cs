@@ -81,7 +81,13 @@ internal sealed partial class LoopDisks : IDisposable
     {
         for (int i = 0; i < _directories.Length; i++)
         {
-            Run("mount", "-o", "loop", Image(i), _directories[i]);
+            // Always a new device: "mount -o loop" would reuse one that another test's mount namespace still holds,
+            // with the file system that was shut down. A mounted device is detached when it is no longer in use.
+            Run("bash", "-c", """
+                device=$(losetup --find --show "$0") || exit
+                trap 'losetup --detach $device' EXIT
+                mount $device "$1"
+                """, Image(i), _directories[i]);
         }
     }
 
