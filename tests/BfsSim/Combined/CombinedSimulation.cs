@@ -58,6 +58,8 @@ internal sealed class CombinedSimulation : ISimulation
         _nemesis.End();
         long healed = _world.Events.NowMicros;
         AwaitProgress();
+        // After a reboot of all, logged batches run again only once a view has begun.
+        _ = Probe();
         foreach (Machine machine in Present.Where(m => m.Has(Flaws.Lies | Flaws.LyingDisk)))
         {
             _fleet.Recover(machine);

@@ -41,7 +41,8 @@ internal sealed class Fleet(World world, SimRandom random)
             }
             machine.Forgot &= machine.Replica.IsSilent;
             machine.RecoveryPending &= machine.Replica.Recovery.Phase != RecoveryPhase.Recovered;
-            Flaws over = Flaws.Blank | (machine.RecoveryPending ? Flaws.None : Flaws.Tainted)
+            Flaws over = (machine.Node.Disk.IsBlank ? Flaws.None : Flaws.Blank)
+                | (machine.RecoveryPending ? Flaws.None : Flaws.Tainted)
                 | (!machine.Node.Disk.IsFull && machine.Node.Disk.SavedCheckpoint > _savedWhenFull[machine.Address]
                     ? Flaws.Unsaved : Flaws.None);
             if (machine.Has(over) && IsComplete(machine) && world.Disks.IsUpToDate(machine))

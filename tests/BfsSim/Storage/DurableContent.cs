@@ -18,6 +18,9 @@ internal sealed class DurableContent(SimFileSystem disk)
     /// <summary>The checkpoint that the image holds; zero for none.</summary>
     public SeqNum Checkpoint => Refreshed()._checkpoint;
 
+    /// <summary>Whether the log says that the replica is blank, and not that it has voted since.</summary>
+    public bool IsBlank => Refreshed()._log.IsBlank;
+
     /// <summary>Whether the log has the batch with its requests.</summary>
     public bool HasBatch(SeqNum seq, Digest batch) => Refreshed()._log.Batches.Contains((seq, batch));
 
@@ -63,6 +66,8 @@ internal sealed class DurableContent(SimFileSystem disk)
 
         public ulong Number => number;
 
+        public bool IsBlank { get; private set; } = number == 0;
+
         public HashSet<(SeqNum, Digest)> Batches { get; } = [];
 
         public Dictionary<SeqNum, Digest> Committed { get; } = [];
@@ -97,6 +102,9 @@ internal sealed class DurableContent(SimFileSystem disk)
                     break;
                 case VoteRecordKind.Undone:
                     Committed.Keys.Where(other => other > seq).ToList().ForEach(other => Committed.Remove(other));
+                    break;
+                case VoteRecordKind.Blank or VoteRecordKind.Spoken or VoteRecordKind.SpokenWithOthers:
+                    IsBlank = record.Kind == VoteRecordKind.Blank;
                     break;
                 default:
                     break;

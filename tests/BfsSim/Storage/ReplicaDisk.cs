@@ -50,6 +50,9 @@ public sealed class ReplicaDisk
     /// <summary>The checkpoint that the image holds after a power failure; zero for the blank state.</summary>
     public SeqNum SavedCheckpoint => _durable.Checkpoint;
 
+    /// <summary>Whether the replica would be blank after a power failure.</summary>
+    internal bool IsBlank => _durable.IsBlank;
+
     /// <summary>How far image and log lead without a gap after a power failure.</summary>
     public SeqNum DurableThrough
     {

@@ -22,6 +22,12 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.Contains(results, result => result.Tally["losses reported to clients"] > 0);
     }
 
+    [Theory]
+    [InlineData(4968)] // Key refreshes kept the others from following a replica that had left its view.
+    [InlineData(4989)] // Replicas agree after a reboot of all, before they have run their logged batches again.
+    [InlineData(6167)] // The power fails before a successor's log says that it votes.
+    public void A_seed_that_once_failed_passes(long seed) => Assert.True(Run(seed).Operations > 0);
+
     [Fact]
     public void The_same_seed_gives_the_same_trace()
     {
