@@ -22,6 +22,7 @@ public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFa
     /// <summary>What a quorum voted for, its own commits not counted that may not have left a replica yet.</summary>
     private readonly HashSet<(SeqNum Seq, Digest Batch)> _committed = [];
     private readonly HashSet<(int Replica, View View)> _begun = [];
+    private readonly List<(int Replica, View View, byte[] Message)> _newViews = [];
 
     /// <summary>Whether a quorum has to have said what a replica concludes from votes.</summary>
     private bool _countsVoters = true;
@@ -111,7 +112,8 @@ public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFa
         {
             if (LastVote(id, MessageTag.Commit, seq, message.View) is { } prepared)
             {
-                SimulationException.Require(HasPrepared(message, seq, prepared),
+                SimulationException.Require(
+                    HasPrepared(message, seq, prepared) || IsSuperseded(id, seq, prepared, message.View),
                     $"{id} leaves for {message.View} and does not say that {seq} prepared in {prepared}");
             }
             if (!_format.Signed && LastVote(id, MessageTag.Prepare, seq, message.View) is { } prePrepared)
@@ -121,6 +123,19 @@ public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFa
             }
         }
     }
+
+    /// <summary>Another batch has committed there, or a later view that the replica knows began without it.</summary>
+    private bool IsSuperseded(ReplicaId id, SeqNum seq, View prepared, View before)
+    {
+        Digest batch = _votes[(id.Value, MessageTag.Commit, prepared, seq)];
+        return _committed.Any(other => other.Seq == seq && other.Batch != batch)
+            || _newViews.Any(known => known.Replica == id.Value && known.View > prepared && known.View < before
+                && BeginsWithout(known.Message, seq, batch));
+    }
+
+    private bool BeginsWithout(byte[] message, SeqNum seq, Digest batch) =>
+        NewView.TryParse(message, config, out NewView newView) && seq - newView.Checkpoint - 1 is >= 0 and var index
+        && (index >= newView.BatchCount || newView.BatchAt((int)index) != batch);
 
     private View? LastVote(ReplicaId id, MessageTag tag, SeqNum seq, View before) =>
         ViewsWithVotes(seq).Where(view => view < before && _votes.ContainsKey((id.Value, tag, view, seq)))
@@ -159,6 +174,7 @@ public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFa
             && NewView.TryParse(message, config, out NewView newView))
         {
             _begun.Add((replica, newView.View));
+            _newViews.Add((replica, newView.View, message));
         }
     }
 
