@@ -269,7 +269,9 @@ public sealed unsafe partial class StateFile : IDisposable
         }
         // The last process may have ended before it synced the journal.
         disk.Sync(StatePart.Journal);
-        journal.Apply(disk, meta.Used);
+        // Digests without a root were rejected or are half built: an update could give them the right one.
+        var digests = new DigestFile(disk, meta.Pages);
+        journal.Apply(disk, meta.Used, skipsDigests: digests.Exists && digests.Root.IsZero);
         bool alreadyApplied = journal.Target.Checkpoint == meta.Checkpoint && journal.Target.Root == meta.Root;
         return alreadyApplied ? meta : journal.Target with { Cluster = meta.Cluster };
     }

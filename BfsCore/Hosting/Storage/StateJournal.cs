@@ -118,10 +118,11 @@ internal sealed class StateJournal
     /// <param name="usedBefore">
     /// How many pages the image had in use before: those behind are there already, with their digests.
     /// </param>
-    public void Apply(IStateDisk disk, long usedBefore)
+    /// <param name="skipsDigests">The digests are left as they are, to be rebuilt.</param>
+    public void Apply(IStateDisk disk, long usedBefore, bool skipsDigests = false)
     {
         var digests = new DigestFile(disk, Target.Pages);
-        bool hasDigests = digests.Exists;
+        bool hasDigests = digests.Exists && !skipsDigests;
         using PageSet? families = hasDigests ? digests.FamiliesIn(usedBefore, Target.Used) : null;
         var chunk = NewChunk();
         long content = ContentStart;

@@ -128,16 +128,21 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [InlineData(8012452)]
     [InlineData(9003158)]
     [InlineData(9010453)]
+    [InlineData(9156)] // The power fails while digests are rebuilt, and the journal is replayed once more.
     public void Replicas_go_on_together_after_a_blackout(long seed) => Run(seed, SimProfiles.BlackoutName);
 
-    /// <summary>A fourth replica is silent, so that no view begins while the liar forges VIEW-CHANGEs.</summary>
+    /// <summary>A fourth replica is silent, so that nothing commits without the liar.</summary>
     [Theory]
     [InlineData(0)]
     [InlineData(15_000)]
     public void All_go_on_when_a_liar_that_they_need_was_recovered(int keyRefreshMillis)
     {
-        using var simulation = new Simulation(8069, adjust: options =>
-            SimProfiles.All[SimProfiles.BlackoutName](options) with { KeyRefreshMillis = keyRefreshMillis });
+        using var simulation = new Simulation(8378, adjust: options =>
+            SimProfiles.All[SimProfiles.BlackoutName](options) with
+            {
+                FaultyReplicas = 1,
+                KeyRefreshMillis = keyRefreshMillis,
+            });
         Assert.Equal(1, simulation.Run().Tally.Counts["liars repaired as another was silent"]);
     }
 

@@ -45,6 +45,26 @@ public sealed class StoredDigestsTests : IDisposable
 
     private static byte At(StateFile file, int page) => file.State.Read(page * (long)PageBytes, 1)[0];
 
+    [Fact]
+    public void Replaying_the_journal_does_not_make_half_built_digests_look_complete()
+    {
+        Save(1);
+        using (StateFile file = Open())
+        {
+            file.State.Modify(200 * PageBytes, 1)[0] = 2;
+            file.State.TakeCheckpoint(new SeqNum(2));
+            file.BeginSave(new SeqNum(2));
+            file.RunSave();
+        }
+        // A power failure in a rebuild has left the interior nodes, and neither the first leaves nor the root.
+        byte[] digests = File.ReadAllBytes(Digests);
+        digests.AsSpan(0, TreeLayout.FamilyBytes).Clear();
+        digests.AsSpan(^TreeLayout.FamilyBytes).Clear();
+        File.WriteAllBytes(Digests, digests);
+        using StateFile again = Open();
+        Assert.Equal((1, 2, false), (At(again, 0), At(again, 200), again.State.IsDamaged));
+    }
+
     /// <summary>A state of a build that kept no digests, or of one that saved without knowing of them.</summary>
     [Theory]
     [InlineData(false)]
