@@ -32,7 +32,8 @@ internal static unsafe partial class LibC
     public const uint AwaitWriting = 7;
     public const int SeekData = 3;
     public const int SeekHole = 4;
-    public const int OpenReadOnly = 0;
+    /// <summary>O_RDONLY with O_CLOEXEC: a child that inherited a directory would keep its disk busy.</summary>
+    public const int OpenReadOnly = 0x80000;
     public const int Enxio = 6;
     public const int Einval = 22;
     public const int Enosys = 38;

@@ -13,9 +13,11 @@ internal sealed partial class LoopDisks : IDisposable
     /// <summary>EXT4_IOC_SHUTDOWN, and its flag for not even flushing the journal (linux/ext4.h).</summary>
     private const nuint Shutdown = 0x8004587D;
     private const int NoLogFlush = 2;
+    private const int CloseOnExec = 0x80000;
 
     private readonly string _images;
     private readonly string[] _directories;
+    private bool _hasLostPower;
 
     /// <param name="images">A new directory for the images.</param>
     /// <param name="directories">Where each is mounted.</param>
@@ -51,6 +53,7 @@ internal sealed partial class LoopDisks : IDisposable
     /// <summary>What the disks hold from now on is what they held before; whoever uses them gets errors.</summary>
     public void LosePower()
     {
+        _hasLostPower = true;
         foreach (string directory in _directories)
         {
             using SafeHandle handle = OpenDirectory(directory);
@@ -81,13 +84,13 @@ internal sealed partial class LoopDisks : IDisposable
     {
         for (int i = 0; i < _directories.Length; i++)
         {
-            // Always a new device: "mount -o loop" would reuse one that another test's mount namespace still holds,
-            // with the file system that was shut down. A mounted device is detached when it is no longer in use.
-            Run("bash", "-c", """
+            // Another test's mount namespace may still hold the old device, and "mount -o loop" would reuse it with
+            // the file system that was shut down. A mounted device is detached when it is no longer in use.
+            Run("bash", "-c", _hasLostPower ? """
                 device=$(losetup --find --show "$0") || exit
                 trap 'losetup --detach $device' EXIT
                 mount $device "$1"
-                """, Image(i), _directories[i]);
+                """ : "mount -o loop \"$0\" \"$1\"", Image(i), _directories[i]);
         }
     }
 
@@ -95,7 +98,9 @@ internal sealed partial class LoopDisks : IDisposable
     {
         foreach (string directory in _directories)
         {
-            Run("umount", directory);
+            // A process that another test starts has copies of all descriptors until it calls exec.
+            Run("bash", "-c", """for _ in {1..50}; do umount "$0" 2>/dev/null && exit; sleep .1; done; umount "$0";""",
+                directory);
         }
     }
 
@@ -136,7 +141,7 @@ internal sealed partial class LoopDisks : IDisposable
     }
 
     private static Microsoft.Win32.SafeHandles.SafeFileHandle OpenDirectory(string path) =>
-        new(Open(path, 0), ownsHandle: true);
+        new(Open(path, CloseOnExec), ownsHandle: true);
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);
