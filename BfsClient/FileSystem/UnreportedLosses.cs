@@ -37,7 +37,7 @@ internal sealed class UnreportedLosses
         return isFirst;
     }
 
-    /// <summary>A program that writes a file anew after its close has failed starts clean.</summary>
+    /// <summary>A program that rewrites a file after its close has failed starts clean.</summary>
     public void NoteEmptied(FileHandle file)
     {
         if (_files.GetValueOrDefault(file.Packed))

@@ -11,7 +11,7 @@ namespace BfsReplica.Snfsd;
 [StructLayout(LayoutKind.Sequential)]
 internal struct ChangeClock
 {
-    /// <summary>Beyond so many the oldest is dropped; change times in it are then shown as they are.</summary>
+    /// <summary>Above this limit the oldest is evicted; its change times are then shown uncorrected.</summary>
     public const int MaxPeriods = 64;
 
     /// <summary>Smaller steps are waited out. More than a holder of the delegation may be ahead.</summary>

@@ -267,7 +267,7 @@ internal sealed class RecoveryMonitor : IDisposable
         _stopping.Dispose();
     }
 
-    /// <summary>Retries until the replica has been recovered or started anew, by the watchdog or an operator.</summary>
+    /// <summary>Retries until the replica has been recovered or restarted, by the watchdog or an operator.</summary>
     private async Task RecoverWhenPossibleAsync()
     {
         string told = "";

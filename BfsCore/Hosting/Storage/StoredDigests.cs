@@ -26,11 +26,11 @@ internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
 
     public abstract void Dispose();
 
-    /// <summary>The next start computes them anew, as their root is not the saved one.</summary>
+    /// <summary>The next start recomputes them, as their root is not the saved one.</summary>
     private StateFileException Reject(string problem)
     {
         file.Write(file.Length - TreeLayout.FamilyBytes, new byte[Digest.SizeBytes]);
         return new StateFileException(
-            $"state.digests is damaged: {problem}; start the replica again, and it computes them anew");
+            $"state.digests is damaged: {problem}; start the replica again, and it recomputes them");
     }
 }
