@@ -29,9 +29,16 @@ public static class DurableFile
     }
 
     /// <param name="write">Gets the new file, which is empty.</param>
-    internal static void Replace(IStorageSystem system, string path, Action<IStorageFile> write, bool secret)
+    internal static void Replace(IStorageSystem system, string path, Action<IStorageFile> write, bool secret) =>
+        Replace(system, path, path + ".new", write, secret);
+
+    /// <summary>For a file that other processes may replace at the same time: each writes its own copy.</summary>
+    internal static void ReplaceShared(string path, ReadOnlyMemory<byte> content) => Replace(SystemStorage.Instance,
+        path, $"{path}.{Guid.NewGuid():N}.new", file => file.Write(0, content.Span), secret: false);
+
+    private static void Replace(IStorageSystem system, string path, string temporary, Action<IStorageFile> write,
+        bool secret)
     {
-        string temporary = path + ".new";
         system.Delete(temporary);
         try
         {

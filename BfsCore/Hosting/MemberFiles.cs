@@ -53,7 +53,7 @@ public static class MemberFiles
             }
             Directory.CreateDirectory(directory.Members);
             Supersede(directory, change);
-            DurableFile.Replace(path, change.Bytes.Span);
+            DurableFile.ReplaceShared(path, change.Bytes);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -64,6 +64,32 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Equal(made.Identity(), ClusterFile.Read(_directory.ClusterFile).Identity());
     }
 
+    /// <summary>The replicas, mounts and commands of one machine learn of a change at the same moment.</summary>
+    [Fact]
+    public void A_change_that_several_keep_at_once_is_there_for_each_of_them()
+    {
+        const int Keepers = 4;
+        ClusterConfig made = ClusterFounder.Create(_directory, new ClusterPlan { Clients = 1 });
+        using var administrator = new KeySigner(
+            KeyFiles.Read(_directory.AdministratorKey, made.Administrator.Span), () => 0);
+        int missing = 0;
+        for (int number = 1; number <= 30; number++)
+        {
+            var change = new MemberChange { Number = number, Principal = Limits.FirstClientId }.SignedBy(administrator);
+            var file = new FileInfo(Path.Combine(_directory.Members, $"{number:D6}"));
+            using var together = new Barrier(Keepers);
+            List<Thread> keepers = [.. Enumerable.Range(0, Keepers).Select(_ => new Thread(() =>
+            {
+                together.SignalAndWait();
+                MemberFiles.Keep(_directory, change);
+                Interlocked.Add(ref missing, new FileInfo(file.FullName) is { Exists: true, Length: > 0 } ? 0 : 1);
+            }))];
+            keepers.ForEach(keeper => keeper.Start());
+            keepers.ForEach(keeper => keeper.Join());
+        }
+        Assert.Equal((0, 30), (missing, Directory.GetFiles(_directory.Members).Length));
+    }
+
     /// <summary>Notepad's "UTF-8 with BOM", "UTF-16 LE" and "UTF-16 BE"; PowerShell's redirection.</summary>
     [Theory]
     [InlineData("utf-8")]
