@@ -133,6 +133,20 @@ public sealed class RecoveryGuardTests : IDisposable
         Assert.Equal(refused ? 0 : 1, _replica.Stops);
     }
 
+    /// <summary>As when its name now stands for another machine. The address is only bound, nothing is sent.</summary>
+    [Fact]
+    public async Task A_restart_needs_an_address_of_this_machine()
+    {
+        _config = _config with
+        {
+            Replicas = [_config.Replicas[0] with { Host = "192.0.2.77" }, .. _config.Replicas.Skip(1)],
+        };
+        ClusterFile.Write(_directory.ClusterFile, _config);
+        MonitorException refusal = await Assert.ThrowsAsync<MonitorException>(
+            new RestartCheck(_directory, s_id, _config, readsKey: true).RunAsync);
+        Assert.Contains("could not listen on 192.0.2.77", refusal.Message, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task The_watchdog_shows_its_refusal_and_goes_on_when_the_mistake_is_corrected()
     {
