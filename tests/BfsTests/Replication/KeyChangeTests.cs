@@ -14,10 +14,14 @@ public sealed class KeyChangeTests
     private static InMemoryCluster NewCluster(int keyRefreshMillis) =>
         new InMemoryCluster(c => c with { KeyRefreshMillis = keyRefreshMillis }).Start();
 
-    [Fact]
-    public void A_replica_that_left_alone_is_followed_although_keys_change_meanwhile()
+    [Theory]
+    [InlineData(1_000)]
+    [InlineData(1_500)]
+    [InlineData(2_000)]
+    [InlineData(4_000)]
+    public void A_replica_that_left_alone_is_followed_although_keys_change_meanwhile(int keyRefreshMillis)
     {
-        using InMemoryCluster cluster = NewCluster(keyRefreshMillis: 1_500);
+        using InMemoryCluster cluster = NewCluster(keyRefreshMillis);
         cluster.Pass(100_000);
         cluster.Replicas[1].LeaveView();
         cluster.Pass(15_000_000);
