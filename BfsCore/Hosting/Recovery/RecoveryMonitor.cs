@@ -109,6 +109,12 @@ internal sealed class RecoveryMonitor : IDisposable
             {
                 Append(Found("start") with { ProgramFiles = tampered });
             }
+            if (vote && File.Exists(_directory.RecoveryMark(_id)))
+            {
+                // A recovering replica supplies no state before 2f others have one, and this may be the last copy.
+                RemoveMark();
+                say(new MonitorLine { Text = $"replica {_id.Value} drops its interrupted recovery in order to vote" });
+            }
             bool unfinished = File.Exists(_directory.RecoveryMark(_id));
             (_lastStart, _problem, _refusal) = (Stopwatch.GetTimestamp(), null, null);
             await _replica.BootAsync(unfinished, vote).ConfigureAwait(false);
@@ -359,8 +365,7 @@ internal sealed class RecoveryMonitor : IDisposable
             Append(record);
             if (record.Error is null)
             {
-                File.Delete(_directory.RecoveryMark(_id));
-                DurableFile.SyncDirectory(_directory.Replica(_id));
+                RemoveMark();
                 _logger.LogInformation("monitor: replica {Id} has recovered in {Millis:F0} ms; {Corrupt} damaged "
                     + "pages, {Files} tampered files",
                     _id.Value, record.TotalMillis, record.PagesCorrupt, record.ProgramFiles.Count);
@@ -379,6 +384,12 @@ internal sealed class RecoveryMonitor : IDisposable
                 End();
             }
         }
+    }
+
+    private void RemoveMark()
+    {
+        File.Delete(_directory.RecoveryMark(_id));
+        DurableFile.SyncDirectory(_directory.Replica(_id));
     }
 
     /// <summary>What a replica says of itself.</summary>

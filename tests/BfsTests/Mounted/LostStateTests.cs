@@ -17,11 +17,13 @@ public sealed class LostStateTests : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
+    /// <param name="wasRecovering">The survivor's recovery was interrupted, and cannot end without the others.</param>
     /// <param name="powerFailed">Then "bfs cluster start" has replicas vote by itself, unless one is blank.</param>
     [Theory]
-    [InlineData(3, false)]
-    [InlineData(2, true)]
-    public void Blank_replicas_wait_for_the_operator_and_then_fetch_the_survivors_files(int lost, bool powerFailed)
+    [InlineData(3, true, false)]
+    [InlineData(2, false, true)]
+    public void Blank_replicas_wait_for_the_operator_and_then_fetch_the_survivors_files(int lost, bool wasRecovering,
+        bool powerFailed)
     {
         WriteNumbers();
         if (powerFailed)
@@ -37,6 +39,10 @@ public sealed class LostStateTests : IDisposable
         {
             Directory.Delete(_cluster.Files.Replica(new ReplicaId(id)), recursive: true);
         }
+        if (wasRecovering)
+        {
+            File.WriteAllText(_cluster.Files.RecoveryMark(new ReplicaId(3)), "");
+        }
         string blank = $"replicas {string.Join(", ", Enumerable.Range(0, lost))} are blank";
         Assert.Contains(blank, _cluster.Bfs("cluster", "start").Succeeded().Error, StringComparison.Ordinal);
         CommandResult status = _cluster.Bfs("status", "--check");
@@ -45,6 +51,7 @@ public sealed class LostStateTests : IDisposable
 
         _cluster.Bfs("cluster", "stop").Succeeded();
         _cluster.Bfs("cluster", "start", "--vote").Succeeded();
+        Assert.False(File.Exists(_cluster.Files.RecoveryMark(new ReplicaId(3))));
         _cluster.Bfs("mount", _drive).Succeeded();
         _cluster.Work(_drive, Check);
     }
@@ -74,7 +81,6 @@ public sealed class LostStateTests : IDisposable
             _cluster.Bfs("replica", "restore", $"{id}", name).Succeeded();
         }
         new StateArchive(_cluster.Files, new ReplicaId(3)).SetAside();
-        File.Delete(_cluster.Files.RecoveryMark(new ReplicaId(3)));
 
         // Its log is an old one: it neither votes nor counts towards a restart.
         _cluster.Bfs("replica", "start", "0").Succeeded();
