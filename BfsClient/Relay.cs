@@ -61,40 +61,13 @@ public sealed class Relay : IDisposable
             // As when root mounts the drive for somebody.
             self = new Caller(options.Users[0], self.Gid);
         }
-        FileSystemOptions fileOptions = new(options.Mount.AttributeMillis * 1000, options.Mount.Strict, self,
-            options.Mount.Synchronous);
-        Asker asker = new(self.Uid, self.Gid, []);
-        IInvoker recalling = new RecallingInvoker(invoker, asker, _loop.AddTimer);
-        // A soft mount may be told that an operation has ended which is executed later; a strict one may not rely on
-        // clocks.
-        IResultLease? lease = options.Mount.Strict || options.Mount.SoftTimeoutMillis > 0
-            ? null : invoker as IResultLease;
-        long Now() => _loop.Now.MonotonicMicros;
-        _drive = new KnownDrive(recalling, lease, options.Mount.Strict ? 0 : fileOptions.AttributeMicros, Now);
-        _files = new RemoteFileSystem(_drive, fileOptions, Now, _loop.AddTimer);
-        LossLog losses = new(line => Warn?.Invoke(line));
+        MountParts parts = new(invoker, options.Mount, self, () => _loop.Now.MonotonicMicros, _loop.AddTimer,
+            line => Warn?.Invoke(line));
+        (_drive, _files) = (parts.Drive, parts.Files);
         if (invoker is ClusterInvoker cluster)
         {
-            _files.TrackUnsynced();
-            cluster.OperationsLost = () => losses.NoteRollback(_files.NoteRollback());
+            cluster.OperationsLost = parts.TrackRollbacks();
             _files.RoundTripMicros = () => cluster.RoundTripMicros;
-        }
-        _files.LocksLost = file => Warn?.Invoke($"locks on the file with inode number {file.Inode} were lost, and "
-            + "its holders get EIO: another machine took them after a power failure of the replicas, or when these had "
-            + "not heard from this one for half a minute");
-        if (lease is not null && !options.Mount.Synchronous)
-        {
-            _drive.ChangeAhead(asker, Now, _loop.AddTimer);
-            _files.IsAlone = () => _drive.HasDelegation;
-            _drive.BeforeSharing = _files.ShareLocksAsync;
-            _drive.Lost = lost =>
-            {
-                _files.LoseChange(lost?.File);
-                if (lost is { } change)
-                {
-                    losses.Note(change);
-                }
-            };
         }
     }
 

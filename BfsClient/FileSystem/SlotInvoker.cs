@@ -19,7 +19,8 @@ public abstract class SlotInvoker : IInvoker
     private readonly Queue<Ticket> _queue = new();
     private readonly Queue<Ticket> _deadlines = new();
     private readonly Stack<Invocation> _pool = new();
-    private readonly EventLoop _loop;
+    private readonly Func<long> _nowMicros;
+    private readonly Action<TimeSpan, Action> _after;
     private readonly long _timeoutMicros;
     private bool _timerSet;
     private bool _sendingQueued;
@@ -27,8 +28,13 @@ public abstract class SlotInvoker : IInvoker
 
     /// <param name="timeoutMicros">After this an operation ends with EIO; 0: it waits for ever.</param>
     protected SlotInvoker(EventLoop loop, long timeoutMicros)
+        : this(() => loop.Now.MonotonicMicros, loop.AddTimer, timeoutMicros)
     {
-        (_loop, _timeoutMicros) = (loop, timeoutMicros);
+    }
+
+    private protected SlotInvoker(Func<long> nowMicros, Action<TimeSpan, Action> after, long timeoutMicros)
+    {
+        (_nowMicros, _after, _timeoutMicros) = (nowMicros, after, timeoutMicros);
     }
 
     public int Outstanding { get; private set; }
@@ -55,7 +61,7 @@ public abstract class SlotInvoker : IInvoker
         _unhurried += IsHurried(call) ? 0 : 1;
         if (_timeoutMicros > 0)
         {
-            _deadlines.Enqueue(new Ticket(invocation, invocation.Life, _loop.Now.MonotonicMicros + _timeoutMicros));
+            _deadlines.Enqueue(new Ticket(invocation, invocation.Life, _nowMicros() + _timeoutMicros));
             SetTimer();
         }
         if (_queue.Count > 0 || !TrySend(invocation))
@@ -158,15 +164,15 @@ public abstract class SlotInvoker : IInvoker
         if (!_timerSet && _deadlines.TryPeek(out Ticket first))
         {
             _timerSet = true;
-            long waitMicros = Math.Max(0, first.DeadlineMicros - _loop.Now.MonotonicMicros);
-            _loop.AddTimer(TimeSpan.FromMicroseconds(waitMicros), OnTimer);
+            long waitMicros = Math.Max(0, first.DeadlineMicros - _nowMicros());
+            _after(TimeSpan.FromMicroseconds(waitMicros), OnTimer);
         }
     }
 
     private void OnTimer()
     {
         _timerSet = false;
-        long now = _loop.Now.MonotonicMicros;
+        long now = _nowMicros();
         while (_deadlines.TryPeek(out Ticket ticket) && (!ticket.IsCurrent || ticket.DeadlineMicros <= now))
         {
             _deadlines.Dequeue();
