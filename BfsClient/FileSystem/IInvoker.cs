@@ -27,6 +27,12 @@ public class CallToken
     /// <summary>Whether the caller gave up: operations that were not sent yet end with EINTR.</summary>
     public bool Interrupted { get; set; }
 
+    /// <summary>Its caller got a signal.</summary>
+    internal bool Signalled { get; set; }
+
+    /// <summary>Any signal may end it, not only one that kills its caller.</summary>
+    internal bool EndsWithSignal { get; set; }
+
     /// <summary>Whether it is about a file that the caller gets even if another mount has removed it since.</summary>
     public bool TakesRemoved { get; set; }
 }

@@ -24,9 +24,9 @@ internal sealed class MountParts
         Drive = new KnownDrive(recalling, lease, options.Strict ? 0 : fileOptions.AttributeMicros, nowMicros);
         Files = new RemoteFileSystem(Drive, fileOptions, nowMicros, after);
         _losses = new LossLog(warn);
-        Files.LocksLost = file => warn($"locks on the file with inode number {file.Inode} were lost, and "
-            + "its holders get EIO: another machine took them after a power failure of the replicas, or when these had "
-            + "not heard from this one for half a minute");
+        Files.LocksLost = file => warn($"locks on the file with inode number {file.Inode} were lost to "
+            + "another machine, while this one was cut off or after a power failure of the replicas; writes to it "
+            + "give EIO until the programs that held them unlock or close it");
         if (lease is not null && !options.Synchronous)
         {
             Drive.ChangeAhead(asker, nowMicros, after);

@@ -29,14 +29,8 @@ internal sealed class FuseRequest : CallToken
     /// <summary>Of one that may be repeated: <see cref="KernelView.Now"/> when it came.</summary>
     public long Arrival { get; private set; }
 
-    /// <summary>Its caller got a signal.</summary>
-    public bool Signalled { get; set; }
-
-    /// <summary>The kernel may have failed to say so.</summary>
+    /// <summary>The kernel may have failed to say that its caller got a signal.</summary>
     public bool MayBeSignalled { get; set; }
-
-    /// <summary>Any signal ends it, not only one that kills its caller.</summary>
-    public bool EndsWithSignal { get; set; }
 
     /// <summary>Its caller was killed and got EINTR: the real reply is not sent.</summary>
     public bool Abandoned { get; set; }
