@@ -6,6 +6,9 @@ namespace BfsSoak;
 internal sealed class PosixException(string call, int errno) : IOException($"{NameOf(errno)} {call}")
 {
     public const int NoEntry = 2;
+    public const int Interrupted = 4;
+    public const int TryAgain = 11;
+    public const int BadAddress = 14;
     public const int Exists = 17;
     public const int Stale = 116;
 
@@ -14,8 +17,12 @@ internal sealed class PosixException(string call, int errno) : IOException($"{Na
     private static string NameOf(int errno) => errno switch
     {
         NoEntry => "ENOENT",
+        1 => "EPERM",
+        Interrupted => "EINTR",
         5 => "EIO",
+        TryAgain => "EAGAIN",
         13 => "EACCES",
+        BadAddress => "EFAULT",
         Exists => "EEXIST",
         28 => "ENOSPC",
         103 => "ECONNABORTED",
@@ -32,7 +39,9 @@ internal static unsafe partial class Posix
 {
     public const int ReadOnly = 0;
     public const int WriteOnly = 1;
+    public const int ReadWrite = 2;
     public const int Create = 0x40;
+    public const int Exclusive = 0x80;
     public const int Append = 0x400;
 
     public const int Kill = 9;
@@ -40,8 +49,10 @@ internal static unsafe partial class Posix
     public const int Stop = 19;
 
     private const int CloseOnExec = 0x80000;
-    private const int FileMode = 0b110_100_100;
-    private const int DirectoryMode = 0b111_101_101;
+    private const int FileMode = 0b110_110_110;
+    private const int DirectoryMode = 0b111_111_111;
+    private const int WorkingDirectory = -100;
+    private const int EmptyPath = 0x1000;
 
     public static uint User => geteuid();
 
@@ -55,6 +66,23 @@ internal static unsafe partial class Posix
     public static void Sync(int file) => Must(fsync(file), "fsync");
 
     public static void Rename(string from, string to) => Must(rename(from, to), "rename");
+
+    /// <summary>Swaps two names atomically.</summary>
+    public static void Exchange(string one, string other) =>
+        Must(renameat2(WorkingDirectory, one, WorkingDirectory, other, flags: 2), "renameat2");
+
+    public static void RenameIfPresent(string from, string to) =>
+        Unless(PosixException.NoEntry, rename(from, to), "rename");
+
+    public static void LinkIfPresent(string from, string to) => Unless(PosixException.NoEntry, link(from, to), "link");
+
+    public static void Symlink(string target, string path) => Must(symlink(target, path), "symlink");
+
+    /// <summary>Lets all users use what this process creates.</summary>
+    public static void ClearUmask() => _ = umask(0);
+
+    /// <summary>Asks the kernel to drop the file's clean pages.</summary>
+    public static void DropPages(int file) => _ = posix_fadvise(file, 0, 0, advice: 4);
 
     public static void Seek(int file, long offset) => Must(lseek(file, offset, 0), "lseek");
 
@@ -74,6 +102,28 @@ internal static unsafe partial class Posix
         }
     }
 
+    public static void WriteAt(int file, ReadOnlySpan<byte> data, long offset)
+    {
+        for (int done = 0; done < data.Length;)
+        {
+            done += (int)Must(pwrite(file, data[done..], data.Length - done, offset + done), "pwrite");
+        }
+    }
+
+    /// <summary>Fills the buffer, or as much of it as the file has.</summary>
+    public static void ReadAt(int file, Span<byte> buffer, long offset)
+    {
+        while (!buffer.IsEmpty && Must(pread(file, buffer, buffer.Length, offset), "pread") is var count and > 0)
+        {
+            buffer = buffer[(int)count..];
+            offset += count;
+        }
+    }
+
+    public static long SizeOf(int file) => SizeOf(file, "", EmptyPath);
+
+    public static long SizeOf(string path) => SizeOf(WorkingDirectory, path, 0);
+
     public static byte[] ReadToEnd(int file)
     {
         using var content = new MemoryStream();
@@ -88,7 +138,7 @@ internal static unsafe partial class Posix
     /// <summary>The owner, and the mtime in seconds since 1970 (linux/stat.h, struct statx).</summary>
     public static (uint Owner, long Modified) Stat(int file)
     {
-        const int EmptyPath = 0x1000, OwnerAndMtime = 0x48, OwnerOffset = 20, MtimeOffset = 112;
+        const int OwnerAndMtime = 0x48, OwnerOffset = 20, MtimeOffset = 112;
         byte* status = stackalloc byte[256];
         Must(statx(file, "", EmptyPath, OwnerAndMtime, status), "statx");
         return (*(uint*)(status + OwnerOffset), *(long*)(status + MtimeOffset));
@@ -110,8 +160,17 @@ internal static unsafe partial class Posix
         }
     }
 
-    private static long Must(long result, string call) =>
+    /// <summary>The result of a call, unless it reports an error.</summary>
+    public static long Must(long result, string call) =>
         result >= 0 ? result : throw new PosixException(call, Marshal.GetLastPInvokeError());
+
+    private static long SizeOf(int directory, string path, int flags)
+    {
+        const int BasicFields = 0x7ff, SizeOffset = 40;
+        byte* status = stackalloc byte[256];
+        Must(statx(directory, path, flags, BasicFields, status), "statx");
+        return *(long*)(status + SizeOffset);
+    }
 
     private static void Unless(int errno, int result, string call) =>
         Must(Marshal.GetLastPInvokeError() == errno ? 0 : result, call);
@@ -121,6 +180,15 @@ internal static unsafe partial class Posix
 
     [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int rename(string from, string to);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int renameat2(int fromDirectory, string from, int toDirectory, string to, uint flags);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int link(string from, string to);
+
+    [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int symlink(string target, string path);
 
     [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int unlink(string path);
@@ -138,6 +206,12 @@ internal static unsafe partial class Posix
     private static partial nint write(int file, ReadOnlySpan<byte> data, nint count);
 
     [LibraryImport("libc", SetLastError = true)]
+    private static partial nint pread(int file, Span<byte> buffer, nint count, long offset);
+
+    [LibraryImport("libc", SetLastError = true)]
+    private static partial nint pwrite(int file, ReadOnlySpan<byte> data, nint count, long offset);
+
+    [LibraryImport("libc", SetLastError = true)]
     private static partial long lseek(int file, long offset, int whence);
 
     [LibraryImport("libc", SetLastError = true)]
@@ -148,6 +222,12 @@ internal static unsafe partial class Posix
 
     [LibraryImport("libc", SetLastError = true)]
     private static partial int ioctl(int file, nuint request, int* argument);
+
+    [LibraryImport("libc")]
+    private static partial int posix_fadvise(int file, long offset, long length, int advice);
+
+    [LibraryImport("libc")]
+    private static partial uint umask(uint mask);
 
     [LibraryImport("libc")]
     private static partial int kill(int pid, int signal);

@@ -5,20 +5,23 @@ using BfsSoak.Machines;
 namespace BfsSoak;
 
 /// <summary>What a run prints and keeps at its end.</summary>
-internal sealed class Report(Run run, Cluster cluster, Nemesis nemesis, Fault[] faults)
+internal sealed class Report(Run run, Cluster cluster)
 {
     private const int HistoryLines = 25;
     private const int LogLines = 12;
     private const int LineLength = 240;
 
-    public void Write(int rounds)
+    /// <param name="faults">Those that were possible.</param>
+    /// <param name="episodes">How many were completed.</param>
+    /// <returns>The exit code.</returns>
+    public int Write(string[] figures, Fault[] faults, int episodes)
     {
         (string Name, string Text)[] logs = [.. Logs()];
         if (run.Failure is not null && !run.IsInterrupted)
         {
             ShowEvidence(logs);
         }
-        string[] summary = [.. nemesis.Coverage.Table(faults), .. Figures(rounds), .. Verdict()];
+        string[] summary = [.. figures, .. Calls(), .. Verdict(faults, episodes)];
         Console.WriteLine("\n" + string.Join('\n', summary));
         if (run.Options.Report is { } file)
         {
@@ -31,6 +34,7 @@ internal sealed class Report(Run run, Cluster cluster, Nemesis nemesis, Fault[] 
             Array.ForEach(logs, log => File.WriteAllText(Path.Combine(directory, log.Name), log.Text));
             Console.WriteLine($"the history and the logs are in {directory}");
         }
+        return run.IsInterrupted ? 130 : run.Failure is null ? 0 : 1;
     }
 
     private static void Show(string title, IEnumerable<string> lines, int count)
@@ -67,45 +71,34 @@ internal sealed class Report(Run run, Cluster cluster, Nemesis nemesis, Fault[] 
 
     private void ShowEvidence((string Name, string Text)[] logs)
     {
-        Entry[] history = [.. File.ReadLines(run.History.Path).Select(Entry.Parse)];
-        Show("the last events", history.Where(e => e.Step is Step.Note or Step.Error).Select(e => $"{e}"),
-            HistoryLines);
-        if (run.Observer.Violation is (_, Entry violation))
-        {
-            Show($"the history of {violation.Subject}", history.TakeWhile(e => e != violation).Append(violation)
-                .Where(e => e.Subject == violation.Subject).Select(e => $"{e}"), HistoryLines);
-        }
+        IEnumerable<Entry> history = File.ReadLines(run.History.Path).Select(Entry.Parse);
+        Show("the last events", history.Where(e => e.Step is Step.Note or Step.Error or Step.Failed)
+            .Select(e => $"{e}"), HistoryLines);
         string[] retired = [.. cluster.EveryReplica.Except(cluster.Replicas).Select(NameOfLog)];
         foreach ((string name, string text) in logs.Where(log => log.Text.Length > 0 && !retired.Contains(log.Name)))
         {
             Show(name, text.Split('\n'), LogLines);
         }
+        if (run.Observer.Violation is { Evidence: [.., Entry last] evidence })
+        {
+            Show($"the history of {last.Subject}", history.TakeWhile(e => e != last).Append(last)
+                .Where(e => e.Subject == last.Subject).Select(e => $"{e}"), HistoryLines);
+            Show("the offending operations", evidence.Select(e => $"{e}"), HistoryLines);
+        }
     }
 
-    private IEnumerable<string> Figures(int rounds)
+    private IEnumerable<string> Calls()
     {
-        (double End, int Millis)[] syncs = run.Observer.Syncs;
-        yield return $"{nemesis.StallsMillis.Count} primaries killed in {run.History.Seconds:F0} s; {rounds} rounds of "
-            + $"work; {syncs.Length} writes synced; {run.Observer.Reads} files read";
+        yield return $"random programs: {run.Observer.Tally}";
         if (run.Observer.Errors is [_, ..] errors)
         {
             yield return $"failed calls: {string.Join(", ", errors)}";
         }
-        if (nemesis.StallsMillis.Order().ToArray() is [_, ..] stalls)
-        {
-            yield return $"longest write after a kill, ms: minimum {stalls[0]}, median {stalls[stalls.Length / 2]}, "
-                + $"maximum {stalls[^1]}";
-        }
-        if (syncs.Select(s => s.Millis).Order().ToArray() is [_, ..] all)
-        {
-            yield return $"all writes, ms: median {all[all.Length / 2]}, 99th percentile {all[all.Length * 99 / 100]}";
-            yield return "longest write while all replicas were up, ms: " + syncs.Where(s => !nemesis.Episodes.Any(e =>
-                s.End >= e.From && s.End - (s.Millis / 1000.0) <= e.To)).Select(s => s.Millis).DefaultIfEmpty().Max();
-        }
     }
 
-    private string[] Verdict() => run.IsInterrupted ? [$"interrupted; seed {run.Options.Seed}"]
-        : run.Failure is not { } failure ? [$"passed: {nemesis.Episodes.Count} episodes, seed {run.Options.Seed}"]
+    private string[] Verdict(Fault[] faults, int episodes) =>
+        run.IsInterrupted ? [$"interrupted; seed {run.Options.Seed}"]
+        : run.Failure is not { } failure ? [$"passed: {episodes} episodes, seed {run.Options.Seed}"]
         : [$"FAILED with seed {run.Options.Seed}: {failure}",
-            $"to repeat its faults: {run.Options.Repeat(faults, nemesis.Episodes.Count + 1)} --keep DIR"];
+            $"to repeat its episodes: {run.Options.Repeat(faults, episodes + 1)} --keep DIR"];
 }

@@ -53,6 +53,11 @@ internal sealed class Run : IDisposable
 
     public string PathOf(string name) => Path.Combine(Options.Scratch!, name);
 
+    /// <summary>The words that start a process of the workload, with a seed of its own.</summary>
+    public string[] CommandLine(string role, string name, string mountPoint) =>
+        [.. Sandbox.Self, role, History.Path, $"{History.StartMillis}", name, mountPoint,
+            $"{name.Aggregate(Options.Seed, (seed, c) => unchecked((seed * 31) + c))}"];
+
     public void Say(string text)
     {
         History.Add("soak", Step.Note, detail: text);
@@ -60,6 +65,24 @@ internal sealed class Run : IDisposable
     }
 
     public void Fail(string problem) => Interlocked.CompareExchange(ref _failure, Failure ?? problem, null);
+
+    /// <summary>Runs an action; an exception fails the run.</summary>
+    public void Guard(Action action)
+    {
+        try
+        {
+            action();
+        }
+        catch (SoakFailure e)
+        {
+            Fail(e.Message);
+        }
+        catch (Exception e)
+        {
+            // The logs are worth having also when the soak itself is at fault.
+            Fail($"the soak cannot go on: {e}");
+        }
+    }
 
     public void ThrowIfOver()
     {

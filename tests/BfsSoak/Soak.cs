@@ -54,7 +54,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
     {
         var nemesis = new Nemesis(run, cluster, _clients);
         var programs = new RealPrograms(run, _clients);
-        Guard(() =>
+        run.Guard(() =>
         {
             cluster.Start(scheduledRecoveries: faults.Contains(Fault.Watchdog));
             _clients.Start();
@@ -69,9 +69,26 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             run.Await("the programs", () => background.Any(t => t.IsAlive) ? "a round is still running" : null);
             Verify(programs);
         });
-        var report = new Report(run, cluster, nemesis, faults);
-        report.Write(programs.Rounds);
-        return run.IsInterrupted ? 130 : run.Failure is null ? 0 : 1;
+        return new Report(run, cluster).Write([.. nemesis.Coverage.Table(faults), .. Figures(nemesis, programs.Rounds)],
+            faults, nemesis.Episodes.Count);
+    }
+
+    private IEnumerable<string> Figures(Nemesis nemesis, int rounds)
+    {
+        (double End, int Millis)[] syncs = run.Observer.Syncs;
+        yield return $"{nemesis.StallsMillis.Count} primaries killed in {run.History.Seconds:F0} s; {rounds} rounds of "
+            + $"work; {syncs.Length} writes synced; {run.Observer.Reads} files read";
+        if (nemesis.StallsMillis.Order().ToArray() is [_, ..] stalls)
+        {
+            yield return $"longest write after a kill, ms: minimum {stalls[0]}, median {stalls[stalls.Length / 2]}, "
+                + $"maximum {stalls[^1]}";
+        }
+        if (syncs.Select(s => s.Millis).Order().ToArray() is [_, ..] all)
+        {
+            yield return $"all writes, ms: median {all[all.Length / 2]}, 99th percentile {all[all.Length * 99 / 100]}";
+            yield return "longest write while all replicas were up, ms: " + syncs.Where(s => !nemesis.Episodes.Any(e =>
+                s.End >= e.From && s.End - (s.Millis / 1000.0) <= e.To)).Select(s => s.Millis).DefaultIfEmpty().Max();
+        }
     }
 
     private bool IsEnough(Nemesis nemesis, double seconds) =>
@@ -142,25 +159,8 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
 
     private Thread InBackground(Action action)
     {
-        var thread = new Thread(() => Guard(action)) { IsBackground = true };
+        var thread = new Thread(() => run.Guard(action)) { IsBackground = true };
         thread.Start();
         return thread;
-    }
-
-    private void Guard(Action action)
-    {
-        try
-        {
-            action();
-        }
-        catch (SoakFailure e)
-        {
-            run.Fail(e.Message);
-        }
-        catch (Exception e)
-        {
-            // The logs are worth having also when the soak itself is at fault.
-            run.Fail($"the soak cannot go on: {e}");
-        }
     }
 }

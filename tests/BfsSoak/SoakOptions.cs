@@ -1,5 +1,6 @@
 using System.Globalization;
 using BfsSoak.Faults;
+using BfsSoak.Programs;
 
 namespace BfsSoak;
 
@@ -8,6 +9,7 @@ internal sealed record SoakOptions
 {
     public const string Usage = """
         Usage: scripts/soak.sh [--minutes N | --episodes N | --kills N] [--seed N] [--faults LIST] [OPTIONS]
+               scripts/soak.sh --concurrency [--minutes N | --episodes N] [--seed N] [--rounds LIST] [OPTIONS]
 
         Tests a drive of four replicas with real processes. Writers, readers and programs (tar, git, make, sqlite3,
         rsync) work on several mounts while a seeded nemesis combines faults and operators' mistakes. The history of
@@ -20,6 +22,13 @@ internal sealed record SoakOptions
           --faults LIST   only these, as in kill,power; or all but these, as in no-clock,no-full:
                           primary kill stop pause cut power full relay recover watchdog
                           replace add revoke config names restore wipe clock
+          --concurrency   no nemesis: only random programs that share files and locks, four on each of three mounts;
+                          an episode is a round of theirs
+          --rounds LIST   with it, only these kinds of round, or all but these (no-KIND):
+                          busy handover solo idle quiet sleep outage
+          --activities LIST
+                          likewise: flock pages records fresh peek share append replace swap links remove
+          --signals LIST  likewise: none restart interrupt
           --size SIZE     size of the drive; default 1G
           --report FILE   also write the summary to this file
           --keep DIR      keep the history and the logs in this directory
@@ -44,6 +53,15 @@ internal sealed record SoakOptions
 
     public Fault[] Faults => Kills is null ? ChosenFaults ?? Enum.GetValues<Fault>()
         : [.. (ChosenFaults ?? []).Append(Fault.Primary).Distinct().Order()];
+
+    /// <summary>Only the random programs run, without the nemesis.</summary>
+    public bool Concurrency { get; init; }
+
+    public RoundKind[] Rounds { get; init; } = Enum.GetValues<RoundKind>();
+
+    public Activity[] Activities { get; init; } = ActivitySets.All.Members();
+
+    public Signals[] Signals { get; init; } = Enum.GetValues<Signals>();
 
     public string Size { get; init; } = "1G";
 
@@ -70,6 +88,10 @@ internal sealed record SoakOptions
     public string[] Bfs => (OtherBuild ?? Path.Combine(Project, "BfsClient/bin/Release/net10.0/bfs.dll")) is var path
         && path.EndsWith(".dll", StringComparison.Ordinal) ? ["dotnet", path] : [path];
 
+    private string ProgramSelection => Selection("--rounds", Enum.GetValues<RoundKind>(), Rounds)
+        + Selection("--activities", ActivitySets.All.Members(), Activities)
+        + Selection("--signals", Enum.GetValues<Signals>(), Signals);
+
     /// <exception cref="FormatException">An argument is wrong.</exception>
     public static SoakOptions Parse(string[] arguments)
     {
@@ -88,7 +110,11 @@ internal sealed record SoakOptions
                 "--episodes" => options with { Episodes = Number(1) },
                 "--kills" => options with { Kills = Number(1) },
                 "--seed" => options with { Seed = Number(0) },
-                "--faults" => options with { ChosenFaults = ParseFaults(Value()) },
+                "--faults" => options with { ChosenFaults = ParseList("fault", Enum.GetValues<Fault>(), Value()) },
+                "--concurrency" => options with { Concurrency = true },
+                "--rounds" => options with { Rounds = ParseList("kind of round", options.Rounds, Value()) },
+                "--activities" => options with { Activities = ParseList("activity", options.Activities, Value()) },
+                "--signals" => options with { Signals = ParseList("kind of signal", options.Signals, Value()) },
                 "--size" => options with { Size = Value() },
                 "--report" => options with { Report = FullPath(name, Value()) },
                 "--keep" => options with { Keep = FullPath(name, Value()) },
@@ -100,28 +126,42 @@ internal sealed record SoakOptions
                 _ => throw new FormatException($"unknown argument '{name}'"),
             };
         }
-        return options.OtherBuild is { } build && !File.Exists(build)
-            ? throw new FormatException($"--bfs: there is no file {build}") : options;
+        return options.Mistake() is { } mistake ? throw new FormatException(mistake) : options;
     }
+
+    public RoundPlan PlanRounds() => new(Seed, Rounds, Activities, Signals);
 
     /// <summary>The command that plays the same episodes.</summary>
     /// <param name="faults">Those that were possible.</param>
     public string Repeat(Fault[] faults, int episodes) => $"scripts/soak.sh --seed {Seed} --episodes {episodes}"
-        + (faults.Length == Enum.GetValues<Fault>().Length ? ""
-            : $" --faults {string.Join(',', faults.Select(f => f.Name()))}")
+        + (Concurrency ? " --concurrency" + ProgramSelection : Selection("--faults", Enum.GetValues<Fault>(), faults))
         + (Size == "1G" ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
+
+    private static string NameOf<T>(T value) where T : struct, Enum => value.ToString().ToLowerInvariant();
+
+    private static string Selection<T>(string option, T[] all, T[] chosen) where T : struct, Enum =>
+        chosen.Length == all.Length ? "" : $" {option} {string.Join(',', chosen.Select(NameOf))}";
 
     private static string FullPath(string option, string path) =>
         path.Length > 0 ? Path.GetFullPath(path) : throw new FormatException($"{option} needs a path");
 
-    private static Fault[] ParseFaults(string list)
+    private static T[] ParseList<T>(string what, T[] all, string list) where T : struct, Enum
     {
         const string Not = "no-";
-        Fault[] all = Enum.GetValues<Fault>();
-        Fault Named(string name) => all.Where(f => f.Name() == name).ToArray() is [var fault] ? fault
-            : throw new FormatException($"unknown fault '{name}'");
+        T Named(string name) => all.Where(value => NameOf(value) == name).ToArray() is [var named] ? named
+            : throw new FormatException($"unknown {what} '{name}'");
         ILookup<bool, string> words = list.Split(',').ToLookup(w => w.StartsWith(Not, StringComparison.Ordinal));
         return [.. (words[false].Any() ? words[false].Select(Named) : all)
             .Except(words[true].Select(word => Named(word[Not.Length..]))).Order()];
     }
+
+    private string? Mistake() => this switch
+    {
+        { OtherBuild: { } build } when !File.Exists(build) => $"--bfs: there is no file {build}",
+        { Concurrency: true } and ({ ChosenFaults: not null } or { Kills: not null }) =>
+            "--concurrency runs without the nemesis: leave out --faults and --kills",
+        { Concurrency: false, ProgramSelection: not "" } => "--rounds, --activities and --signals need --concurrency",
+        { Rounds: [] } or { Activities: [] } or { Signals: [] } => "a list leaves nothing to choose from",
+        _ => null,
+    };
 }

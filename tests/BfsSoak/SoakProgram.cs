@@ -1,4 +1,5 @@
 using BfsSoak.Faults;
+using BfsSoak.Programs;
 using BfsSoak.Workload;
 
 namespace BfsSoak;
@@ -12,6 +13,10 @@ internal static class SoakProgram
         {
             return Worker.Run(rest);
         }
+        if (arguments is ["program", .. var words])
+        {
+            return RandomProgram.Run(words);
+        }
         if (arguments.Any(a => a is "-h" or "--help"))
         {
             Console.WriteLine(SoakOptions.Usage);
@@ -21,7 +26,8 @@ internal static class SoakProgram
         {
             SoakOptions options = SoakOptions.Parse(arguments);
             return options.DryRun ? ListEpisodes(options)
-                : options.Scratch is null ? Sandbox.Run(options, arguments) : Soak.Execute(options);
+                : options.Scratch is null ? Sandbox.Run(options, arguments)
+                : options.Concurrency ? ConcurrencyRun.Execute(options) : Soak.Execute(options);
         }
         catch (FormatException e)
         {
@@ -38,9 +44,11 @@ internal static class SoakProgram
     private static int ListEpisodes(SoakOptions options)
     {
         var schedule = new Schedule(options.Seed, options.Faults);
+        RoundPlan rounds = options.PlanRounds();
         for (int number = 1; number <= (options.Episodes ?? 20); number++)
         {
-            Console.WriteLine($"seed {options.Seed}, episode {number}: {schedule.Next()}");
+            Console.WriteLine($"seed {options.Seed}, "
+                + (options.Concurrency ? $"round {number}: {rounds.Next()}" : $"episode {number}: {schedule.Next()}"));
         }
         return 0;
     }

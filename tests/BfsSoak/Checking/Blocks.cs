@@ -14,6 +14,9 @@ internal static class Blocks
     /// <summary>How <see cref="Describe"/> shows a block of zeros.</summary>
     public const string Hole = "0";
 
+    /// <summary>How it shows a block that no single write made.</summary>
+    public const string Garbage = "garbage";
+
     /// <summary>Follows the version of a block that is in its file, but not in its place.</summary>
     public const char Misplaced = '@';
 
@@ -35,14 +38,15 @@ internal static class Blocks
     }
 
     /// <summary>A word for each block: its version, <see cref="Hole"/>, "of:OTHER-FILE" or "garbage".</summary>
-    public static string Describe(string path, byte[] data) =>
-        string.Join(' ', data.Chunk(Size).Select((block, index) => Describe(path, index, block)));
+    /// <param name="first">The block of the file at which the data begins.</param>
+    public static string Describe(string path, byte[] data, int first = 0) =>
+        string.Join(' ', data.Chunk(Size).Select((block, index) => Describe(path, first + index, block)));
 
     private static string Describe(string path, int index, byte[] block)
     {
         if (block.Length != Size)
         {
-            return "garbage";
+            return Garbage;
         }
         if (!block.AsSpan().ContainsAnyExcept((byte)0))
         {
@@ -52,7 +56,7 @@ internal static class Blocks
         Fill(expected);
         if (!expected.AsSpan().SequenceEqual(block))
         {
-            return "garbage";
+            return Garbage;
         }
         string owner = Encoding.ASCII.GetString(block.AsSpan(PathOffset..HeaderBytes)).TrimEnd('\0');
         int version = BinaryPrimitives.ReadInt32LittleEndian(block.AsSpan(4));

@@ -2,7 +2,7 @@ namespace BfsSoak.Checking;
 
 /// <summary>
 /// Checks a history line by line against the manual: acknowledged data, whose data a file holds, errors, revocations,
-/// owners, dates and checkpoint digests. It does not check progress, locks, or files with several writers.
+/// owners, dates and checkpoint digests. Locks and files with several writers are left to <see cref="ProgramChecker"/>.
 /// </summary>
 internal sealed class Checker
 {

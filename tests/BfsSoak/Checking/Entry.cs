@@ -60,6 +60,57 @@ internal enum Step
     /// <summary>Subject: a replica that found its state to differ from the others'. Detail: what says so.</summary>
     Diverged,
 
+    /// <summary>Subject: the directory of a new round of the random programs. The last round is over.</summary>
+    Round,
+
+    /// <summary>Subject: a machine whose mounts may not reach the replicas, until <see cref="Calm"/>.</summary>
+    CutOff,
+
+    /// <summary>
+    /// This and the following steps are those of the random programs. Detail: a number for the descriptor, then
+    /// <see cref="NameModel.Indirect"/> if a directory or a symbolic link on the path gets replaced.
+    /// </summary>
+    Opening,
+
+    /// <summary>Detail: descriptor, first block, number of blocks, version, call.</summary>
+    Writing,
+
+    /// <summary>One block, with O_APPEND. Detail: descriptor, version.</summary>
+    Appending,
+
+    /// <summary>Detail: descriptor, first block, call, then the blocks; those beyond the end are holes.</summary>
+    Got,
+
+    /// <summary>A whole file that is appended to was read. Detail: descriptor, then the blocks.</summary>
+    GotLog,
+
+    /// <summary>Detail: descriptor, then the version of the file that its name led to; 0 for ENOENT.</summary>
+    Found,
+
+    /// <summary>Detail: descriptor, then the call that succeeded: close, fsync or msync.</summary>
+    Flushed,
+
+    /// <summary>Detail: descriptor, first block, number of blocks, "shared" or "exclusive", call.</summary>
+    Locking,
+
+    /// <summary>The lock was granted.</summary>
+    Locked,
+
+    /// <summary>The lock was not granted. Detail: EAGAIN or EINTR.</summary>
+    Denied,
+
+    /// <summary>The lock is about to be released. Detail: the call.</summary>
+    Unlocking,
+
+    /// <summary>The name is about to be given to a version of its file. Detail: that version; 0 for none.</summary>
+    Renaming,
+
+    /// <summary>The rename succeeded.</summary>
+    Renamed,
+
+    /// <summary>As <see cref="Error"/>. The program then closes all its descriptors.</summary>
+    Failed,
+
     /// <summary>For whoever reads the history.</summary>
     Note,
 }

@@ -10,6 +10,7 @@ internal sealed class Observer(History history) : IDisposable
 
     private readonly Lock _lock = new();
     private readonly Checker _checker = new();
+    private readonly ProgramChecker _programs = new();
     private readonly FileStream _file = new(history.Path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
     private readonly byte[] _buffer = new byte[1 << 20];
     private readonly Dictionary<string, double> _firstUnsynced = [];
@@ -19,8 +20,11 @@ internal sealed class Observer(History history) : IDisposable
     private readonly List<string> _recent = [];
     private readonly SortedDictionary<string, int> _errors = [];
 
-    /// <summary>The first violation, and the line that shows it.</summary>
-    public (string Problem, Entry Entry)? Violation { get; private set; }
+    /// <summary>The first violation; its evidence ends with the line that shows it.</summary>
+    public Finding? Violation { get; private set; }
+
+    /// <summary>What the random programs have done, as "12 locks, 30 writes, ...".</summary>
+    public string Tally => Current(() => _programs.Tally);
 
     public (double End, int Millis)[] Syncs => Current(_syncs.ToArray);
 
@@ -39,6 +43,11 @@ internal sealed class Observer(History history) : IDisposable
     /// <summary>Whether fsync has acknowledged writes that the actor all began after this time.</summary>
     public bool HasSyncedSince(string actor, double seconds) =>
         Current(() => _syncedFrom.GetValueOrDefault(actor, -1) > seconds);
+
+    /// <summary>Whether a call of this random program has failed in the current round.</summary>
+    public bool HasFailed(string actor) => Current(() => _programs.HasFailed(actor));
+
+    public string LastStepOf(string actor) => Current(() => _programs.LastStepOf(actor));
 
     public bool WasDisturbed(string actor) => Current(() => _checker.WasDisturbed(actor));
 
@@ -76,7 +85,11 @@ internal sealed class Observer(History history) : IDisposable
     {
         if (_checker.Check(entry) is { } problem)
         {
-            Violation ??= (problem, entry);
+            Violation ??= new Finding(problem, entry);
+        }
+        if (_programs.Check(entry) is { } finding)
+        {
+            Violation ??= finding;
         }
         switch (entry.Step)
         {
@@ -92,6 +105,8 @@ internal sealed class Observer(History history) : IDisposable
                 break;
             case Step.Error:
                 _firstUnsynced.Remove(entry.Actor);
+                goto case Step.Failed;
+            case Step.Failed:
                 _errors[entry.Word(0)] = _errors.GetValueOrDefault(entry.Word(0)) + 1;
                 break;
         }

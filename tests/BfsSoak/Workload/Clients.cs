@@ -34,14 +34,16 @@ internal sealed partial class Clients(Run run, Cluster cluster)
 
     public void Start()
     {
-        _unmounted.AddRange([Enroll("a", FirstClient, guest: false), Enroll("b", FirstClient + 1, guest: false)]);
-        Mount[] mounts = Run.InParallel(_unmounted, Attach);
-        _unmounted.Clear();
+        Mount[] mounts = MountFounders("a", "b");
         Command.Must("chmod", "777", mounts[0].Client.MountPoint);
         Command.Must("sync", mounts[0].Client.MountPoint);
         Array.ForEach(mounts, Employ);
         AddGuest();
     }
+
+    /// <summary>Mounts the cluster's first clients on machines with these names. Nothing works there yet.</summary>
+    public Mount[] MountFounders(params string[] names) =>
+        Run.InParallel(names.Select((name, i) => Enroll(name, FirstClient + i, guest: false)).ToArray(), Attach);
 
     /// <summary>Mounts with a key that was never used.</summary>
     public Mount MountFresh()

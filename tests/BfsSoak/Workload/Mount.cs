@@ -1,10 +1,11 @@
 using System.Diagnostics;
 using BfsSoak.Checking;
 using BfsSoak.Machines;
+using BfsSoak.Programs;
 
 namespace BfsSoak.Workload;
 
-/// <summary>One life of a mount, from "bfs mount" to the end of its relay, and the worker on it.</summary>
+/// <summary>One life of a mount, from "bfs mount" to the end of its relay, and the processes on it.</summary>
 internal sealed class Mount
 {
     private readonly Run _run;
@@ -19,19 +20,20 @@ internal sealed class Mount
         (_run, Client, Name) = (run, client, name);
         client.Machine.Insist("mount", client.MountArguments);
         run.History.Add("soak", Step.Mounted, name, $"{(client.IsSquashed ? Client.Nobody : Posix.User)}");
-        _worker = Command.Start([.. Sandbox.Self, "worker", run.History.Path, $"{run.History.StartMillis}", name,
-            client.MountPoint, $"{name.Aggregate(run.Options.Seed, (seed, c) => unchecked((seed * 31) + c))}"],
-            line =>
-            {
-                _finished |= line == Worker.Finish;
-                run.History.Add("soak", Step.Note, name, line);
-            });
+        _worker = Command.Start(run.CommandLine("worker", name, client.MountPoint), line =>
+        {
+            _finished |= line == Worker.Finish;
+            run.History.Add("soak", Step.Note, name, line);
+        });
     }
 
     public Client Client { get; }
 
     /// <summary>Also the name of the directory that it writes in.</summary>
     public string Name { get; }
+
+    /// <summary>The random programs, once they are started.</summary>
+    public ProgramProcess[] Programs { get; private set; } = [];
 
     /// <summary>Its relay was killed or its client revoked.</summary>
     public bool IsDoomed => _doomed;
@@ -41,6 +43,9 @@ internal sealed class Mount
     public bool IsReading => _run.Observer.ReadsOf($"{Name}/read") < _readsAsked;
 
     public IEnumerable<string> Writers => Enum.GetValues<FileKind>().Select(kind => Writer.ActorOf(Name, kind));
+
+    public void StartPrograms() => Programs = [.. Enumerable.Range(0, RoundPlan.ProgramsPerMount)
+        .Select(index => new ProgramProcess(_run, $"{Name}/p{index}", Client.MountPoint))];
 
     public void Doom()
     {
@@ -74,12 +79,14 @@ internal sealed class Mount
         Doom();
         Client.Machine.Crash();
         _worker.Kill();
+        Array.ForEach(Programs, p => p.Kill());
     }
 
     public void Unmount()
     {
         _worker.Kill();
         _worker.WaitForExit();
+        Array.ForEach(Programs, p => p.End());
         Client.Machine.Insist("unmount", Client.MountPoint);
     }
 }

@@ -31,6 +31,9 @@ public sealed class SoakTests : IDisposable
     [InlineData("--minutes", "0")]
     [InlineData("--faults", "kill,frob")]
     [InlineData("--bfs", "/nowhere/bfs.dll")]
+    [InlineData("--rounds", "busy")]
+    [InlineData("--concurrency", "--faults", "kill")]
+    [InlineData("--concurrency", "--rounds", "busy,no-busy")]
     [InlineData("--frob")]
     public void Wrong_arguments_are_refused(params string[] arguments) =>
         Assert.Equal(2, _cluster.Script("scripts/soak.sh", arguments).ExitCode);

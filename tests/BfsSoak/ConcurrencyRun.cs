@@ -1,0 +1,44 @@
+using BfsSoak.Machines;
+using BfsSoak.Programs;
+using BfsSoak.Workload;
+
+namespace BfsSoak;
+
+/// <summary>
+/// A run of the random programs alone. Nothing else uses the drive, so leases end and mounts get the delegation.
+/// </summary>
+internal static class ConcurrencyRun
+{
+    /// <returns>The exit code.</returns>
+    public static int Execute(SoakOptions options)
+    {
+        using IDisposable signals = Sandbox.OnInterrupt(options.Scratch!);
+        using var run = new Run(options);
+        run.Say($"seed {options.Seed}; starting {Cluster.N} replicas, and 3 mounts with "
+            + $"{RoundPlan.ProgramsPerMount} programs each");
+        using var cluster = new Cluster(run, hasDisks: false, hasClocks: false);
+        List<RoundKind> played = [];
+        run.Guard(() =>
+        {
+            cluster.Start(scheduledRecoveries: false);
+            Mount[] mounts = new Clients(run, cluster).MountFounders("a", "b", "c");
+            Array.ForEach(mounts, m => m.StartPrograms());
+            RoundPlan plan = options.PlanRounds();
+            var conductor = new Conductor(run, cluster);
+            double end = run.History.Seconds + (options.Minutes * 60.0);
+            while (options.Episodes is { } episodes ? played.Count < episodes : run.History.Seconds < end)
+            {
+                Round round = plan.Next();
+                run.Say($"round {played.Count + 1}: {round}");
+                conductor.Play(round, mounts);
+                cluster.Inspect();
+                run.ThrowIfOver();
+                played.Add(round.Kind);
+            }
+            Run.InParallel(mounts, m => m.Unmount());
+        });
+        string rounds = string.Join(", ", options.Rounds.Select(kind =>
+            $"{played.Count(k => k == kind)} {kind.ToString().ToLowerInvariant()}"));
+        return new Report(run, cluster).Write([$"rounds in {run.History.Seconds:F0} s: {rounds}"], [], played.Count);
+    }
+}
