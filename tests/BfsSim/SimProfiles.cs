@@ -16,14 +16,18 @@ public static class SimProfiles
         BlackoutName = "blackout", GreedyName = "greedy", SlowdownName = "slowdown", SlowPrimaryName = "slow-primary",
         LateMountName = "late-mount", FullName = "full", ReplacedName = "replaced",
         RelabellerName = "relabeller", UndoneName = "undone", HopperName = "hopper", UpgradedName = "upgraded",
-        NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined";
+        NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined", MountsName = "mounts";
 
-    /// <summary>Of all profiles: those that adjust the common mix, and the combined simulation.</summary>
-    public static IEnumerable<string> Names => All.Keys.Append(CombinedName);
+    /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
+    public static IEnumerable<string> Names => All.Keys.Append(CombinedName).Append(MountsName);
 
     /// <param name="profile">One of <see cref="Names"/>; null for the common mix.</param>
-    internal static ISimulation Create(long seed, string? profile) => profile == CombinedName
-        ? new Combined.CombinedSimulation(seed) : new Simulation(seed, adjust: profile is null ? null : All[profile]);
+    internal static ISimulation Create(long seed, string? profile) => profile switch
+    {
+        CombinedName => new Combined.CombinedSimulation(seed),
+        MountsName => new Mounts.MountSimulation(seed),
+        _ => new Simulation(seed, adjust: profile is null ? null : All[profile]),
+    };
 
     public static IReadOnlyDictionary<string, Func<SimOptions, SimOptions>> All { get; } =
         new Dictionary<string, Func<SimOptions, SimOptions>>

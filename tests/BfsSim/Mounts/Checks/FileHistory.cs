@@ -1,0 +1,135 @@
+namespace BfsSim.Mounts.Checks;
+
+/// <summary>How programs have agreed to write to a file. They may always read it without a lock.</summary>
+internal enum Discipline
+{
+    Unlocked,
+    Flock,
+    RecordLocks,
+    Appends,
+}
+
+/// <summary>A write of one record. Each has a value of its own, but truncations write 0.</summary>
+internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long beganMicros)
+{
+    /// <summary>Null for the zeros that a file begins with.</summary>
+    public Opening? By => by;
+
+    public long Value => value;
+
+    public HeldLock? Under => under;
+
+    public long BeganMicros => beganMicros;
+
+    /// <summary>Never, if the call failed.</summary>
+    public long EndedMicros { get; set; } = long.MaxValue;
+
+    /// <summary>When a close or fsync of its descriptor succeeded.</summary>
+    public long SyncedMicros { get; set; } = long.MaxValue;
+
+    /// <summary>It began after its lock had gone to somebody else: the replicas must refuse it.</summary>
+    public bool IsFenced { get; } = under is { IsLost: true };
+
+    /// <summary>Whether the other one is sure to have taken effect later.</summary>
+    public bool Precedes(FileWrite other) => SyncedMicros < other.BeganMicros
+        || (by?.Mount == other.By?.Mount && EndedMicros < other.BeganMicros) || under?.Order < other.Under?.Order;
+
+    public override string ToString() => by is null ? "nothing"
+        : $"{(value == 0 ? "the truncation" : $"write {value}")} by {by.Owner} at {beganMicros}";
+}
+
+/// <summary>
+/// The writes to one file, and the check of each read against them. A read may show any write that is not followed by
+/// one which it must see: those closed before it opened the file, those under earlier locks if it holds one, and those
+/// on its own mount.
+/// </summary>
+internal sealed class FileHistory(int number, Discipline discipline, Tally tally)
+{
+    public const int Records = 6;
+
+    private readonly List<FileWrite>[] _writes = [.. Enumerable.Range(0, Records).Select(_ =>
+        new List<FileWrite> { new(null, 0, null, -1) { EndedMicros = -1, SyncedMicros = -1 } })];
+
+    public Discipline Discipline => discipline;
+
+    public bool IsLocked => discipline is Discipline.Flock or Discipline.RecordLocks;
+
+    public LockHistory Locks { get; } = new(tally);
+
+    /// <param name="record">For appends, 0.</param>
+    public FileWrite BeginWrite(Opening? by, int record, long value, HeldLock? under, long nowMicros)
+    {
+        FileWrite write = new(by, value, under, nowMicros);
+        _writes[record].Add(write);
+        by?.Unsynced.Add(write);
+        tally.Add("writes under a lost lock", write.IsFenced ? 1 : 0);
+        return write;
+    }
+
+    /// <summary>A close or fsync has returned.</summary>
+    public void EndSync(Opening by, bool succeeded, long nowMicros)
+    {
+        foreach (FileWrite write in by.Unsynced.Where(w => succeeded && w.EndedMicros <= nowMicros))
+        {
+            SimulationException.Require(!write.IsFenced,
+                $"no error after a lost lock: {write} to {this} was reported as stored");
+            write.SyncedMicros = nowMicros;
+        }
+        by.Unsynced.Clear();
+    }
+
+    /// <param name="value">0 also if the file ends before the record.</param>
+    public void CheckRead(FileRead read, int record, long value)
+    {
+        List<FileWrite> writes = _writes[record];
+        string problem = $"data that nobody wrote there ({value})";
+        foreach (FileWrite seen in writes.Where(w => w.Value == value))
+        {
+            if (seen.IsFenced && seen.By!.Mount != read.By.Mount)
+            {
+                problem = $"a write under a lost lock: {seen}";
+            }
+            else if (writes.FindLast(w => seen.Precedes(w) && WhyVisible(w, read, record) is not null) is { } later)
+            {
+                problem = $"stale data {WhyVisible(later, read, record)}: {seen} instead of {later}";
+            }
+            else
+            {
+                tally.Add("records read and checked");
+                return;
+            }
+        }
+        throw new SimulationException($"{read.How} shows {problem}; {read.By.Owner}, record {record} of {this}");
+    }
+
+    /// <summary>Of a file that is only appended to: no record is there twice, and none is missing.</summary>
+    public void CheckAppended(FileRead read, List<long> values)
+    {
+        HashSet<long> seen = [];
+        SimulationException.Require(values.TrueForAll(v => v == 0 || seen.Add(v)),
+            $"an append is there twice: {read.By.Owner}, {this}");
+        foreach (FileWrite write in _writes[0].Skip(1).Where(w => !seen.Remove(w.Value)))
+        {
+            SimulationException.Require(WhyVisible(write, read, 0) is null,
+                $"an append is missing {WhyVisible(write, read, 0)}: {write}; {read.By.Owner}, {this}");
+        }
+        SimulationException.Require(seen.Count == 0, $"data that nobody appended: {read.By.Owner}, {this}");
+        tally.Add("records read and checked", values.Count);
+    }
+
+    public override string ToString() => $"file {number} ({discipline})";
+
+    /// <summary>The guarantee by which a read must see a write or a later one; null if there is none.</summary>
+    private static string? WhyVisible(FileWrite write, FileRead read, int record)
+    {
+        bool isSynced = write.SyncedMicros < read.BeganMicros;
+        return write.SyncedMicros < read.By.BeganMicros ? "after close and open"
+            : write.EndedMicros >= read.BeganMicros || (!isSynced && write.By!.MayFail) ? null
+            : write.Under is not null && read.Under is { MayBeLost: false } held && held.Covers(record) ? "under a lock"
+            : write.By!.Mount == read.By.Mount ? "on the writer's mount"
+            : null;
+    }
+}
+
+/// <param name="How">The call, in words.</param>
+internal readonly record struct FileRead(Opening By, HeldLock? Under, long BeganMicros, string How);

@@ -1,0 +1,112 @@
+namespace BfsSim.Mounts.Kernel;
+
+/// <summary>
+/// Runs the threads of one machine in virtual time. A thread is an async method: it runs until it awaits, and continues
+/// inside the event that wakes it, so that the seed alone decides the order.
+/// </summary>
+/// <param name="stallsPerMille">How often a thread that could run has to wait for milliseconds.</param>
+/// <param name="failed">Told of an exception that ends a thread.</param>
+internal sealed class Scheduler(EventQueue events, SimRandom random, int stallsPerMille, Action<Exception> failed)
+{
+    private readonly List<Action> _due = [];
+    private long? _suspendedAtMicros;
+    private long _suspendedMicros;
+
+    /// <summary>As jiffies, it stands still while the machine is suspended.</summary>
+    public long NowMicros => (_suspendedAtMicros ?? events.NowMicros) - _suspendedMicros;
+
+    public async void Spawn(Task thread)
+    {
+        try
+        {
+            await thread;
+        }
+        catch (Exception e) when (e is not OutOfMemoryException)
+        {
+            failed(e);
+        }
+    }
+
+    public Task SleepAsync(long micros)
+    {
+        TaskCompletionSource woken = new();
+        After(micros, woken.SetResult);
+        return woken.Task;
+    }
+
+    /// <summary>A point at which other threads may get ahead of this one.</summary>
+    public Task PreemptAsync() => random.PerMille(200) ? SleepAsync(Latency()) : Task.CompletedTask;
+
+    /// <summary>A thread can run again, and will in a moment.</summary>
+    public void Wake(Action thread) => After(Latency(), thread);
+
+    public void Suspend() => _suspendedAtMicros = events.NowMicros;
+
+    public void Resume()
+    {
+        _suspendedMicros += events.NowMicros - _suspendedAtMicros!.Value;
+        _suspendedAtMicros = null;
+        _due.ForEach(Wake);
+        _due.Clear();
+    }
+
+    private long Latency() => 1 + random.Below(random.PerMille(stallsPerMille) ? random.Choose(2_000, 20_000) : 40);
+
+    private void After(long micros, Action action) => events.After(micros, () =>
+    {
+        if (_suspendedAtMicros is null)
+        {
+            action();
+        }
+        else
+        {
+            _due.Add(action);
+        }
+    });
+}
+
+/// <summary>Threads that wait for a condition, and check it again when woken.</summary>
+internal sealed class WaitQueue(Scheduler scheduler)
+{
+    private readonly List<TaskCompletionSource> _waiting = [];
+
+    public async Task UntilAsync(Func<bool> condition)
+    {
+        while (!condition())
+        {
+            TaskCompletionSource woken = new();
+            _waiting.Add(woken);
+            await woken.Task;
+        }
+    }
+
+    public void WakeAll()
+    {
+        _waiting.ForEach(woken => scheduler.Wake(woken.SetResult));
+        _waiting.Clear();
+    }
+}
+
+/// <summary>The lock of an inode or a page. Disposing of it unlocks.</summary>
+internal sealed class KernelLock(Scheduler scheduler) : IDisposable
+{
+    private const int Exclusive = -1;
+
+    private readonly WaitQueue _waiting = new(scheduler);
+    private int _holders;
+
+    public async Task<KernelLock> LockAsync(bool shared = false)
+    {
+        await _waiting.UntilAsync(() => shared ? _holders != Exclusive : _holders == 0);
+        _holders = shared ? _holders + 1 : Exclusive;
+        return this;
+    }
+
+    public void Unlock()
+    {
+        _holders = Math.Max(0, _holders - 1);
+        _waiting.WakeAll();
+    }
+
+    void IDisposable.Dispose() => Unlock();
+}

@@ -1,0 +1,136 @@
+using BfsClient;
+using BfsClient.FileSystem;
+using BfsClient.Fuse;
+using BfsCore;
+using BfsCore.Client;
+using BfsCore.FileProtocol;
+using BfsSim.Mounts.Checks;
+using BfsSim.Mounts.Kernel;
+using BfsSim.Network;
+using BfsSim.Nodes;
+
+namespace BfsSim.Mounts;
+
+/// <summary>
+/// A machine with a mount: the model of its kernel, and the relay's session, cache and client as they are compiled.
+/// </summary>
+internal sealed class MountNode : SimNode
+{
+    private readonly PriorityQueue<Action, (long Micros, long Order)> _timers = new();
+    private readonly NodePort _port;
+    private readonly MountParts _parts;
+    private readonly FuseSession _session;
+    private long _timersAdded;
+    private long _lastRequestMicros;
+    private bool _isSuspended;
+    private Action<string>? _trace;
+
+    public MountNode(int index, MountOptions options, ClusterConfig config, VirtualNetwork network, IKeyExchange keys,
+        EventQueue events, KernelModel kernel, SimRandom random)
+        : base(config.N + index, events, random, clockSkewMillis: 0)
+    {
+        (Name, Options, Kernel) = ($"mount {index}", options, kernel);
+        _port = new NodePort(network, this, config.N);
+        Invoker = new SimInvoker(handler =>
+            new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
+        _parts = new MountParts(Invoker, options, new Caller(0, 0), NowMicros, After,
+            line => _trace?.Invoke($"relay logs: {line}"));
+        Invoker.Client.OperationsLost = () => throw new SimulationException($"{Name} reports a rollback");
+        _ = _parts.TrackRollbacks();
+        FuseSessionOptions session = new()
+        {
+            AttributeMicros = options.AttributeMillis * 1000,
+            EntryMicros = options.EntryMillis * 1000,
+            Strict = options.Strict,
+            ReadaheadBytes = options.ReadaheadKib * 1024,
+        };
+        _session = new FuseSession(_parts.Files, kernel, session, kernel.IsKilled,
+            action => After(TimeSpan.FromSeconds(1), action));
+        kernel.Connection.Readable = WakeUpSoon;
+    }
+
+    public string Name { get; }
+
+    public MountOptions Options { get; }
+
+    public KernelModel Kernel { get; }
+
+    public SimInvoker Invoker { get; }
+
+    public Absences Absences { get; } = new();
+
+    /// <summary>Changes that it has answered itself are all at the replicas.</summary>
+    public bool IsDrained => !Invoker.MayHaveDelegation
+        || (Invoker.Outstanding == 0 && NowMicros() - _lastRequestMicros > 150_000);
+
+    /// <summary>Files and requests that the relay still has.</summary>
+    public int Leftovers => _session.OpenFiles + _session.ActiveRequests + _parts.Files.NodesInUse;
+
+    protected override long NextDeadlineMicros => _isSuspended ? long.MaxValue
+        : Math.Min(Invoker.Client.NextDeadlineMicros, _timers.TryPeek(out _, out var due) ? due.Micros : long.MaxValue);
+
+    public void TraceTo(Action<string> trace)
+    {
+        _trace = line => trace($"{Name} {line}");
+        Kernel.Connection.Trace = line => _trace($"kernel {line}");
+        Invoker.Trace = line => _trace($"relay {line}");
+    }
+
+    public async Task MountAsync()
+    {
+        Invoker.Client.Start(Now);
+        WakeUpSoon();
+        Errno status = await _parts.Files.StartAsync();
+        SimulationException.Require(status == Errno.Ok, $"{Name} does not start: {status}");
+        await Kernel.InitAsync();
+    }
+
+    /// <summary>Programs, kernel and relay stand still. The relay's clock goes on, as CLOCK_BOOTTIME does.</summary>
+    public void Suspend()
+    {
+        _isSuspended = true;
+        Kernel.Scheduler.Suspend();
+    }
+
+    public void Resume()
+    {
+        _isSuspended = false;
+        Kernel.Scheduler.Resume();
+        WakeUpSoon();
+    }
+
+    protected override void Step(byte[] message, SourceAddress source)
+    {
+        if (!_isSuspended)
+        {
+            _port.HandlingBytes = message.Length;
+            Invoker.Client.Tick(Now);
+            Invoker.Receive(message, source);
+        }
+    }
+
+    protected override void Tick(Instant now)
+    {
+        if (_isSuspended)
+        {
+            return;
+        }
+        Invoker.Client.Tick(now);
+        while (Kernel.Connection.Read() is { } request)
+        {
+            _lastRequestMicros = now.MonotonicMicros;
+            _session.Receive(request);
+        }
+        while (_timers.TryPeek(out _, out var due) && due.Micros <= now.MonotonicMicros)
+        {
+            _timers.Dequeue()();
+        }
+        Invoker.Flush();
+        Invoker.Client.Tick(now);
+    }
+
+    private long NowMicros() => Now.MonotonicMicros;
+
+    private void After(TimeSpan time, Action action) =>
+        _timers.Enqueue(action, (NowMicros() + (time.Ticks / TimeSpan.TicksPerMicrosecond), _timersAdded++));
+}

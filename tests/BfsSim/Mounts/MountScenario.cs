@@ -1,0 +1,141 @@
+using BfsClient;
+
+namespace BfsSim.Mounts;
+
+/// <summary>What a program can do next.</summary>
+internal enum Step
+{
+    Open,
+    Close,
+    Read,
+    Write,
+    Sync,
+    Stat,
+    Lock,
+    Visit,
+    Create,
+    CreateTemporary,
+    Replace,
+    Link,
+    Rename,
+    Remove,
+    SwapLink,
+    SwapLinkedDirectory,
+    ExchangeDirectory,
+    Search,
+}
+
+/// <summary>
+/// Everything that a seed decides before the first event. Each seed leaves out many kinds of steps and faults, so that
+/// the others meet often.
+/// </summary>
+internal sealed record MountScenario
+{
+    public required IReadOnlyList<MountOptions> Mounts { get; init; }
+    public required int Processes { get; init; }
+    public required int Phases { get; init; }
+
+    /// <summary>Those that programs draw from, the more likely ones several times.</summary>
+    public required Step[] Steps { get; init; }
+
+    public required Checks.Discipline[] Disciplines { get; init; }
+
+    /// <summary>The names that programs share.</summary>
+    public required string[] Names { get; init; }
+
+    public required int RecordBytes { get; init; }
+
+    /// <summary>From one record to the next: with holes between them files get too large to be cached whole.</summary>
+    public required int StrideBytes { get; init; }
+
+    public required int MapsPerMille { get; init; }
+    public required int TruncationsPerMille { get; init; }
+    public required int SignalsPerMille { get; init; }
+    public required int LongestThinkMicros { get; init; }
+
+    /// <summary>How often a thread that could run waits for milliseconds.</summary>
+    public required int StallsPerMille { get; init; }
+
+    /// <summary>Of the phases, how many have a fault, and how many last longer than every lease.</summary>
+    public required int FaultsPerMille { get; init; }
+    public required int IdlePerMille { get; init; }
+
+    /// <summary>The replicas and the network.</summary>
+    public required SimOptions Cluster { get; init; }
+
+    public static MountScenario Draw(SimRandom random)
+    {
+        int mounts = random.Choose(2, 2, 3), recordBytes = random.Choose(64, 1024, 4096);
+        int leftOutPerMille = random.Choose(200, 500, 800);
+        return new MountScenario
+        {
+            Mounts = [.. Enumerable.Range(0, mounts).Select(_ => DrawOptions(random))],
+            Processes = random.Between(2, 4),
+            Phases = random.Between(3, 8),
+            Steps = [Step.Visit, Step.Open, .. Enum.GetValues<Step>().Where(_ => !random.PerMille(leftOutPerMille))
+                .SelectMany(step => Enumerable.Repeat(step, random.Choose(1, 1, 4)))],
+            Disciplines = [.. Enumerable.Range(0, random.Between(1, 3)).Select(_ =>
+                random.Choose(Checks.Discipline.Unlocked, Checks.Discipline.Flock, Checks.Discipline.RecordLocks))],
+            Names = random.Choose<string[]>(["a"], ["a", "b"], ["a", "b", "d/c"], ["a", "b", SharedTree.LogName],
+                ["a", "b", "d/c", "d/e", "d/g", "d/h"]),
+            RecordBytes = recordBytes,
+            StrideBytes = random.Choose(recordBytes, recordBytes, 4096, 20_480),
+            MapsPerMille = random.Choose(0, 0, 300, 800),
+            TruncationsPerMille = random.Choose(0, 0, 150),
+            SignalsPerMille = random.Choose(0, 0, 50, 400),
+            LongestThinkMicros = random.Choose(20, 500, 5_000, 100_000),
+            StallsPerMille = random.Choose(0, 10, 100),
+            FaultsPerMille = random.Choose(0, 0, 150, 400),
+            IdlePerMille = random.Choose(0, 100, 400),
+            Cluster = DrawCluster(random, mounts),
+        };
+    }
+
+    public override string ToString() =>
+        $"{Mounts.Count} mounts ({string.Join("; ", Mounts.Select(Describe))}) with {Processes} processes each, "
+        + $"{Phases} phases, steps {string.Join(' ', Steps)}, names {string.Join(' ', Names)}, files "
+        + $"{string.Join(' ', Disciplines)}, records of {RecordBytes} bytes every {StrideBytes}, thinking for up to "
+        + $"{LongestThinkMicros} us; per mille: maps {MapsPerMille}, truncations {TruncationsPerMille}, signals "
+        + $"{SignalsPerMille}, stalls {StallsPerMille}, faults {FaultsPerMille}, idle {IdlePerMille}, loss "
+        + $"{Cluster.LossPerMille}; delays of {Cluster.ShortestDelayMicros} + {Cluster.DelaySpreadMicros} us";
+
+    private static string Describe(MountOptions options) =>
+        options.Strict ? "strict" : options.Synchronous ? "sync" : $"timeouts {options.AttributeMillis} ms";
+
+    private static MountOptions DrawOptions(SimRandom random) => random.Below(12) switch
+    {
+        0 => new MountOptions { Synchronous = true },
+        1 => new MountOptions { AttributeMillis = 0, EntryMillis = 0 },
+        _ => new MountOptions(),
+    };
+
+    /// <summary>Four correct replicas on a network that delays, reorders, duplicates and now and then loses.</summary>
+    private static SimOptions DrawCluster(SimRandom random, int mounts) => SimOptions.Draw(random.Fork()) with
+    {
+        Replicas = 4,
+        Clients = mounts,
+        FaultyClients = 0,
+        SlotsPerClient = random.Choose(4, 16),
+        CheckpointPeriod = 32,
+        LogSize = 64,
+        WindowSize = 4,
+        MaxBatchRequests = 64,
+        InlineThresholdBytes = 255,
+        DigestReplyThresholdBytes = 32,
+        ReadOnlyOptimization = true,
+        LossPerMille = random.Choose(0, 0, 0, 5),
+        DuplicationPerMille = random.Choose(0, 0, 20),
+        CorruptionPerMille = 0,
+        ShortestDelayMicros = random.Choose(20, 200),
+        DelaySpreadMicros = random.Choose(20, 200, 2_000),
+        StragglersPerMille = random.Choose(0, 20),
+        ClockSkewMillis = random.Choose(0, 5),
+        Intrusions = 0,
+        ReplacesMachines = false,
+        TellVersions = true,
+        ImageSavesPerMille = 0,
+        ViewRotationCheckpoints = 0,
+        ViewChangeTimeoutMillis = 1000,
+        KeyRefreshMillis = 0,
+    };
+}

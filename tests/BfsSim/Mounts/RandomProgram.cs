@@ -1,0 +1,238 @@
+using BfsCore.FileProtocol;
+using BfsSim.Mounts.Checks;
+using BfsSim.Mounts.Kernel;
+
+namespace BfsSim.Mounts;
+
+/// <summary>
+/// Takes random steps for as long as the run lasts. It holds one lock at a time, so programs cannot deadlock; if its
+/// process is killed, another one goes on.
+/// </summary>
+/// <param name="turn">Waits until this mount's programs may take a step; false when the run is over.</param>
+internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom random, Func<Task<bool>> turn)
+{
+    private const int MostDescriptors = 3, LastRecord = FileHistory.Records - 1;
+
+    private readonly MountScenario _scenario = tree.Scenario;
+
+    public UserProcess Process { get; private set; } = new(mount, tree, random);
+
+    private NameChanges Names => new(Process, random, FillAsync);
+
+    /// <summary>Makes the files that the run begins with.</summary>
+    public async Task SetUpAsync()
+    {
+        await Process.SucceedAsync("mkdir", SharedTree.Subdirectory,
+            (calls, thread) => calls.MkdirAsync(thread, SharedTree.Subdirectory));
+        foreach (NameHistory name in tree.Names)
+        {
+            await FillAsync((await Names.CreateAsync(name))!);
+        }
+        await Process.ExitAsync();
+    }
+
+    public async Task RunAsync()
+    {
+        while (await turn())
+        {
+            try
+            {
+                await StepAsync(random.Choose(_scenario.Steps));
+                while (Process.Descriptors.Count > MostDescriptors)
+                {
+                    await AnyDescriptor()!.CloseAsync();
+                }
+            }
+            catch (KilledException)
+            {
+                tree.Tally.Add("processes killed");
+                await Process.ExitAsync();
+                Process = new UserProcess(mount, tree, random);
+            }
+        }
+        await Process.ExitAsync();
+    }
+
+    /// <summary>Reads all files, each under its lock: nothing was lost, and no lock was left behind.</summary>
+    public async Task AuditAsync()
+    {
+        foreach (SharedPath path in tree.Paths)
+        {
+            if (await Process.OpenAsync(path, OpenFlags.ReadWrite) is { } file)
+            {
+                if (file.File.IsLocked)
+                {
+                    await file.LockAsync(isExclusive: true, 0, LastRecord, waits: true);
+                }
+                await ReadAsync(file, 0, LastRecord);
+                await file.CloseAsync();
+            }
+        }
+    }
+
+    private Task StepAsync(Step step)
+    {
+        MaybeSignal();
+        NameHistory name = random.Choose(tree.Names), other = random.Choose(tree.Names);
+        return step switch
+        {
+            Step.Open => OpenAsync(),
+            Step.Visit => VisitAsync(),
+            Step.Stat when random.PerMille(500) => Process.StatAsync(random.Choose(tree.Paths)),
+            Step.Create => CreateAsync(name),
+            Step.CreateTemporary => Names.CreateTemporaryAsync(),
+            Step.Replace => Names.ReplaceAsync(name),
+            Step.Link => Names.LinkAsync(name, other),
+            Step.Rename => Names.MoveAsync(name, other),
+            Step.Remove when name.Current is null => CreateAsync(name),
+            Step.Remove => Names.UnlinkAsync(name),
+            Step.SwapLink => Names.SwapLinkAsync(tree.Names[random.Below(Math.Min(2, tree.Names.Length))]),
+            Step.SwapLinkedDirectory => Names.SwapLinkedDirectoryAsync(),
+            Step.ExchangeDirectory => Names.ExchangeDirectoryAsync(),
+            Step.Search => SearchAsync(),
+            _ => AnyDescriptor() is { } file ? UseAsync(file, step) : OpenAsync(),
+        };
+    }
+
+    private Task UseAsync(Descriptor file, Step step) => step switch
+    {
+        Step.Close => file.CloseAsync(),
+        Step.Sync => file.SyncAsync(),
+        Step.Stat => file.StatAsync(),
+        Step.Lock or Step.Write when file.File.IsLocked => TransactAsync(file),
+        Step.Write when file.IsWritable => WriteAsync(file, 0, LastRecord),
+        _ => ReadAsync(file, 0, LastRecord),
+    };
+
+    private Descriptor? AnyDescriptor() =>
+        Process.Descriptors.Count == 0 ? null : Process.Descriptors[random.Below(Process.Descriptors.Count)];
+
+    private Task<Descriptor?> OpenAsync() =>
+        Process.OpenAsync(random.Choose(tree.Paths), random.PerMille(750) ? OpenFlags.ReadWrite : OpenFlags.ReadOnly);
+
+    /// <summary>Opens a file, reads it, may change it, and closes it.</summary>
+    private async Task VisitAsync()
+    {
+        if (await OpenAsync() is { } file)
+        {
+            await UseAsync(file, random.Choose(Step.Read, Step.Lock));
+            if (Process.Descriptors.Contains(file) && random.PerMille(500))
+            {
+                await UseAsync(file, Step.Write);
+            }
+            if (Process.Descriptors.Contains(file))
+            {
+                await file.CloseAsync();
+            }
+        }
+    }
+
+    private async Task CreateAsync(NameHistory name)
+    {
+        if (await Names.CreateAsync(name) is { } file)
+        {
+            await UseAsync(file, Step.Write);
+        }
+    }
+
+    /// <summary>Writes to a new file, without pausing.</summary>
+    private async Task FillAsync(Descriptor file)
+    {
+        if (file.File.IsLocked && await file.LockAsync(isExclusive: true, 0, LastRecord, waits: false) != Errno.Ok)
+        {
+            return;
+        }
+        for (int i = random.Between(1, 2); i > 0; i--)
+        {
+            await WriteAsync(file, 0, LastRecord);
+        }
+        await UnlockAsync(file);
+    }
+
+    /// <summary>grep -r: reads the shared files of a directory in the order in which they are listed.</summary>
+    private async Task SearchAsync()
+    {
+        string directory = random.Choose("", SharedTree.Subdirectory);
+        foreach (string listed in await Process.SucceedAsync("list", directory,
+            (calls, thread) => calls.ListAsync(thread, directory)))
+        {
+            string path = directory.Length == 0 ? listed : $"{directory}/{listed}";
+            if (Array.Find(tree.Names, name => name.Path == path) is { } shared
+                && await Process.OpenAsync(new SharedPath(shared), OpenFlags.ReadOnly) is { } file)
+            {
+                await ReadAsync(file, 0, LastRecord);
+                await file.CloseAsync();
+            }
+        }
+    }
+
+    /// <summary>Locks, reads, writes and unlocks. It may pause in between, for as long as its mount is idle.</summary>
+    private async Task TransactAsync(Descriptor file)
+    {
+        bool hasRanges = file.File.Discipline == Discipline.RecordLocks && random.PerMille(500);
+        int first = hasRanges ? random.Between(0, LastRecord) : 0;
+        int last = hasRanges ? random.Between(first, LastRecord) : LastRecord;
+        Errno status;
+        do
+        {
+            status = await file.LockAsync(file.IsWritable && random.PerMille(700), first, last, random.PerMille(800));
+        }
+        while (status == Errno.EINTR && random.PerMille(700));
+        if (status != Errno.Ok)
+        {
+            return;
+        }
+        await ReadAsync(file, first, last);
+        for (int i = random.Below(4); i > 0 && (random.PerMille(600) || await turn()); i--)
+        {
+            MaybeSignal();
+            if (file is { Held.IsExclusive: false, IsWritable: true, File.Discipline: Discipline.RecordLocks })
+            {
+                await file.LockAsync(isExclusive: true, first, last, waits: false);
+            }
+            await (file.Held!.IsExclusive && random.PerMille(800)
+                ? WriteAsync(file, first, last) : ReadAsync(file, first, last));
+        }
+        await (random.PerMille(200) ? file.CloseAsync() : UnlockAsync(file));
+    }
+
+    private async Task UnlockAsync(Descriptor file)
+    {
+        if (file.Held is not null && await file.UnlockAsync() != Errno.Ok)
+        {
+            await file.CloseAsync();
+        }
+    }
+
+    private Task ReadAsync(Descriptor file, int first, int last) =>
+        file.File.Discipline == Discipline.Appends ? file.ReadAppendedAsync()
+        : random.PerMille(_scenario.MapsPerMille) ? file.LoadAsync(random.Between(first, last))
+        : file.ReadAsync(random.PerMille(700) ? first : random.Between(first, last), last);
+
+    /// <summary>Maps are written back in whole pages: programs write through them only with the whole file locked.</summary>
+    private Task WriteAsync(Descriptor file, int first, int last)
+    {
+        int record = random.Between(first, last);
+        bool mayChangeAll = first == 0 && last == LastRecord;
+        return file.File.Discipline == Discipline.Appends ? (file.Appends ? file.WriteAsync(0) : Task.CompletedTask)
+            : mayChangeAll && random.PerMille(_scenario.TruncationsPerMille) ? file.TruncateAsync(record)
+            : mayChangeAll && file.File.IsLocked && random.PerMille(_scenario.MapsPerMille) ? file.StoreAsync(record)
+            : file.WriteAsync(record);
+    }
+
+    private void MaybeSignal()
+    {
+        if (random.PerMille(_scenario.SignalsPerMille))
+        {
+            mount.Kernel.Scheduler.Spawn(SignalAsync(Process, random.Below(random.Choose(300, 3_000, 100_000))));
+        }
+    }
+
+    private async Task SignalAsync(UserProcess process, long afterMicros)
+    {
+        await mount.Kernel.Scheduler.SleepAsync(afterMicros);
+        bool kills = process.MayBeKilled && random.PerMille(100);
+        tree.Trace?.Invoke($"{process} {(kills ? "is killed" : "gets a signal")}");
+        process.Thread.Signal(kills);
+    }
+}

@@ -1,0 +1,69 @@
+using BfsSim.Mounts.Checks;
+
+namespace BfsSim.Mounts;
+
+/// <summary>A path that programs open: a name, or the file in the directory that the name leads to.</summary>
+internal readonly record struct SharedPath(NameHistory Name, bool IsDirectory = false)
+{
+    public IEnumerable<DriveNode?> Since(long micros) =>
+        IsDirectory ? Name.Since(micros).SelectMany(node => node?.Child!.Since(micros) ?? [null]) : Name.Since(micros);
+
+    public override string ToString() => IsDirectory ? $"{Name.Path}/{SharedTree.ChildName}" : Name.Path;
+}
+
+/// <summary>What the programs of all mounts share: the names that they work on, the clock and the counters.</summary>
+internal sealed class SharedTree(MountScenario scenario, EventQueue events, SimRandom random)
+{
+    public const string LogName = "log", Subdirectory = "d", ChildName = "f";
+
+    private readonly Dictionary<ulong, DriveNode> _files = [];
+    private int _unique;
+
+    public MountScenario Scenario => scenario;
+
+    public long NowMicros => events.NowMicros;
+
+    public Tally Tally { get; } = new();
+
+    public Action<string>? Trace { get; set; }
+
+    /// <summary>Names of regular files.</summary>
+    public NameHistory[] Names { get; } = [.. scenario.Names.Select(name => new NameHistory(name))];
+
+    /// <summary>A symbolic link to one of those.</summary>
+    public NameHistory Link { get; } = new("link");
+
+    /// <summary>A symbolic link to a directory.</summary>
+    public NameHistory LinkedDirectory { get; } = new("current");
+
+    /// <summary>A directory that others take the place of.</summary>
+    public NameHistory Directory { get; } = new("site");
+
+    public SharedPath[] Paths => [.. Names.Select(name => new SharedPath(name)),
+        .. ((SharedPath[])[new(Link), new(LinkedDirectory, true), new(Directory, true)])
+            .Where(path => path.Name.Current is not null)];
+
+    /// <summary>A number that was not given out before: for names, processes and the values of writes.</summary>
+    public int Unique() => ++_unique;
+
+    public DriveNode NewFile(string name) => new()
+    {
+        Content = new FileHistory(Unique(), name == LogName ? Discipline.Appends : random.Choose(scenario.Disciplines),
+            Tally),
+    };
+
+    /// <summary>The file that a call has reached, if it is among those expected. A new one is identified thus.</summary>
+    public DriveNode? Identify(ulong id, IEnumerable<DriveNode?> expected)
+    {
+        if (_files.TryGetValue(id, out DriveNode? known))
+        {
+            return expected.Contains(known) ? known : null;
+        }
+        if (expected.FirstOrDefault(node => node is { Id: 0 }) is not { } created)
+        {
+            return null;
+        }
+        created.Id = id;
+        return _files[id] = created;
+    }
+}

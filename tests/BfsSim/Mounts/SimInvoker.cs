@@ -1,0 +1,79 @@
+using BfsClient.FileSystem;
+using BfsCore;
+using BfsCore.Client;
+using BfsCore.FileProtocol;
+using BfsCore.Messages;
+
+namespace BfsSim.Mounts;
+
+/// <summary>What <see cref="ClusterInvoker"/> is to a relay, on the virtual network.</summary>
+internal sealed class SimInvoker : SlotInvoker, IClientHandler, IResultLease
+{
+    private readonly Func<long> _nowMicros;
+    private readonly Dictionary<long, FileOp> _submitted = [];
+    private long _toldStamp;
+    private bool _hasDelegation;
+
+    public SimInvoker(Func<IClientHandler, BftClient> newClient, Func<long> nowMicros, Action<TimeSpan, Action> after)
+        : base(nowMicros, after, timeoutMicros: 0)
+    {
+        (Client, _nowMicros) = (newClient(this), nowMicros);
+    }
+
+    public BftClient Client { get; }
+
+    public Action<string>? Trace { get; set; }
+
+    public Tally Tally { get; } = new();
+
+    /// <summary>From the request for it until it is refused or returned.</summary>
+    public bool MayHaveDelegation => _hasDelegation || _submitted.ContainsValue(FileOp.Delegate);
+
+    public Action? Changed { get; set; }
+
+    public long TakeStamp()
+    {
+        Client.Lease.Use(_nowMicros());
+        return Client.Lease.Stamp;
+    }
+
+    public bool Holds(uint part, long stamp)
+    {
+        Client.Lease.Use(_nowMicros());
+        return Client.Lease.Holds(part, stamp, _nowMicros());
+    }
+
+    public void Receive(byte[] message, SourceAddress source)
+    {
+        Client.Step(message, source);
+        if (_toldStamp != Client.Lease.Stamp)
+        {
+            _toldStamp = Client.Lease.Stamp;
+            Changed?.Invoke();
+        }
+    }
+
+    /// <summary>The client frees a slot only after it has told of the result.</summary>
+    public void Flush() => SendQueued();
+
+    public void Completed(long tag, ReadOnlySpan<byte> result)
+    {
+        _submitted.Remove(tag, out FileOp op);
+        var status = (Errno)BitConverter.ToInt32(result);
+        _hasDelegation = op != FileOp.Return && (_hasDelegation || (op, status) is (FileOp.Delegate, Errno.Ok));
+        Tally.Add($"operation {op}");
+        Trace?.Invoke($"has the result of {op} ({tag}): {status}");
+        Complete(tag, result, Client.ResultMayBeKept);
+    }
+
+    protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
+    {
+        if (!Client.TryInvoke(operation, kind, tag))
+        {
+            return false;
+        }
+        _submitted.Add(tag, (FileOp)operation[0]);
+        Trace?.Invoke($"invokes {(FileOp)operation[0]} ({tag})");
+        return true;
+    }
+}
