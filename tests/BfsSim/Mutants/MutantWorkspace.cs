@@ -10,7 +10,7 @@ internal sealed class MutantWorkspace : IDisposable
 {
     private const string Simulator = "tests/BfsSim", Output = "bin/Release/net10.0";
 
-    private static readonly string[] _copied = ["BfsCore", "BfsReplica", Simulator];
+    private static readonly string[] _copied = ["BfsCore", "BfsReplica", "BfsClient", Simulator];
 
     private readonly string _root;
     private readonly string _sources;
@@ -50,7 +50,7 @@ internal sealed class MutantWorkspace : IDisposable
         File.WriteAllText(Path.Combine(_root, mutant.File), mutant.Apply(source));
         Build(mutant.Name, LibraryOf(mutant), "--no-restore", "--no-dependencies");
         File.Copy(InSimulator(mutant), InSimulator(mutant) + Whole, overwrite: true);
-        File.Copy(Path.Combine(_root, LibraryOf(mutant), Output, $"{LibraryOf(mutant)}.dll"), InSimulator(mutant),
+        File.Copy(Path.Combine(_root, LibraryOf(mutant), Output, AssemblyOf(mutant)), InSimulator(mutant),
             overwrite: true);
     }
 
@@ -59,7 +59,10 @@ internal sealed class MutantWorkspace : IDisposable
 
     private static string LibraryOf(Mutant mutant) => mutant.File.Split('/')[0];
 
-    private string InSimulator(Mutant mutant) => Path.Combine(_root, Simulator, Output, $"{LibraryOf(mutant)}.dll");
+    private static string AssemblyOf(Mutant mutant) =>
+        LibraryOf(mutant) == "BfsClient" ? "bfs.dll" : $"{LibraryOf(mutant)}.dll";
+
+    private string InSimulator(Mutant mutant) => Path.Combine(_root, Simulator, Output, AssemblyOf(mutant));
 
     private void Build(string name, string project, params string[] options)
     {
