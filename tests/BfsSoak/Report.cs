@@ -60,10 +60,9 @@ internal sealed class Report(Run run, Cluster cluster)
             }
             yield return (NameOfLog(replica), replica.Log);
         }
-        foreach (Machine machine in cluster.Machines.Where(m => m.Disk is null && Directory.Exists(m.PathOf("client"))))
+        foreach (Machine machine in cluster.Machines.Where(m => m.RelayLog.Length > 0))
         {
-            yield return ($"relay-{machine.Name}.log",
-                string.Concat(Directory.GetFiles(machine.PathOf("client"), "*.log").Select(File.ReadAllText)));
+            yield return ($"relay-{machine.Name}.log", machine.RelayLog);
         }
     }
 

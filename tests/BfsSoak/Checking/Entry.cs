@@ -66,10 +66,7 @@ internal enum Step
     /// <summary>Subject: a machine whose mounts may not reach the replicas, until <see cref="Calm"/>.</summary>
     CutOff,
 
-    /// <summary>
-    /// This and the following steps are those of the random programs. Detail: a number for the descriptor, then
-    /// <see cref="NameModel.Indirect"/> if a directory or a symbolic link on the path gets replaced.
-    /// </summary>
+    /// <summary>The steps of the random programs begin here. Detail: a number for the descriptor.</summary>
     Opening,
 
     /// <summary>Detail: descriptor, first block, number of blocks, version, call.</summary>

@@ -19,9 +19,13 @@ internal sealed class Observer(History history) : IDisposable
     private readonly List<(double End, int Millis)> _syncs = [];
     private readonly List<string> _recent = [];
     private readonly SortedDictionary<string, int> _errors = [];
+    private Finding? _suspicion;
 
     /// <summary>The first violation; its evidence ends with the line that shows it.</summary>
     public Finding? Violation { get; private set; }
+
+    /// <summary>The random programs have seen a violation in this round, which awaits <see cref="Decide"/>.</summary>
+    public bool HasSuspicion => Current(() => _suspicion is not null);
 
     /// <summary>What the random programs have done, as "12 locks, 30 writes, ...".</summary>
     public string Tally => Current(() => _programs.Tally);
@@ -50,6 +54,17 @@ internal sealed class Observer(History history) : IDisposable
     public string LastStepOf(string actor) => Current(() => _programs.LastStepOf(actor));
 
     public bool WasDisturbed(string actor) => Current(() => _checker.WasDisturbed(actor));
+
+    /// <summary>Makes the suspicion, if there is one, a violation; or drops it.</summary>
+    public void Decide(bool excused)
+    {
+        lock (_lock)
+        {
+            CatchUp();
+            Violation ??= excused ? null : _suspicion;
+            _suspicion = null;
+        }
+    }
 
     /// <summary>Checks the lines that were added since the last call.</summary>
     public void CatchUp()
@@ -89,7 +104,7 @@ internal sealed class Observer(History history) : IDisposable
         }
         if (_programs.Check(entry) is { } finding)
         {
-            Violation ??= finding;
+            _suspicion ??= finding;
         }
         switch (entry.Step)
         {

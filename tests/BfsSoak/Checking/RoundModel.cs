@@ -8,10 +8,13 @@ namespace BfsSoak.Checking;
 /// <param name="excusesOf">What faults allow one mount at present.</param>
 internal sealed class RoundModel(string directory, Func<string, Excuse> excusesOf)
 {
+    /// <summary>The version of a name that has no file.</summary>
+    public const string Missing = "0";
+
     private readonly Dictionary<string, MountState> _mounts = [];
     private readonly Dictionary<string, Program> _programs = [];
     private readonly Dictionary<(string File, int Block), Register> _blocks = [];
-    private readonly Dictionary<string, NameModel> _names = [];
+    private readonly Dictionary<string, Register> _names = [];
     private readonly Dictionary<string, List<Update>> _logs = [];
     private Excuse _ofAll;
 
@@ -38,8 +41,7 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
         Program program = Ensure(_programs, entry.Actor, () => new Program(MountOf(entry.Mount)));
         // A program makes one call at a time, so each line shows that the last call has ended.
         program.Writing?.Returned = entry.Step == Step.Failed ? null : line;
-        program.Lookup?.Ended = entry.Seconds;
-        (program.Writing, program.Lookup) = (null, null);
+        program.Writing = null;
         Finding? finding = entry.Step switch
         {
             Step.Got => CheckBlocks(program, entry),
@@ -91,7 +93,7 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
 
     private Register BlockOf(string file, int block) => Ensure(_blocks, (file, block), () => new Register(Blocks.Hole));
 
-    private NameModel NameOf(Entry entry) => Ensure(_names, entry.Subject, () => new NameModel());
+    private Register NameOf(Entry entry) => Ensure(_names, entry.Subject, () => new Register(Missing));
 
     private List<Update> LogOf(Entry entry) => Ensure(_logs, entry.Subject, () => []);
 
@@ -100,10 +102,6 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
         Entry entry = line.Entry;
         switch (entry.Step)
         {
-            case Step.Opening when entry.Detail.EndsWith(NameModel.Indirect, StringComparison.Ordinal):
-                program.Lookup = NameOf(entry).Begin(program.Mount, line);
-                program.Files[entry.Word(0)] = new OpenFile(NameOf(entry).EarliestCached(program.Mount));
-                break;
             case Step.Opening:
                 program.Files[entry.Word(0)] = new OpenFile(line);
                 break;
@@ -125,9 +123,8 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
                 program.Release(line);
                 break;
             case Step.Renaming:
-                program.Lookup = NameOf(entry).Begin(program.Mount, line);
                 program.Rename = new Update(program.Mount, line, entry.Detail);
-                NameOf(entry).Versions.Add(program.Rename);
+                NameOf(entry).Add(program.Rename);
                 break;
             case Step.Renamed:
                 (program.Rename!.Returned, program.Rename.Flushed) = (line, line);
@@ -186,7 +183,7 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
             return version == first.Word(1) ? null : new Finding("an open file has changed", first);
         }
         file.Found = entry;
-        return NameOf(entry).Versions.Judge(version, program.ViewOf(entry)) is { } found
+        return NameOf(entry).Judge(version, program.ViewOf(entry)) is { } found
             ? found with { Problem = $"its file {found.Problem}" } : null;
     }
 
@@ -234,8 +231,6 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
         public Update? Writing { get; set; }
 
         public Update? Rename { get; set; }
-
-        public NameModel.Lookup? Lookup { get; set; }
 
         public int LastLine { get; set; }
 

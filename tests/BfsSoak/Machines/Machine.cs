@@ -36,6 +36,10 @@ internal sealed class Machine
 
     public int[] Processes => Command.ProcessesWith(Marker);
 
+    /// <summary>What the relays of its mounts have logged.</summary>
+    public string RelayLog => System.IO.Directory.Exists(PathOf("client"))
+        ? string.Concat(System.IO.Directory.GetFiles(PathOf("client"), "*.log").Select(File.ReadAllText)) : "";
+
     private string Marker => $"BFS_SOAK_MACHINE={Directory}";
 
     private string ClockFile => Path.Combine(Directory, "clock");

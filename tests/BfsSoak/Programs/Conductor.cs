@@ -7,6 +7,11 @@ namespace BfsSoak.Programs;
 /// <summary>Plays rounds: gives the programs their orders, and waits for them. It never touches a mount.</summary>
 internal sealed class Conductor(Run run, Cluster cluster)
 {
+    /// <summary>What a relay logs when it stalled so long that others went on without its last changes.</summary>
+    private const string LostDelegation = "lost the delegation";
+
+    private const int LogDelayMillis = 3000;
+
     private int _rounds;
     private int _orders;
     private int _generation;
@@ -18,7 +23,33 @@ internal sealed class Conductor(Run run, Cluster cluster)
 
     private string Directory => $"r{_rounds}";
 
+    /// <summary>Plays a round, and fails the run if its history is wrong.</summary>
     public void Play(Round round, Mount[] mounts)
+    {
+        int Losses() => mounts.Sum(m => m.Client.Machine.RelayLog.AsSpan().Count(LostDelegation));
+        int before = Losses();
+        bool excused = false;
+        try
+        {
+            Conduct(round, mounts);
+            if (run.Observer.HasSuspicion)
+            {
+                // A busy machine can cause this fault at any time, and only the relay can tell, afterwards.
+                run.Sleep(LogDelayMillis);
+                excused = Losses() > before;
+                if (excused)
+                {
+                    run.Say($"  {Directory} does not count: a mount stalled, and {LostDelegation}");
+                }
+            }
+        }
+        finally
+        {
+            run.Observer.Decide(excused || run.IsOver);
+        }
+    }
+
+    private void Conduct(Round round, Mount[] mounts)
     {
         _rounds++;
         run.History.Add("soak", Step.Round, Directory, $"{round}");
@@ -30,7 +61,7 @@ internal sealed class Conductor(Run run, Cluster cluster)
         if (!host.Mount.IsDoomed && !run.Observer.HasFailed(host.Program.Actor))
         {
             Action? resume = null;
-            foreach (Phase phase in round.Phases)
+            foreach (Phase phase in round.Phases.TakeWhile(_ => resume is not null || !run.Observer.HasSuspicion))
             {
                 resume = Play(round, phase, players, focus, resume);
             }

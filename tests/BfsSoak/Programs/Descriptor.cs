@@ -52,9 +52,6 @@ internal sealed class Descriptor(Recorder recorder, string subject, int number, 
         if (via == Via.Map)
         {
             _mapping!.Write(data, first * Blocks.Size);
-            recorder.AwaitSyncsAllowed();
-            _mapping.Sync();
-            Add(Step.Flushed, "msync");
         }
         else
         {
@@ -118,6 +115,13 @@ internal sealed class Descriptor(Recorder recorder, string subject, int number, 
         recorder.AwaitSyncsAllowed();
         Posix.Sync(Use());
         Add(Step.Flushed, "fsync");
+    }
+
+    public void SyncMap()
+    {
+        recorder.AwaitSyncsAllowed();
+        _mapping!.Sync();
+        Add(Step.Flushed, "msync");
     }
 
     public void Close()

@@ -88,14 +88,14 @@ internal sealed class LockActivities(Workspace space, Inbox inbox)
             // Mostly near the beginning, so that a file grows in many steps.
             int block = space.Random.Next(space.Random.Next(used) + 1);
             file.Write(first + block, Math.Min(space.OneOf(1, 1, 4), used - block), space.NextVersion(),
-                mapped && space.OneIn(3) ? Via.Map : Via.Call);
+                mapped && !space.OneIn(3) ? Via.Map : Via.Call);
         }
         Read();
         Sometimes(wanted.Exclusive && space.OneIn(3), Write);
         Linger();
         Sometimes(wanted.Exclusive, Write);
         Sometimes(space.OneIn(4), Read);
-        Sometimes(space.OneIn(30), file.Sync);
+        Sometimes(space.OneIn(20), mapped ? file.SyncMap : file.Sync);
         if (space.OneIn(12))
         {
             file.UnlockByClosing();

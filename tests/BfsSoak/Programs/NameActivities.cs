@@ -47,7 +47,7 @@ internal sealed class NameActivities(Workspace space)
                 Publish(Draft);
                 break;
             case 3 or 4:
-                space.Recorder.Find(space.NameOf(Draft), space.OneOf(Posix.ReadOnly, Posix.ReadWrite), indirect: false,
+                space.Recorder.Find(space.NameOf(Draft), space.OneOf(Posix.ReadOnly, Posix.ReadWrite),
                     statFirst: false)?.Close();
                 break;
             default:
@@ -68,7 +68,7 @@ internal sealed class NameActivities(Workspace space)
                 break;
             default:
                 space.Recorder.Find(space.NameOf($"{space.OneOf(Link, Link, Site)}/{Page}"), Posix.ReadOnly,
-                    indirect: true, statFirst: space.OneIn(4))?.Close();
+                    statFirst: space.OneIn(4))?.Close();
                 break;
         }
     }
@@ -86,7 +86,7 @@ internal sealed class NameActivities(Workspace space)
     {
         Descriptor? file = space.Recorder.Find(space.NameOf(Document),
             space.OneOf(Posix.ReadOnly, Posix.ReadOnly, Posix.ReadWrite, Posix.ReadWrite | Posix.Create),
-            indirect: false, statFirst: space.OneIn(4));
+            statFirst: space.OneIn(4));
         if (!space.OneIn(4))
         {
             file?.Close();

@@ -32,9 +32,9 @@ internal sealed class Recorder(History history, string actor, string mountPoint,
 
     /// <summary>Opens a name that is given to one file after another, and records which file it has found.</summary>
     /// <returns>Null if there was none.</returns>
-    public Descriptor? Find(string name, int flags, bool indirect, bool statFirst)
+    public Descriptor? Find(string name, int flags, bool statFirst)
     {
-        Add(Step.Opening, name, $"{++_opened} {(indirect ? NameModel.Indirect : "")}");
+        Add(Step.Opening, name, $"{++_opened}");
         Descriptor file;
         try
         {
@@ -43,7 +43,7 @@ internal sealed class Recorder(History history, string actor, string mountPoint,
         }
         catch (PosixException e) when (e.Errno == PosixException.NoEntry)
         {
-            Add(Step.Found, name, $"{_opened} {NameModel.Missing}");
+            Add(Step.Found, name, $"{_opened} {RoundModel.Missing}");
             return null;
         }
         file.Identify(whole: false);
