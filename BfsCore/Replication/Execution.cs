@@ -23,8 +23,8 @@ internal sealed class Execution
     // Per slot the batch in which its last request was executed here.
     private readonly long[] _executedIn;
 
-    /// <summary>The last checkpoint that others executed for this replica.</summary>
-    private SeqNum _fetched;
+    /// <summary>The last checkpoint that this process did not execute itself: its image, or a fetched state.</summary>
+    private SeqNum _inherited;
 
     // The last batches that committed here, by number modulo 2L, which is how far back the log may still have them.
     private readonly (SeqNum Seq, Digest Digest)[] _committed;
@@ -46,7 +46,7 @@ internal sealed class Execution
         _resultPages = new ResultPages(pages, tableBytes);
         _executedIn = new long[config.RequesterCount * config.SlotsPerClient];
         _committed = new (SeqNum, Digest)[2 * config.LogSize];
-        LastExecuted = LastCommitted = pages.LastCheckpoint;
+        LastExecuted = LastCommitted = _inherited = pages.LastCheckpoint;
         Diverged = !pages.IsTrusted;
     }
 
@@ -179,7 +179,7 @@ internal sealed class Execution
     }
 
     /// <summary>The pages are those of a checkpoint that was fetched.</summary>
-    public void Continue(SeqNum checkpoint) => _fetched = LastExecuted = LastCommitted = checkpoint;
+    public void Continue(SeqNum checkpoint) => _inherited = LastExecuted = LastCommitted = checkpoint;
 
     /// <summary>The last checkpoint that is held and not above a number.</summary>
     public SeqNum LastCheckpointThrough(SeqNum seq, SeqNum stable)
@@ -278,10 +278,10 @@ internal sealed class Execution
     }
 
     /// <summary>
-    /// What the last reply of a slot rests on is of this number at the latest: it was executed there, or came with a
-    /// state that was fetched.
+    /// What the last reply of a slot rests on is of this number at the latest: it was executed there, or came with an
+    /// image or a fetched state.
     /// </summary>
-    public SeqNum ExecutedThrough(int place) => new(Math.Max(_executedIn[place], _fetched.Value));
+    public SeqNum ExecutedThrough(int place) => new(Math.Max(_executedIn[place], _inherited.Value));
 
     /// <summary>Whether the last reply of a slot may still be undone.</summary>
     public bool IsTentativeReply(int client, int slot) =>

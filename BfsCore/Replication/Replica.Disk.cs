@@ -26,6 +26,12 @@ public sealed partial class Replica
     /// </summary>
     private readonly SortedDictionary<int, (SeqNum Seq, long ToldMicros)> _durable = [];
 
+    /// <summary>
+    /// Per slot, the request that is being answered. The state does not say which requests are durable, so a delayed
+    /// reply is sent for this one only.
+    /// </summary>
+    private readonly Dictionary<int, (ulong Session, ulong Timestamp, bool Durable)> _answering = [];
+
     /// <summary>When others are told of this disk, unless clients are content until then.</summary>
     private long _aloneDeadlineMicros = long.MaxValue;
 
@@ -70,20 +76,46 @@ public sealed partial class Replica
     /// </summary>
     private bool MustWaitForDisks(in Request request, int place)
     {
-        if (!request.Durable)
+        _answering[place] = (request.Session, request.Timestamp, request.Durable);
+        return MustWaitForDisks(place, request.Durable);
+    }
+
+    private bool MustWaitForDisks(int place, bool durable)
+    {
+        _ = _durable.Count > 0 && _durable.Remove(place);
+        if (!durable || _execution.ExecutedThrough(place) <= _disk.Assured)
         {
-            _ = _durable.Count > 0 && _durable.Remove(place);
             return false;
         }
-        SeqNum seq = _execution.ExecutedThrough(place);
-        if (seq <= _disk.Assured)
-        {
-            _durable.Remove(place);
-            return false;
-        }
-        _durable.Remove(place);
-        AwaitDurability(place, seq);
+        AwaitDurability(place, _execution.ExecutedThrough(place));
         return true;
+    }
+
+    /// <summary>A reply has waited for leases. What was safe then need not be in the present view.</summary>
+    private void ReplyAfterLeases(int place)
+    {
+        if (MustWaitForDisks(place, _answering.GetValueOrDefault(place).Durable))
+        {
+            ReplyDurably();
+        }
+        else
+        {
+            SendDelayedReply(place);
+        }
+    }
+
+    private void SendDelayedReply(int place)
+    {
+        if (!_answering.TryGetValue(place, out (ulong Session, ulong Timestamp, bool) asked)
+            || !StateIsWhole || _leases.IsWaiting(place))
+        {
+            return;
+        }
+        int client = place / _config.SlotsPerClient, slot = place % _config.SlotsPerClient;
+        if (_execution.Replies.Compare(client, slot, asked.Session, asked.Timestamp) == 0)
+        {
+            SendLastReply(client, slot, asked.Session, asked.Timestamp);
+        }
     }
 
     /// <summary>Has the disks of all replicas brought up to a number, for a slot that waits.</summary>
@@ -105,10 +137,6 @@ public sealed partial class Replica
             ReplyDurably();
         }
     }
-
-    /// <summary>Whether it waits for this replica's own disk.</summary>
-    private bool WaitsForOwnDisk(int place) =>
-        _durable.TryGetValue(place, out (SeqNum Seq, long) waiting) && waiting.Seq > _disk.Own;
 
     /// <summary>Whether a reply speaks for this replica's disk alone.</summary>
     private bool IsOnOwnDiskOnly(int client, int slot) =>
@@ -281,12 +309,7 @@ public sealed partial class Replica
             {
                 continue;
             }
-            int client = place / _config.SlotsPerClient, slot = place % _config.SlotsPerClient;
-            if (place != MembersPlace && StateIsWhole && !_leases.IsWaiting(place))
-            {
-                (ulong session, ulong timestamp, _) = _execution.Replies.Last(client, slot);
-                SendLastReply(client, slot, session, timestamp);
-            }
+            SendDelayedReply(place);
         }
         AssureByQuorum();
     }

@@ -33,6 +33,8 @@ public sealed partial class Replica
     /// </summary>
     private void OnStateFetched()
     {
+        // Its requests may have executed in other batches than here; clients retransmit them.
+        _answering.Clear();
         _leases.EverythingChanges();
         if (LeasesAreSafe)
         {
@@ -86,13 +88,7 @@ public sealed partial class Replica
     {
         while (_leases.TryTakeReady(out int place))
         {
-            if (StateIsWhole && !WaitsForOwnDisk(place))
-            {
-                int client = place / _config.SlotsPerClient;
-                int slot = place % _config.SlotsPerClient;
-                (ulong session, ulong timestamp, _) = _execution.Replies.Last(client, slot);
-                SendLastReply(client, slot, session, timestamp);
-            }
+            ReplyAfterLeases(place);
         }
     }
 }

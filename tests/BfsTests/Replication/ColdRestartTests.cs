@@ -116,6 +116,40 @@ public sealed class ColdRestartTests
     }
 
     [Fact]
+    public void A_reply_that_waited_for_leases_is_not_safe_by_the_mark_of_an_earlier_view()
+    {
+        using var a = new AdministeredCluster();
+        a.Cluster.Ended.Add(3);
+        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.Reply;
+        long tag = a.Begin('a', kind: RequestKind.Durable);
+        a.Pass(30_000);
+        // After a restart replies wait until the leases that it may have granted have expired.
+        Array.ForEach([0, 1, 2], i => a.Restart(i));
+        a.Pass(300_000);
+        a.Cluster.Filter = (_, _, m) => Tag(m) is not (MessageTag.OnDisk or MessageTag.Request);
+        a.Replicas[..3].ForEach(r => r.LeaveView());
+        Assert.Null(a.Await(tag, timeoutMicros: 3_000_000));
+        a.Cluster.Filter = (_, _, _) => true;
+        Assert.Equal(1, a.Await(tag));
+    }
+
+    [Fact]
+    public void A_durable_request_is_not_safe_just_because_an_image_has_it()
+    {
+        using var a = new AdministeredCluster(period: 4);
+        a.Cluster.Ended.Add(3);
+        a.Cluster.Filter = (to, _, m) => Tag(m) != MessageTag.OnDisk
+            && (Tag(m), to) != (MessageTag.Reply, Limits.FirstClientId);
+        long tag = a.Begin('a', kind: RequestKind.Durable);
+        a.Work(8, client: 1);
+        a.RestartCleanly(0, 1, 2);
+        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.OnDisk;
+        Assert.Null(a.Await(tag, timeoutMicros: 5_000_000));
+        a.Cluster.Filter = (_, _, _) => true;
+        Assert.Equal(1, a.Await(tag));
+    }
+
+    [Fact]
     public void A_kept_batch_is_named_with_the_last_view_that_its_replica_entered()
     {
         using var a = new AdministeredCluster();
