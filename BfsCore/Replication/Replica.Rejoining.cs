@@ -77,7 +77,7 @@ public sealed partial class Replica
     /// What it tells those who ask. Who was silent with others goes on saying so until 2f+1 have voted for a batch to
     /// commit: else those who start last would hear that enough vote without them.
     /// </summary>
-    private bool HasForgotten => IsSilent || _forgotWithOthers;
+    internal bool HasForgotten => IsSilent || _forgotWithOthers;
 
     /// <summary>
     /// An operator vouches that more than f have forgotten their votes, so that no quorum is left and silence is of no

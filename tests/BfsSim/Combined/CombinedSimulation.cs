@@ -179,7 +179,7 @@ internal sealed class CombinedSimulation : ISimulation
             }
             return _world.Admin.IsIdle && Array.TrueForAll(_world.Clients, c => c.IsIdle || !c.IsMember);
         }
-        if (_fleet.MayNeedOperator && !_world.Run(OperatorMicros, Done))
+        if (_fleet.MayNeedOperator && !_world.Run(OperatorMicros, Done) && !_fleet.CanRestartCold)
         {
             RebootAll();
         }

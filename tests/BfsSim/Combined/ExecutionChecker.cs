@@ -17,6 +17,7 @@ internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines)
     /// <summary>Per replica, a hash of its last checkpoint and the batches since; null if that is unknown.</summary>
     private readonly TraceHash?[] _inputs = new TraceHash?[machines.Length];
     private readonly Dictionary<ulong, ulong> _results = [];
+    private readonly Dictionary<(View View, SeqNum Seq, Digest Batch), ulong> _resultsInView = [];
     private readonly Dictionary<ulong, Digest> _digests = [];
     private readonly Dictionary<SeqNum, Digest> _committed = [];
     private readonly Dictionary<SeqNum, Digest> _stable = [];
@@ -55,6 +56,12 @@ internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines)
         {
             SimulationException.Require(_results.TryAdd(inputs, results) || _results[inputs] == results,
                 $"{replica} executes batch {seq} differently than it was executed before in the same state");
+        }
+        if (machines[replica.Value] is { IsTrusted: true, Replica: { ViewActive: true } own } && own.View == view)
+        {
+            SimulationException.Require(
+                _resultsInView.TryAdd((view, seq, batch), results) || _resultsInView[(view, seq, batch)] == results,
+                $"{replica} executes batch {seq} of {view} after another history than other correct replicas");
         }
     }
 

@@ -31,6 +31,9 @@ internal enum Feature
     /// <summary>A client outlives a power failure of more than f replicas.</summary>
     SurvivingClient,
     AbsentClient,
+
+    /// <summary>2f+1 replicas lose messages, then their power, and restart without the others.</summary>
+    RackFailure,
 }
 
 /// <summary>A set of features.</summary>

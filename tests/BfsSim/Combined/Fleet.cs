@@ -21,6 +21,10 @@ internal sealed class Fleet(World world, SimRandom random)
     /// </summary>
     public bool MayNeedOperator { get; private set; }
 
+    /// <summary>No operator is needed after all: nobody lies, and 2f+1 sound replicas say that they forgot.</summary>
+    public bool CanRestartCold => !Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring))
+        && _machines.Count(m => m.Flaws == Flaws.None && m.IsUp && m.Replica.HasForgotten) >= world.Config.Quorum;
+
     /// <summary>Whether one more flaw at this machine leaves 2f+1 that vote.</summary>
     public bool Tolerates(Machine victim) => _machines.Count(m => m != victim && m.IsImpaired) < world.Config.F;
 
@@ -98,13 +102,15 @@ internal sealed class Fleet(World world, SimRandom random)
     }
 
     /// <returns>Whether more than f replicas may have forgotten their votes.</returns>
-    public bool FailPower(IReadOnlyCollection<Machine> victims)
+    /// <param name="loss">What all the disks lose; null if each loses something else.</param>
+    public bool FailPower(IReadOnlyCollection<Machine> victims, PowerLoss? loss = null)
     {
         world.Note($"power failure at {string.Join(", ", victims.Select(m => m.Address))}");
         foreach (Machine machine in victims)
         {
             Restart(machine);
-            machine.Node.Disk.FailPower(random.Choose(PowerLoss.None, PowerLoss.Some, PowerLoss.All, PowerLoss.All));
+            machine.Node.Disk.FailPower(
+                loss ?? random.Choose(PowerLoss.None, PowerLoss.Some, PowerLoss.All, PowerLoss.All));
             (machine.Forgot, machine.MustReplay) = (true, default);
             if (machine.Has(Flaws.LyingDisk))
             {
@@ -137,6 +143,13 @@ internal sealed class Fleet(World world, SimRandom random)
         (machine.Node.Disk.IsFull, machine.MustReplay) = (full, default);
         machine.Flaws |= full ? Flaws.Unsaved : Flaws.None;
         _savedWhenFull[machine.Address] = machine.Node.Disk.SavedCheckpoint;
+    }
+
+    public void MakeDiskLie(Machine machine)
+    {
+        world.Note($"the disk of replica {machine.Address} lies");
+        machine.Node.Disk.Lies = true;
+        machine.Flaws |= Flaws.LyingDisk;
     }
 
     public void MakeLie(Machine machine)

@@ -2,6 +2,7 @@ using BfsCore;
 using BfsCore.Messages;
 using BfsSim.Byzantine;
 using BfsSim.Nodes;
+using BfsSim.Storage;
 
 namespace BfsSim.Combined;
 
@@ -48,6 +49,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         Schedule(Feature.VersionSwitch, 1, Upgrade);
         Schedule(Feature.ClockJump, 3, MoveClocks);
         Schedule(Feature.AbsentClient, 1, SendClientAway);
+        Schedule(Feature.RackFailure, 2, FailRack);
         foreach (LedgerClient client in world.Clients)
         {
             client.MadeDurable = () => Provoke(60, 1_000);
@@ -191,9 +193,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         {
             if (enabled.Has(Feature.MissingReplica) && random.PerMille(400))
             {
-                world.Note($"replica {victim.Address} does not return");
-                victim.Flaws |= Flaws.Gone;
-                Happened(Feature.MissingReplica);
+                NeverReturn(victim);
             }
             else if (enabled.Has(Feature.LostDisk) && random.PerMille(200))
             {
@@ -201,7 +201,20 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
                 Happened(Feature.LostDisk);
             }
         }
-        if (fleet.FailPower(victims))
+        CutPower(victims);
+        return Happened(total ? Feature.TotalPowerFailure : Feature.PartialPowerFailure);
+    }
+
+    private void NeverReturn(Machine machine)
+    {
+        world.Note($"replica {machine.Address} does not return");
+        machine.Flaws |= Flaws.Gone;
+        Happened(Feature.MissingReplica);
+    }
+
+    private void CutPower(Machine[] victims, PowerLoss? loss = null)
+    {
+        if (fleet.FailPower(victims, loss))
         {
             foreach (LedgerClient client in world.Clients)
             {
@@ -216,7 +229,45 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
             }
         }
         Provoke(300, LongestFaultMicros);
-        return Happened(total ? Feature.TotalPowerFailure : Feature.PartialPowerFailure);
+    }
+
+    /// <summary>
+    /// A rack fails by degrees, so that the f replicas outside it know more than those that restart without them. The
+    /// power outside may fail before the rack's, with it, or not at all.
+    /// </summary>
+    private bool FailRack()
+    {
+        int first = random.Below(_machines.Length);
+        Machine[] order = [.. _machines[first..], .. _machines[..first]];
+        Machine[] outside = order[..world.Config.F], rack = order[world.Config.F..];
+        world.Note($"the rack of replicas {string.Join(", ", rack.Select(m => m.Address))} begins to fail");
+        if (random.PerMille(300))
+        {
+            CutPower(outside);
+        }
+        if (enabled.Has(Feature.LyingDisk) && !rack[^1].Has(Flaws.Gone) && fleet.Tolerates(rack[^1]))
+        {
+            fleet.MakeDiskLie(rack[^1]);
+        }
+        MessageTag lost = random.Choose(MessageTag.Commit, MessageTag.OnDisk, MessageTag.OnDisk, MessageTag.Checkpoint);
+        (int, MessageTag)[] filters = random.PerMille(700) ? [.. rack.Select(m => (m.Address, lost))] : [];
+        ulong lagging = random.PerMille(500) ? 1UL << random.Choose(rack).Address : 0;
+        world.Filters.AddRange(filters);
+        world.Network.Part(lagging, oneWay: false, world.Network.Cut);
+        After(random.Below(random.Choose(100_000, 600_000)), () =>
+        {
+            Array.ForEach(filters, filter => world.Filters.Remove(filter));
+            world.Network.Part(lagging, oneWay: false, world.Network.Mend);
+            if (enabled.Has(Feature.MissingReplica) && random.PerMille(300) && fleet.ToleratesInBlackout(rack[0]))
+            {
+                NeverReturn(rack[0]);
+            }
+            CutPower(random.PerMille(300) ? _machines : rack, PowerLoss.All);
+            Array.ForEach(outside, m => world.Network.CutOff(m.Address));
+            Later(() => Array.ForEach(outside, m => world.Network.Reconnect(m.Address)));
+            Happened(Feature.RackFailure);
+        });
+        return true;
     }
 
     private bool MakeDiskLie()
@@ -225,9 +276,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         {
             return false;
         }
-        world.Note($"the disk of replica {victim.Address} lies");
-        victim.Node.Disk.Lies = true;
-        victim.Flaws |= Flaws.LyingDisk;
+        fleet.MakeDiskLie(victim);
         Later(() => FailPower(enabled.Has(Feature.TotalPowerFailure)));
         return true;
     }

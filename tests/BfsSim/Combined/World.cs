@@ -24,6 +24,7 @@ internal sealed class World : IDisposable
     private readonly ulong _secret;
     private readonly LedgerService[] _services;
     private readonly SimNode[] _nodes;
+    private readonly ClaimChecker _claims;
 
     public World(SimOptions options, SimRandom random)
     {
@@ -35,8 +36,12 @@ internal sealed class World : IDisposable
             Clients = [.. Config.Clients.Select((client, i) => i >= options.Clients - SpareClients
                 && i < options.Clients ? client with { Name = "" } : client with { PublicKey = KeyOf(0) })],
         };
-        Network = new VirtualNetwork(options with { FaultyClients = options.FaultyClients + 1 }, random.Fork(), Events);
         Machines = new Machine[options.Replicas];
+        _claims = new ClaimChecker(Config, Machines);
+        Network = new VirtualNetwork(options with { FaultyClients = options.FaultyClients + 1 }, random.Fork(), Events)
+        {
+            Said = _claims.Said,
+        };
         _services = new LedgerService[options.Replicas];
         Promises = new PromiseChecker(Ledger, options.Files);
         Executions = new ExecutionChecker(Config, Machines);
@@ -137,6 +142,10 @@ internal sealed class World : IDisposable
         Hash.Add(message);
         Trace?.Invoke($"{Events.NowMicros,10} {from,2} > {to,-2} {TraceText.Describe(message, Config)}");
         Network.Hear(from, to, message);
+        if (from < Config.N + Clients.Length)
+        {
+            _claims.Heard(from, message);
+        }
         _nodes[to].Deliver(from, message);
     }
 
@@ -145,6 +154,7 @@ internal sealed class World : IDisposable
         Ledger, entry =>
         {
             Executions.Executing(replica, entry);
+            _claims.Executed(entry);
             if (Machines[replica].IsTrusted)
             {
                 Promises.Executed(entry);

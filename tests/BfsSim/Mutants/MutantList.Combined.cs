@@ -85,6 +85,11 @@ public static partial class MutantList
             Stops = true,
             Seeds = 5000,
         },
+        new("image-safe", "a request in an image is not safe by that alone", "protocol.md, What is on the disks",
+            StateExecutionFile, "_inherited = pages.LastCheckpoint", "pages.LastCheckpoint"),
+        new("delayed-safe", "a reply that waited for leases is checked against the disks again",
+            "protocol.md, What is on the disks", "BfsCore/Replication/Replica.Leases.cs", "ReplyAfterLeases(place);",
+            "if (!_durable.ContainsKey(place)) { SendDelayedReply(place); }"),
         new("kept-rotated", "kept batches outlive a rotation of the log", "protocol.md, What a replica remembers",
             "BfsCore/Replication/Replica.Log.cs", "LogKept();",
             "LogKept(); if (_viewActive && _newView is not null) { LogEntered(); }")
