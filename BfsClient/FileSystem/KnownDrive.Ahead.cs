@@ -125,28 +125,35 @@ internal sealed partial class KnownDrive
             && attributes.Uid == by.Uid && attributes.SizeBytes is > 0 and <= KnownContents.MostBytesOfFile
             && !HasContent(by, file) && !_coming.ContainsKey(next.Packed);
 
+    /// <summary>A file with several names may be wanted several times.</summary>
     private void Fetch(in Asker by, FileHandle next, bool isDirectory)
     {
         Arrival coming = new();
-        _fetching.Start(FetchAsync(by, next, isDirectory, coming));
-        if (!coming.HasCome)
+        if (_coming.TryAdd(next.Packed, coming))
         {
-            _coming.Add(next.Packed, coming);
+            _fetching.Start(FetchAsync(by, next, isDirectory, coming));
         }
     }
 
     private async ValueTask FetchAsync(Asker by, FileHandle next, bool isDirectory, Arrival coming)
     {
-        if (isDirectory)
+        try
         {
-            await FetchListingAsync(by, next, 0, FileLimits.MaxTransferBytes, new DirectoryPage(), CallToken.Nobody);
-            _files.GetValueOrDefault(next.Packed)?.Names?.CameAhead = true;
+            if (isDirectory)
+            {
+                await FetchListingAsync(by, next, 0, FileLimits.MaxTransferBytes, new DirectoryPage(),
+                    CallToken.Nobody);
+                _files.GetValueOrDefault(next.Packed)?.Names?.CameAhead = true;
+            }
+            else
+            {
+                await FetchContentAsync(by, next, CallToken.Nobody);
+            }
         }
-        else
+        finally
         {
-            await AskToOpenAsync(by, next, CallToken.Nobody);
+            _coming.Remove(next.Packed);
+            coming.Come();
         }
-        _coming.Remove(next.Packed);
-        coming.Come();
     }
 }

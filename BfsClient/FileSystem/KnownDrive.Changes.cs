@@ -31,12 +31,13 @@ internal sealed partial class KnownDrive
     public void Write(KnownFile file, ulong offset, ReadOnlySpan<byte> data, bool appends, int mostBytesOfFile)
     {
         file.Touch(++_changes);
+        file.HasPendingWrites |= data.Length > 0;
         Changed?.Invoke();
         if (file.Content is not { } content)
         {
             return;
         }
-        if (file.Reshaping > 0 || !_validity.Counts(file.Handle, content.Asked))
+        if (file.Reshaping > 0 || !file.Counts(content.Asked))
         {
             _contents.Drop(file);
             return;
@@ -48,6 +49,7 @@ internal sealed partial class KnownDrive
     /// <summary>All that was written to a file is at the replicas, or about to be, and has its results.</summary>
     public void EndWriting(KnownFile file)
     {
+        file.HasPendingWrites = false;
         if (file is { Content: { } content, Changing: 0 })
         {
             content.HasAppended = false;
@@ -193,7 +195,7 @@ internal sealed partial class KnownDrive
         {
             return;
         }
-        if (change is AttributeSetting && file.Changing == 1 && _validity.Counts(file.Handle, content.Asked))
+        if (change is AttributeSetting && file.Changing == 1 && file.Counts(content.Asked))
         {
             _contents.Resize(content, change.Result.First.SizeBytes);
         }

@@ -79,9 +79,26 @@ internal sealed partial class KnownDrive
         {
             LearnName(by, directory, name, result.Status == Errno.Ok ? found.Handle : default, asked);
         }
-        return result.Status != Errno.Ok ? result.Status
-            : isWhole ? await NewestAsync(by, found, asked, call) : Errno.EIO;
+        if (result.Status != Errno.Ok || !isWhole)
+        {
+            return result.Status != Errno.Ok ? result.Status : Errno.EIO;
+        }
+        // ESTALE from a lookup means that the directory is gone. The name did lead to this file during the call.
+        Outcome<FileAttributes> newest = await NewestAsync(by, found, asked, call);
+        return newest.Error == Errno.ESTALE ? found : newest;
     }
+
+    /// <inheritdoc cref="KnownFile.LeaseStamp"/>
+    public long LeaseStampOf(FileHandle directory) =>
+        _files.GetValueOrDefault(directory.Packed)?.LeaseStamp ?? Asked.NoStamp;
+
+    /// <summary>The same, if a name in the directory is sure to lead to this file.</summary>
+    public long LeaseStampOf(FileHandle directory, ReadOnlySpan<byte> name, FileHandle file) =>
+        _files.GetValueOrDefault(directory.Packed) is { Names: { } names } parent
+            && names.TryFind(name, out FileHandle named) && named == file ? parent.LeaseStamp : Asked.NoStamp;
+
+    /// <inheritdoc cref="Validity.Holds"/>
+    public bool LeaseHolds(FileHandle file, long stamp) => _validity.Holds(file, stamp);
 
     private void LearnName(in Asker by, FileHandle directory, byte[] name, FileHandle handle, in Asked asked)
     {
@@ -266,6 +283,12 @@ internal sealed partial class KnownDrive
                 return come;
             }
         }
+        return await FetchContentAsync(by, file, call);
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<FileAttributes>> FetchContentAsync(Asker by, FileHandle file, CallToken? call)
+    {
         long changes = _changes;
         if (!KnowsAllOf(file))
         {
@@ -302,7 +325,7 @@ internal sealed partial class KnownDrive
         if (IsRegular(attributes) && (ulong)reader.Remaining == attributes.SizeBytes
             && Learn(attributes, asked) is { } file && file.Last.CtimeNanos == attributes.CtimeNanos)
         {
-            if (file.Content is null)
+            if (file.Content is null or { IsSure: false })
             {
                 Keep(file, attributes, asked, reader.ToEnd());
             }
@@ -316,7 +339,7 @@ internal sealed partial class KnownDrive
 
     private void Keep(KnownFile file, in FileAttributes attributes, in Asked asked, ReadOnlySpan<byte> data)
     {
-        if (!_validity.IsStrict || asked.Stamp != Asked.NoStamp)
+        if (!file.HasPendingWrites && (!_validity.IsStrict || asked.Stamp != Asked.NoStamp))
         {
             KnownContent content = _contents.Keep(file, attributes.CtimeNanos, asked, data);
             content.IsNew = data.Length == 0;
@@ -350,7 +373,7 @@ internal sealed partial class KnownDrive
     {
         content = file.Content;
         return content is { HasAppended: false } && file.Reshaping == 0 && (_validity.IsSure(file.Handle, content.Asked)
-            || (mayBeOld && _validity.IsRecent(content.Asked)));
+            || (mayBeOld && file.IsRecent(content.Asked)));
     }
 
     /// <summary>Has the replicas read a part of a file, of up to <see cref="FileLimits.MaxTransferBytes"/>.</summary>

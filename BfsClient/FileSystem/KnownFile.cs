@@ -11,10 +11,13 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
 
     private List<(Asker Caller, uint Rights)>? _admitted;
     private FileAttributes _attributes;
-    private Asked _asked;
+    private Asked _asked = Asked.Never;
     private bool _isKnown;
     private KnownNames? _names;
-    private Asked _namesAsked;
+    private Asked _namesAsked = Asked.Never;
+
+    // Answers to requests up to this one count only under a lease.
+    private long _revalidatedSerial;
 
     // While changes of ours are under way; else null, as there are many files, and few of them change.
     private Result? _result;
@@ -32,6 +35,9 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
 
     /// <summary>This mount has changed it.</summary>
     public bool WasChangedHere { get; private set; }
+
+    /// <summary>Writes wait in the write-behind queue or for their results: the replicas' content lacks them.</summary>
+    public bool HasPendingWrites { get; set; }
 
     /// <summary>Changes of ours that are under way.</summary>
     public int Changing { get; private set; }
@@ -72,7 +78,16 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
 
     /// <summary>The same, or as they would have answered a moment ago.</summary>
     public bool TryGetRecent(out FileAttributes attributes) =>
-        TryGetAttributes(out attributes) || (Changing == 0 && _isKnown && validity.IsRecent(_asked));
+        TryGetAttributes(out attributes) || (Changing == 0 && _isKnown && IsRecent(_asked));
+
+    /// <summary>Whether an answer is within its timeout, and not from before the last open or lock.</summary>
+    public bool IsRecent(in Asked asked) => asked.Serial > _revalidatedSerial && validity.IsRecent(asked);
+
+    public bool Counts(in Asked asked) => validity.IsSure(Handle, asked) || IsRecent(asked);
+
+    /// <summary>A stamp since which no other mount has changed it; <see cref="Asked.NoStamp"/> without a lease.</summary>
+    public long LeaseStamp => Math.Max(_asked.Stamp, _namesAsked.Stamp) is var stamp && validity.Holds(Handle, stamp)
+        ? stamp : Asked.NoStamp;
 
     /// <summary>Change times only grow: the newest of what an answer says and what is known.</summary>
     public FileAttributes Newest(in FileAttributes answer)
@@ -90,7 +105,7 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// <summary>Whether nothing shows that it has changed since something was asked for, a moment ago.</summary>
     /// <param name="ctimeNanos">Its change time then.</param>
     public bool IsAsItWas(in Asked asked, long ctimeNanos) => Changing == 0 && LastChange <= asked.Change
-        && _attributes.CtimeNanos == ctimeNanos && validity.IsRecent(asked);
+        && _attributes.CtimeNanos == ctimeNanos && IsRecent(asked);
 
     /// <summary>Names as they were known last, whether or not they count.</summary>
     public KnownNames? LastNames => _names;
@@ -188,19 +203,11 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
         _admitted?.Clear();
     }
 
-    /// <summary>What others did until now is to be seen.</summary>
-    public void GrowOld()
-    {
-        _asked = _asked.Old;
-        if (_result is not null)
-        {
-            _result.Asked = _result.Asked.Old;
-        }
-        if (Content is { } content)
-        {
-            content.Asked = content.Asked.Old;
-        }
-    }
+    /// <summary>
+    /// An open or a lock must show what other mounts did until now. Nothing that was requested earlier is used unless
+    /// it is leased or confirmed, including answers that are still in flight.
+    /// </summary>
+    public void Revalidate() => _revalidatedSerial = validity.Serial;
 
     /// <summary>It was changed here, though the replicas are not told yet.</summary>
     public void Touch(long change) => (LastChange, WasChangedHere) = (change, true);
@@ -267,7 +274,7 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// <summary>If nobody else has changed anything since the content was known, all changes are in it.</summary>
     private void FollowWithContent()
     {
-        if (Content is { } content && validity.Counts(Handle, content.Asked))
+        if (Content is { } content && Counts(content.Asked))
         {
             content.CtimeNanos = _attributes.CtimeNanos;
             content.IsSure &= validity.IsSure(Handle, content.Asked);

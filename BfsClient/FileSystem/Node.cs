@@ -22,6 +22,12 @@ internal sealed class Node(KnownFile known)
     /// <summary>Of these, how many are <see cref="OpenFile.IsMappable"/>.</summary>
     public int MappableCount { get; set; }
 
+    /// <summary>Of these, how many were opened with <see cref="OpenMode.Truncate"/>.</summary>
+    public int TruncatingCount { get; set; }
+
+    /// <summary>It was unlocked under the delegation, and pages changed through memory maps were not written.</summary>
+    public bool NeedsWriteBack { get; set; }
+
     /// <summary>It lost its last name while it was open here: to be released when the last open is gone.</summary>
     public bool Orphaned { get; set; }
 

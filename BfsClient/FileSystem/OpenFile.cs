@@ -42,6 +42,11 @@ public sealed class OpenFile
     /// <summary>Whether programs can change the file through it by writing to memory.</summary>
     internal bool IsMappable => (Mode & OpenMode.ReadWrite) != 0;
 
+    internal bool Truncates => (Mode & OpenMode.Truncate) != 0;
+
+    /// <summary>Another opening has truncated the file, which the kernel notes only when that open returns.</summary>
+    internal bool IsTruncatedByOthers => Node.TruncatingCount > (Truncates ? 1 : 0);
+
     /// <summary>How many of the node's write errors were reported here; like errseq of Linux.</summary>
     internal int SeenErrors { get; set; }
 

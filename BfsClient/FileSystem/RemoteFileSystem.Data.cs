@@ -78,15 +78,51 @@ public sealed partial class RemoteFileSystem
             : file.Node.Writes.IsEmpty ? new(TakeError(file))
             : DrainThenTakeErrorAsync(file);
 
+    /// <summary>Has the front end write the pages of a file that programs changed through memory maps.</summary>
+    internal Func<FileHandle, ValueTask> WriteBackPages { get; set; } = _ => default;
+
+    /// <summary>
+    /// To be awaited before a lock is released or downgraded: the next holder is to see what was stored through memory
+    /// maps. Under the delegation that holder is on this mount, and shares the pages.
+    /// </summary>
+    internal ValueTask BeforeUnlockAsync(OpenFile file, ulong owner)
+    {
+        Node node = file.Node;
+        if (node.MappableCount == 0 || (node.Known.Last.SizeBytes == 0 && node.Writes.IsEmpty)
+            || node.Locked?.Locks.Held.Any(l => l.Owner == owner && l.Kind == LockKind.Exclusive) != true)
+        {
+            return default;
+        }
+        bool isAlone = IsAlone();
+        node.NeedsWriteBack |= isAlone;
+        return isAlone ? default : WriteBackPages(node.Handle);
+    }
+
+    /// <summary>Before the delegation is returned: other mounts may lock what was unlocked under it.</summary>
+    private async ValueTask FlushUnlockedAsync()
+    {
+        foreach (Node node in _nodes.Values.Where(n => n.Locked is not null).ToArray())
+        {
+            if (node.NeedsWriteBack)
+            {
+                node.NeedsWriteBack = false;
+                await WriteBackPages(node.Handle);
+            }
+            await _writes.DrainAsync(node);
+        }
+    }
+
     public async ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
         CallToken? call)
     {
         await _writes.DrainAsync(file.Node);
         uint setId = file.Node.SetId;
-        while (length > 0)
+        ulong end = offset + length;
+        while (offset < end)
         {
+            ulong blocks = file.Node.Known.Last.Blocks512;
             // Parts end where blocks do.
-            ulong part = Math.Min(length, FileLimits.MaxAllocateBytes - (offset % FileLimits.MaxAllocateBytes));
+            ulong part = Math.Min(end - offset, FileLimits.MaxAllocateBytes - (offset % FileLimits.MaxAllocateBytes));
             byte[] arguments = [.. BitConverter.GetBytes(offset), .. BitConverter.GetBytes((uint)part), (byte)change];
             Outcome<FileAttributes> outcome = await ChangedAttributesAsync(
                 new OtherChange(FileOp.Allocate, file.Opener, file.Handle, arguments), call);
@@ -95,8 +131,18 @@ public sealed partial class RemoteFileSystem
                 return outcome.Error;
             }
             offset += part;
-            length -= part;
             TellSetId(file.Node, setId);
+            if (change != AllocateChange.Free)
+            {
+                continue;
+            }
+            // Nothing is freed beyond the end of the file, or in a hole.
+            end = Math.Min(end, outcome.Value.SizeBytes);
+            if (offset < end && outcome.Value.Blocks512 == blocks)
+            {
+                Outcome<ulong> data = await SeekAtReplicasAsync(file, offset, SeekTarget.Data, call);
+                offset = data.Error == Errno.ENXIO ? end : data.Failed ? offset : data.Value;
+            }
         }
         return Errno.Ok;
     }

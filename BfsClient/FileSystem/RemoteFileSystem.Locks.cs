@@ -196,11 +196,7 @@ public sealed partial class RemoteFileSystem
         // Who locks it next is to see what was written, and who has it locked what others wrote.
         await _writes.DrainAsync(node);
         Errno status = await TellOfLocksAsync(node, next);
-        if (!locked.IsOurs)
-        {
-            node.Known.GrowOld();
-            AttributesOutdated?.Invoke(node.Handle);
-        }
+        node.Known.Revalidate();
         return status;
     }
 
@@ -236,14 +232,15 @@ public sealed partial class RemoteFileSystem
     /// <summary>
     /// Others may use the drive from now on: the replicas are told of locks that were only known here.
     /// </summary>
-    public ValueTask ShareLocksAsync()
+    public async ValueTask ShareLocksAsync()
     {
         _sharings++;
         foreach (Node node in _nodes.Values)
         {
             node.Locked?.IsOurs = false;
         }
-        return ConfirmLocksAsync(l => l.IsAhead);
+        await FlushUnlockedAsync();
+        await ConfirmLocksAsync(l => l.IsAhead);
     }
 
     /// <summary>Tells the replicas of the locks on some files, one after the other.</summary>

@@ -27,7 +27,8 @@ public sealed partial class RemoteFileSystem
 
     private ValueTask<Outcome<OpenFile>> OpenAsync(in Caller caller, OpenFile open)
     {
-        if ((open.Mode & OpenMode.Truncate) != 0)
+        open.Node.Known.Revalidate();
+        if (open.Truncates)
         {
             return OpenedAsync(open, SetAttrAsync(caller, open.Handle,
                 new AttributeChange(SetAttrMask.Size, 0, 0, 0, 0, 0, 0)));
@@ -49,6 +50,17 @@ public sealed partial class RemoteFileSystem
         await _writes.DrainAsync(open.Node);
         return await FetchAsync(open, call);
     }
+
+    /// <summary>The attributes of an open file as they are now, with all that was written here.</summary>
+    internal async ValueTask<Outcome<FileAttributes>> RevalidateAsync(OpenFile open, CallToken? call)
+    {
+        open.Node.Known.Revalidate();
+        await _writes.DrainAsync(open.Node);
+        return await _drive.OpenAsync(open.Opener, open.Handle, withContent: false, call);
+    }
+
+    /// <summary>Files that are looked up after this stay usable for a while when another mount removes them.</summary>
+    internal ValueTask KeepRemovedFilesAsync() => WhenCountedOnAsync();
 
     public ValueTask<Outcome<OpenFile>> CreateAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         uint mode, OpenMode openMode)
@@ -92,6 +104,7 @@ public sealed partial class RemoteFileSystem
     {
         file.Node.OpenCount--;
         file.Node.MappableCount -= file.IsMappable ? 1 : 0;
+        file.Node.TruncatingCount -= file.Truncates ? 1 : 0;
         if (file.Node is { OpenCount: 0, Locked.IsAhead: true })
         {
             // Else the mount would keep the file, and the replicas its locks, until somebody else comes.
@@ -111,6 +124,7 @@ public sealed partial class RemoteFileSystem
         node.OpenCount++;
         OpenFile open = new(node, AskerOf(caller), mode);
         node.MappableCount += open.IsMappable ? 1 : 0;
+        node.TruncatingCount += open.Truncates ? 1 : 0;
         if (open.IsWritable && _losses.TakeForClose(file))
         {
             node.Writes.Fail(Errno.EIO);

@@ -10,11 +10,16 @@ public sealed partial class RemoteFileSystem
 
     private long _seekFromMicros = long.MinValue;
 
-    public async ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call)
-    {
+    public ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call) =>
         // Another program may have mapped the file to write to it. The kernel does not say what it has changed in that
         // way, also where there was a hole.
-        if (file.Node.MappableCount > (file.IsMappable ? 1 : 0) || _nowMicros() < _seekFromMicros)
+        file.Node.MappableCount > (file.IsMappable ? 1 : 0)
+            ? SeekInDataAsync(file, offset, target) : SeekAtReplicasAsync(file, offset, target, call);
+
+    private async ValueTask<Outcome<ulong>> SeekAtReplicasAsync(OpenFile file, ulong offset, SeekTarget target,
+        CallToken? call)
+    {
+        if (_nowMicros() < _seekFromMicros)
         {
             return await SeekInDataAsync(file, offset, target);
         }

@@ -98,21 +98,33 @@ public sealed partial class RemoteFileSystem : IFileOperations
         Asker by = AskerOf(caller);
         ValueTask<Outcome<FileAttributes>> found = _drive.LookUpAsync(by, parent, name, caller.Call);
         return found.IsCompletedSuccessfully
-            ? GiveOutAsync(by, found.Result, caller.Call) : GiveOutAsync(by, found, caller.Call);
+            ? WithOwnWritesAsync(by, found.Result, caller.Call) : WithOwnWritesAsync(by, found, caller.Call);
     }
+
+    /// <summary>For front ends that check what their system has cached against the lease.</summary>
+    internal KnownDrive Drive => _drive;
+
+    private async ValueTask<Outcome<FileAttributes>> WithOwnWritesAsync(Asker by,
+        ValueTask<Outcome<FileAttributes>> pending, CallToken? call) =>
+        await WithOwnWritesAsync(by, await pending, call);
+
+    /// <summary>What is known of a file may lack what was written to it here.</summary>
+    private ValueTask<Outcome<FileAttributes>> WithOwnWritesAsync(in Asker by, in Outcome<FileAttributes> found,
+        CallToken? call) =>
+        !found.Failed && _nodes.TryGetValue(found.Value.Handle.Packed, out Node? node) && !node.Writes.IsEmpty
+            ? DrainedAttributesAsync(by, node, call) : new(found);
 
     private async ValueTask<Outcome<FileAttributes>> GiveOutAsync(Asker by,
         ValueTask<Outcome<FileAttributes>> pending, CallToken? call) => await GiveOutAsync(by, await pending, call);
 
     /// <summary>
-    /// What is known of a file may lack what was written to it here; and another mount may have removed it, so that it
-    /// is there only for those who have it open: then the kernel looks the name up again.
+    /// A file that another mount has removed is there only for those who have it open: for others the kernel looks the
+    /// name up again.
     /// </summary>
     private ValueTask<Outcome<FileAttributes>> GiveOutAsync(in Asker by, in Outcome<FileAttributes> found,
-        CallToken? call) => found.Failed ? new(found)
-            : _nodes.TryGetValue(found.Value.Handle.Packed, out Node? node)
-                ? node.Writes.IsEmpty ? new(found) : DrainedAttributesAsync(by, node, call)
-            : found.Value.Nlink > 0 || call is { TakesRemoved: true } ? new(found) : new(Errno.ESTALE);
+        CallToken? call) =>
+        found is { Failed: false, Value.Nlink: 0 } && !_nodes.ContainsKey(found.Value.Handle.Packed)
+            && call is not { TakesRemoved: true } ? new(Errno.ESTALE) : WithOwnWritesAsync(by, found, call);
 
     public ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Caller caller, FileHandle file) =>
         GetAttrAsync(AskerOf(caller), file, caller.Call);

@@ -6,19 +6,19 @@ namespace BfsClient.FileSystem;
 /// <param name="Stamp">Of the lease that covers the answer; <see cref="NoStamp"/> if none does.</param>
 /// <param name="Micros">On the loop's clock.</param>
 /// <param name="Change">The last change of this mount that had begun or ended.</param>
-internal readonly record struct Asked(long Stamp, long Micros, long Change)
+/// <param name="Serial">Orders requests, which the clock is too coarse for.</param>
+internal readonly record struct Asked(long Stamp, long Micros, long Change, long Serial)
 {
     public const long NoStamp = -1;
+
+    public static Asked Never => default(Asked).WithoutPromise;
 
     /// <summary>The replicas do not promise to tell of changes.</summary>
     public Asked WithoutPromise => this with { Stamp = NoStamp };
 
     /// <summary>The answer was the same when it was asked for again.</summary>
-    public Asked OrLater(in Asked again) =>
-        new(Math.Max(Stamp, again.Stamp), Math.Max(Micros, again.Micros), Math.Max(Change, again.Change));
-
-    /// <summary>Nothing is given out any more because it was heard a moment ago.</summary>
-    public Asked Old => this with { Micros = long.MinValue / 2 };
+    public Asked OrLater(in Asked again) => new(Math.Max(Stamp, again.Stamp), Math.Max(Micros, again.Micros),
+        Math.Max(Change, again.Change), Math.Max(Serial, again.Serial));
 }
 
 /// <summary>
@@ -32,13 +32,18 @@ internal sealed class Validity(IResultLease? lease, long maxAgeMicros, Func<long
     /// <summary>What was asked for before this change of ours does not count.</summary>
     public long Forgotten { get; set; }
 
+    /// <summary>That of the last request.</summary>
+    public long Serial { get; private set; }
+
     /// <summary>Something is asked for.</summary>
     /// <param name="change">The last change of ours of which the replicas know.</param>
-    public Asked Ask(long change) => new(lease?.TakeStamp() ?? Asked.NoStamp, nowMicros(), change);
+    public Asked Ask(long change) => new(lease?.TakeStamp() ?? Asked.NoStamp, nowMicros(), change, ++Serial);
 
     /// <summary>It is sure to be so now, but for what this mount has changed itself.</summary>
-    public bool IsSure(FileHandle file, in Asked asked) => asked.Stamp != Asked.NoStamp && asked.Change >= Forgotten
-        && lease!.Holds(file.Inode, asked.Stamp);
+    public bool IsSure(FileHandle file, in Asked asked) => asked.Change >= Forgotten && Holds(file, asked.Stamp);
+
+    /// <summary>No other mount has changed the file since a stamp at which it was leased.</summary>
+    public bool Holds(FileHandle file, long stamp) => stamp != Asked.NoStamp && lease!.Holds(file.Inode, stamp);
 
     /// <summary>It was so a moment ago.</summary>
     public bool IsRecent(in Asked asked) => asked.Change >= Forgotten && nowMicros() - asked.Micros < maxAgeMicros;

@@ -1,6 +1,5 @@
 using System.Runtime.Versioning;
 using BfsClient.FileSystem;
-using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
 namespace BfsClient.Fuse;
@@ -40,8 +39,13 @@ internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, Relay
         };
         _session = new FuseSession(files, _rings, SessionOptions(), ProcessStatus.IsKilled,
             action => loop.AddTimer(TimeSpan.FromSeconds(1), action))
-        { Started = OnStarted, TakesRings = OpenRings, IsSignalled = ProcessStatus.IsSignalled };
-        files.InvalidateCaches = InvalidateCachesAsync;
+        {
+            Started = OnStarted,
+            TakesRings = OpenRings,
+            IsSignalled = ProcessStatus.IsSignalled,
+            InvalidatePages = (file, size) =>
+                IsServing ? PageInvalidation.RunAsync(loop, _device!, file, size) : default,
+        };
         _isServing = true;
         loop.AddReader(descriptor, OnReadable);
         loop.MayLinger = _session.ExpectsCall;
@@ -62,12 +66,6 @@ internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, Relay
             _device.Dispose();
             _device = null;
         }
-    }
-
-    private ValueTask InvalidateCachesAsync(FileHandle[] inodes)
-    {
-        _session!.NoteRollback();
-        return IsServing ? PageInvalidation.RunAsync(loop, _device!, inodes) : default;
     }
 
     private FuseSessionOptions SessionOptions() => new()

@@ -11,10 +11,23 @@ internal sealed partial class FuseSession
     private ValueTask OpenDir(FuseRequest request, ref FuseReader reader)
     {
         reader.Take<FuseOpenIn>();
-        return !reader.Ok ? default
-            : ReplyOpenDirAsync(request, IsOpeningDoubtful(request, AccessMask.Read)
-                ? CheckThenOpenAsync(request, AccessMask.Read, mode: null)
-                : _files.OpenDirectoryAsync(request.Caller, request.Node));
+        return !reader.Ok ? default : ReplyOpenDirAsync(request, OpenDirAsync(request));
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<OpenFile>> OpenDirAsync(FuseRequest request)
+    {
+        Errno path = await CheckPathAsync(request);
+        if (path != Errno.Ok)
+        {
+            return path;
+        }
+        Outcome<OpenFile> opened = await (IsOpeningDoubtful(request, AccessMask.Read)
+            ? CheckThenOpenAsync(request, AccessMask.Read, mode: null)
+            : _files.OpenDirectoryAsync(request.Caller, request.Node));
+        // Removed since this call found it: it is empty.
+        return opened.Error == Errno.ESTALE && request.TakesRemoved
+            ? _files.OpenDirectory(request.Caller, request.Node) : opened;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
@@ -31,6 +44,7 @@ internal sealed partial class FuseSession
         }
         else
         {
+            _repeated.End(request.Caller.Pid);
             ReplyStruct(request, new FuseOpenOut { FileHandle = _handles.Add(outcome.Value) });
         }
     }
@@ -82,7 +96,7 @@ internal sealed partial class FuseSession
             FuseEntryOut node = known ? EntryOf(entry.Attributes) : default;
             if (known)
             {
-                _places.Told(directory.Handle, entry.Name, entry.Attributes);
+                NoteName(directory.Handle, entry.Name.ToArray(), entry.Attributes.Handle, directory.Page!.Asked.Stamp);
             }
             MemoryMarshal.Write(room, in node);
         }

@@ -38,7 +38,18 @@ internal sealed partial class FuseSession
         bool hasPages = (mode & OpenMode.Truncate) == 0 && _kernel.MayHavePages(request.Node.Packed);
         mode |= (open.Flags & OpenDirect) == 0 && !hasPages ? OpenMode.WithContent : 0;
         uint wanted = (open.Flags & OpenToExecute) != 0 ? AccessMask.Execute : AccessMask.Of(mode);
-        return ReplyOpenAsync(request, IsOpeningDoubtful(request, wanted)
+        return ReplyOpenAsync(request, OpenAsync(request, mode, wanted));
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<OpenFile>> OpenAsync(FuseRequest request, OpenMode mode, uint wanted)
+    {
+        Errno path = await CheckPathAsync(request);
+        if (path != Errno.Ok)
+        {
+            return path;
+        }
+        return await (IsOpeningDoubtful(request, wanted)
             ? CheckThenOpenAsync(request, wanted, mode) : _files.OpenAsync(request.Caller, request.Node, mode));
     }
 
@@ -48,9 +59,26 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyCreateAsync(request, _files.CreateAsync(request.Caller, request.Node, name,
+            : ReplyCreateAsync(request, CreateAsync(request, name.ToArray(),
                 Masked(create.Mode & PermissionBits, create.Umask),
                 ModeOf(create.Flags) | ((create.Flags & OpenDirect) == 0 ? OpenMode.WithContent : 0)));
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<OpenFile>> CreateAsync(FuseRequest request, byte[] name, uint mode, OpenMode open)
+    {
+        Errno path = await CheckPathAsync(request);
+        if (path != Errno.Ok)
+        {
+            return path;
+        }
+        long stamp = _files.Drive.LeaseStampOf(request.Node);
+        Outcome<OpenFile> created = await _files.CreateAsync(request.Caller, request.Node, name, mode, open);
+        if (!created.Failed)
+        {
+            NoteName(request.Node, name, created.Value.Handle, stamp);
+        }
+        return created;
     }
 
     /// <summary>Nobody else can change the file, so its content may be kept however it was opened.</summary>
@@ -85,12 +113,13 @@ internal sealed partial class FuseSession
             ReplyError(request, outcome.Error);
             return;
         }
+        await _pages.ExtendAsync(outcome.Value);
         if (request.Abandoned)
         {
             Abandon(request, outcome.Value);
             return;
         }
-        if (outcome.Value.WasRemoved && !request.TakesRemoved)
+        if (outcome.Value.WasRemoved && !_repeated.Reached(request.Caller.Pid, request.Node.Packed))
         {
             _files.Release(outcome.Value);
             ReplyError(request, Errno.ESTALE);
@@ -119,11 +148,9 @@ internal sealed partial class FuseSession
         {
             _copiesUp.MadeUnnamed(outcome.Value.Handle);
         }
-        ReplyStruct(request, new CreateReply
-        {
-            Entry = EntryOf(outcome.Value.Attributes),
-            Open = OpenOutOf(outcome.Value),
-        });
+        CreateReply reply = new() { Entry = EntryOf(outcome.Value.Attributes), Open = OpenOutOf(outcome.Value) };
+        _repeated.End(request.Caller.Pid);
+        ReplyStruct(request, reply);
     }
 
     /// <summary>The kernel will never close what it was not told was opened.</summary>
@@ -137,10 +164,7 @@ internal sealed partial class FuseSession
     {
         bool pagesHold = _kernel.Opened(file.Attributes, out bool attributesHold);
         file.DropsPages = !pagesHold;
-        if (!pagesHold && file.IsOnlyOpening && _kernel.MayEndEarlier(file.Attributes))
-        {
-            TellEnd(file.Attributes);
-        }
+        _kernel.SizeOffered(file.Handle.Packed, file.Truncates ? 0 : file.Attributes.SizeBytes);
         if (!attributesHold)
         {
             InvalidateAttributes(file.Handle);
@@ -157,30 +181,14 @@ internal sealed partial class FuseSession
     /// </summary>
     private bool BypassesPages(OpenFile file) => _options.Strict || file.Appends;
 
-    /// <summary>
-    /// Another mount has made the file longer. For sendfile, splice and copy_file_range it would end where the kernel
-    /// last heard: they do not ask. Only a byte of it moves the end, so the kernel gets one; the reply to the opening
-    /// has it drop the page. It takes the page's lock for that, which nobody can hold who waits for us: nobody else has
-    /// the file open.
-    /// </summary>
-    private void TellEnd(in FileAttributes attributes)
+    /// <summary>Changes were undone: these files lose their pages now, and all others at their next open.</summary>
+    private async ValueTask InvalidateCachesAsync(FileHandle[] files)
     {
-        LastByte message = new()
+        _kernel.InvalidateAll();
+        foreach (FileHandle file in files)
         {
-            Header = new FuseOutHeader
-            {
-                Length = (uint)Unsafe.SizeOf<LastByte>(),
-                Error = FuseConstants.NotifyStore,
-            },
-            Body = new FuseNotifyStoreOut
-            {
-                NodeId = attributes.Handle.Packed,
-                Offset = attributes.SizeBytes - 1,
-                Size = 1,
-            },
-        };
-        _replies.Send(MemoryMarshal.AsBytes(new ReadOnlySpan<LastByte>(in message)));
-        _kernel.ToldEnd(attributes);
+            await _pages.DropAsync(file);
+        }
     }
 
     /// <summary>
@@ -206,23 +214,40 @@ internal sealed partial class FuseSession
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReadAsync(FuseRequest request, OpenFile file, ulong offset, int count)
     {
+        NoteOpenReturned(file);
+        int head = Unsafe.SizeOf<FuseOutHeader>();
+        byte[] buffer = _readBuffers.Rent(count);
+        _pages.BeginRead(file.Handle);
+        try
+        {
+            Outcome<int> outcome = await _files.ReadAsync(file, offset, buffer.AsMemory(head, count), request);
+            if (outcome.Failed)
+            {
+                ReplyError(request, outcome.Error);
+                return;
+            }
+            if (outcome.Value < count)
+            {
+                // The kernel takes the end of a short read for the end of the file.
+                _kernel.SizeOffered(file.Handle.Packed, offset + (ulong)outcome.Value);
+            }
+            ReplyMessage(request, buffer.AsSpan(0, head + outcome.Value), Errno.Ok);
+        }
+        finally
+        {
+            _readBuffers.Return(buffer);
+            _pages.EndRead(file.Handle);
+        }
+    }
+
+    /// <summary>A request through a file shows that its open has returned, and dropped the pages if told to.</summary>
+    private void NoteOpenReturned(OpenFile file)
+    {
         if (file.DropsPages)
         {
             file.DropsPages = false;
             _kernel.PagesDropped(file.Attributes);
         }
-        int head = Unsafe.SizeOf<FuseOutHeader>();
-        byte[] buffer = _readBuffers.Rent(count);
-        Outcome<int> outcome = await _files.ReadAsync(file, offset, buffer.AsMemory(head, count), request);
-        if (outcome.Failed)
-        {
-            ReplyError(request, outcome.Error);
-        }
-        else
-        {
-            ReplyMessage(request, buffer.AsSpan(0, head + outcome.Value), Errno.Ok);
-        }
-        _readBuffers.Return(buffer);
     }
 
     private ValueTask Write(FuseRequest request, ref FuseReader reader)
@@ -233,10 +258,11 @@ internal sealed partial class FuseSession
         {
             return default;
         }
-        _kernel.Written(request.Node.Packed, write.Offset + write.Size);
+        _kernel.Written(request.Node.Packed);
         bool keepSetId = (write.WriteFlags & FuseConstants.WriteKillSuidSgid) == 0;
-        // As the descriptor is now: fcntl may have changed it since it was opened.
-        bool appends = (write.Flags & OpenAppend) != 0 && (write.WriteFlags & FuseConstants.WriteCache) == 0;
+        // As the descriptor is now: fcntl may have changed it since it was opened. Only the offset shows RWF_NOAPPEND.
+        bool appends = (write.Flags & OpenAppend) != 0 && (write.WriteFlags & FuseConstants.WriteCache) == 0
+            && _kernel.SizeOf(request.Node.Packed).MayBeEnd(write.Offset);
         if (_handles.Find(write.FileHandle) is not { } file)
         {
             return Refuse(request, Errno.EBADF);
@@ -244,7 +270,7 @@ internal sealed partial class FuseSession
         ValueTask<Errno> written = _files.WriteAsync(file, write.Offset, data, keepSetId, appends);
         // The kernel follows an O_SYNC write with an fsync only if the write went through its pages.
         bool syncs = (write.Flags & OpenSync) != 0 && BypassesPages(file);
-        return ReplyWrittenAsync(request, write.Size, syncs ? ThenSyncAsync(written, file) : written);
+        return ReplyWrittenAsync(request, file, write, syncs ? ThenSyncAsync(written, file) : written);
     }
 
     private async ValueTask<Errno> ThenSyncAsync(ValueTask<Errno> written, OpenFile file)
@@ -262,12 +288,12 @@ internal sealed partial class FuseSession
         }
         _kernel.Written(copy.TargetNodeId);
         return _handles.Find(copy.SourceHandle) is { } source && _handles.Find(copy.TargetHandle) is { } target
-            ? ReplyCopiedAsync(request, _files.CopyAsync(source, copy.SourceOffset, target, copy.TargetOffset,
+            ? ReplyCopiedAsync(request, copy, _files.CopyAsync(source, copy.SourceOffset, target, copy.TargetOffset,
                 copy.Length, request))
             : Refuse(request, Errno.EBADF);
     }
 
-    private async ValueTask ReplyCopiedAsync(FuseRequest request, ValueTask<Outcome<uint>> pending)
+    private async ValueTask ReplyCopiedAsync(FuseRequest request, FuseCopyIn copy, ValueTask<Outcome<uint>> pending)
     {
         Outcome<uint> outcome = await pending;
         if (outcome.Failed)
@@ -276,23 +302,33 @@ internal sealed partial class FuseSession
         }
         else
         {
+            NoteExtended(request, copy.TargetNodeId, outcome.Value > 0 ? copy.TargetOffset + outcome.Value : 0);
             ReplyStruct(request, new FuseWriteOut { Size = outcome.Value });
         }
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ReplyWrittenAsync(FuseRequest request, uint count, ValueTask<Errno> pending)
+    private async ValueTask ReplyWrittenAsync(FuseRequest request, OpenFile file, FuseWriteIn write,
+        ValueTask<Errno> pending)
     {
         Errno error = await pending;
-        if (error == Errno.Ok)
-        {
-            ReplyStruct(request, new FuseWriteOut { Size = count });
-        }
-        else
+        if (error != Errno.Ok)
         {
             ReplyError(request, error);
+            return;
         }
+        if (!request.Abandoned && write.Size > 0 && (write.WriteFlags & FuseConstants.WriteCache) == 0)
+        {
+            (ulong node, ulong end) = (request.Node.Packed, write.Offset + write.Size);
+            KernelSize size = _kernel.SizeOf(node);
+            _kernel.SetSize(node, file.IsTruncatedByOthers ? size.Raised(end) : size.Written(end));
+        }
+        ReplyStruct(request, new FuseWriteOut { Size = write.Size });
     }
+
+    /// <summary>The kernel extends its size when it gets the reply.</summary>
+    private void NoteExtended(FuseRequest request, ulong node, ulong end) =>
+        _kernel.SizeRaised(node, request.Abandoned ? 0 : end);
 
     private ValueTask Flush(FuseRequest request, ref FuseReader reader)
     {
@@ -329,17 +365,22 @@ internal sealed partial class FuseSession
         };
         return _handles.Find(allocate.FileHandle) is not { } file ? Refuse(request, Errno.EBADF)
             : change is not { } known ? Refuse(request, Errno.EOPNOTSUPP)
-            : ReplyStatusAsync(request, (allocate.Mode & zeroRange) != 0
-                ? ClearAsync(file, allocate.Offset, allocate.Length, known, request)
-                : _files.AllocateAsync(file, allocate.Offset, allocate.Length, known, request));
+            : ReplyStatusAsync(request, AllocateAsync(request, file, allocate.Offset, allocate.Length, known,
+                clears: (allocate.Mode & zeroRange) != 0));
     }
 
-    /// <summary>Zeros for which there is room are a hole that was filled again.</summary>
-    private async ValueTask<Errno> ClearAsync(OpenFile file, ulong offset, ulong length, AllocateChange fill,
-        FuseRequest request)
+    /// <param name="clears">Zeros for which there is room are a hole that was filled again.</param>
+    private async ValueTask<Errno> AllocateAsync(FuseRequest request, OpenFile file, ulong offset, ulong length,
+        AllocateChange change, bool clears)
     {
-        Errno error = await _files.AllocateAsync(file, offset, length, AllocateChange.Free, request);
-        return error != Errno.Ok ? error : await _files.AllocateAsync(file, offset, length, fill, request);
+        Errno error =
+            clears ? await _files.AllocateAsync(file, offset, length, AllocateChange.Free, request) : Errno.Ok;
+        error = error != Errno.Ok ? error : await _files.AllocateAsync(file, offset, length, change, request);
+        if (error == Errno.Ok && change == AllocateChange.Extend)
+        {
+            NoteExtended(request, file.Handle.Packed, offset + length);
+        }
+        return error;
     }
 
     private ValueTask Seek(FuseRequest request, ref FuseReader reader)
@@ -389,13 +430,5 @@ internal sealed partial class FuseSession
     {
         public FuseEntryOut Entry;
         public FuseOpenOut Open;
-    }
-
-    [StructLayout(LayoutKind.Sequential, Pack = 1)]
-    private struct LastByte
-    {
-        public FuseOutHeader Header;
-        public FuseNotifyStoreOut Body;
-        public byte Data;
     }
 }

@@ -21,7 +21,24 @@ internal sealed partial class FuseSession
         request.EndsWithSignal = waits;
         return _handles.Find(wanted.FileHandle) is not { } file ? Refuse(request, Errno.EBADF)
             : !TryRead(wanted, out FileLock given) ? Refuse(request, Errno.EINVAL)
-            : ReplyStatusAsync(request, _files.SetLockAsync(file, given, waits, request));
+            : ReplyStatusAsync(request, SetLockAsync(request, file, given, waits));
+    }
+
+    /// <summary>A lock passes the file's content from one holder to the next, through both kernels' caches.</summary>
+    private async ValueTask<Errno> SetLockAsync(FuseRequest request, OpenFile file, FileLock wanted, bool waits)
+    {
+        if (wanted.Kind != LockKind.Exclusive)
+        {
+            await _files.BeforeUnlockAsync(file, wanted.Owner);
+        }
+        Errno status = await _files.SetLockAsync(file, wanted, waits, request);
+        if (status == Errno.Ok && wanted.Kind != LockKind.None)
+        {
+            request.EndsWithSignal = false;
+            NoteOpenReturned(file);
+            await _pages.RefreshAsync(file, await _files.RevalidateAsync(file, request));
+        }
+        return status;
     }
 
     private ValueTask GetLock(FuseRequest request, ref FuseReader reader)

@@ -11,7 +11,7 @@ internal sealed partial class FuseSession
 
     private async ValueTask GetMoreAttrAsync(FuseRequest request)
     {
-        Outcome<FileAttributes> outcome = await _files.GetAttrAsync(request.Caller, request.Node);
+        Outcome<FileAttributes> outcome = OrAsFound(request, await _files.GetAttrAsync(request.Caller, request.Node));
         if (outcome.Failed)
         {
             ReplyError(request, outcome.Error);

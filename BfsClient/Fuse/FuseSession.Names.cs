@@ -83,7 +83,7 @@ internal sealed partial class FuseSession
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
             // A node that the kernel has forgotten, and that need not be a directory.
             : name.SequenceEqual("."u8) ? ReplyEntryAsync(request, _files.GetAttrAsync(request.Caller, request.Node))
-            : ReplyNamed(request, _files.LookupAsync(request.Caller, request.Node, name), name, looksUp: true);
+            : LookUpAsync(request, name.ToArray());
     }
 
     private ValueTask GetAttr(FuseRequest request, ref FuseReader reader)
@@ -95,6 +95,7 @@ internal sealed partial class FuseSession
             && _files.TryGetOwnSize(file, out FileAttributes attributes))
         {
             // Not valid for any time: who asks for more gets what is at the replicas.
+            _kernel.SizeOffered(request.Node.Packed, attributes.SizeBytes);
             ReplyStruct(request, new FuseAttrOut { Attr = AttrOf(attributes) });
             return default;
         }
@@ -144,7 +145,8 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> target = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyEntryAsync(request, _files.SymlinkAsync(request.Caller, request.Node, name, target));
+            : ReplyMadeAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+                _files.SymlinkAsync(request.Caller, request.Node, name, target));
     }
 
     private ValueTask Mknod(FuseRequest request, ref FuseReader reader)
@@ -153,8 +155,8 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyEntryAsync(request, _files.MknodAsync(request.Caller, request.Node, name,
-                Masked(mknod.Mode, mknod.Umask), mknod.Rdev));
+            : ReplyMadeAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+                _files.MknodAsync(request.Caller, request.Node, name, Masked(mknod.Mode, mknod.Umask), mknod.Rdev));
     }
 
     private ValueTask Mkdir(FuseRequest request, ref FuseReader reader)
@@ -163,8 +165,9 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyNamed(request, _files.MkdirAsync(request.Caller, request.Node, name,
-                Masked(mkdir.Mode & PermissionBits, mkdir.Umask)), name, looksUp: false);
+            : ReplyMadeAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+                _files.MkdirAsync(request.Caller, request.Node, name,
+                    Masked(mkdir.Mode & PermissionBits, mkdir.Umask)));
     }
 
     /// <summary>
@@ -210,8 +213,22 @@ internal sealed partial class FuseSession
             : TooLong(name) || TooLong(newName) ? Refuse(request, Errno.ENAMETOOLONG)
             : (flags & ~(uint)(RenameFlags.NoReplace | RenameFlags.Exchange | RenameFlags.Whiteout)) != 0
                 ? Refuse(request, Errno.EINVAL)
-            : ReplyStatusAsync(request, _files.RenameAsync(request.Caller, request.Node, name,
-                FileHandle.Unpack(newDirectory), newName, (RenameFlags)flags));
+            : ReplyStatusAsync(request, RenameAsync(request, name.ToArray(), FileHandle.Unpack(newDirectory),
+                newName.ToArray(), (RenameFlags)flags));
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Errno> RenameAsync(FuseRequest request, byte[] name, FileHandle newParent, byte[] newName,
+        RenameFlags flags)
+    {
+        KernelNames.Place from = new(request.Node, name, _files.Drive.LeaseStampOf(request.Node));
+        KernelNames.Place to = new(newParent, newName, _files.Drive.LeaseStampOf(newParent));
+        Errno status = await _files.RenameAsync(request.Caller, request.Node, name, newParent, newName, flags);
+        if (status == Errno.Ok)
+        {
+            _names.Renamed(from, to, exchanges: (flags & RenameFlags.Exchange) != 0);
+        }
+        return status;
     }
 
     private ValueTask Link(FuseRequest request, ref FuseReader reader)
@@ -220,15 +237,25 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyEntryAsync(request, _files.LinkAsync(request.Caller, FileHandle.Unpack(link.OldNodeId), request.Node,
-                name));
+            : LinkAsync(request, FileHandle.Unpack(link.OldNodeId), name.ToArray());
+    }
+
+    /// <summary>The kernel does not look the source up again after ENOENT, which a replaced file gives.</summary>
+    private async ValueTask LinkAsync(FuseRequest request, FileHandle file, byte[] name)
+    {
+        bool isFirst = !_repeated.HasFailed(request.Caller.Pid);
+        long stamp = _files.Drive.LeaseStampOf(request.Node);
+        Errno path = isFirst ? await _names.CheckAsync(request.Caller, file) : Errno.Ok;
+        Outcome<FileAttributes> linked =
+            path != Errno.Ok ? path : await _files.LinkAsync(request.Caller, file, request.Node, name);
+        ReplyNamed(request, name, stamp, isFirst && linked.Error == Errno.ENOENT ? Errno.ESTALE : linked);
     }
 
     private async ValueTask ReadlinkAsync(FuseRequest request)
     {
         int head = Unsafe.SizeOf<FuseOutHeader>();
         byte[] buffer = _readBuffers.Rent(FileLimits.MaxSymlinkBytes);
-        Outcome<int> outcome = await _files.ReadlinkAsync(request.Caller, request.Node, buffer.AsMemory(head));
+        Outcome<int> outcome = await ReadTargetAsync(request, buffer.AsMemory(head));
         if (outcome.Failed)
         {
             ReplyError(request, outcome.Error);
@@ -284,33 +311,46 @@ internal sealed partial class FuseSession
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplyAttributesAsync(FuseRequest request, ValueTask<Outcome<FileAttributes>> pending)
     {
-        Outcome<FileAttributes> outcome = await pending;
+        Outcome<FileAttributes> outcome = OrAsFound(request, await pending);
         if (outcome.Failed)
         {
             ReplyError(request, outcome.Error);
             return;
         }
         _kernel.Told(outcome.Value);
+        if (request.Opcode == FuseOpcode.SetAttr)
+        {
+            NoteExtended(request, request.Node.Packed, outcome.Value.SizeBytes);
+        }
+        long attributeMicros = AttributeMicrosFor(request.Opcode);
         ReplyStruct(request, new FuseAttrOut
         {
-            AttrValid = (ulong)(_options.AttributeMicros / MicrosPerSecond),
-            AttrValidNanos = (uint)(_options.AttributeMicros % MicrosPerSecond * 1000),
+            AttrValid = (ulong)(attributeMicros / MicrosPerSecond),
+            AttrValidNanos = (uint)(attributeMicros % MicrosPerSecond * 1000),
             Attr = AttrOf(outcome.Value),
         });
     }
 
+    /// <summary>
+    /// The kernel takes the attributes in these replies whenever their thread gets to run, even after a later open or
+    /// lock has invalidated them for another mount's change.
+    /// </summary>
+    private long AttributeMicrosFor(FuseOpcode opcode) =>
+        opcode is FuseOpcode.SetAttr or FuseOpcode.Link && !_files.IsAlone() ? 0 : _options.AttributeMicros;
+
     /// <summary>A name that the kernel gets, with the node behind it.</summary>
-    private FuseEntryOut EntryOf(in FileAttributes attributes)
+    private FuseEntryOut EntryOf(in FileAttributes attributes, FuseOpcode opcode = FuseOpcode.Lookup)
     {
         _kernel.Told(attributes, lookups: 1);
+        (long entryMicros, long attributeMicros) = (CachesNames ? _options.EntryMicros : 0, AttributeMicrosFor(opcode));
         return new FuseEntryOut
         {
             NodeId = attributes.Handle.Packed,
             Generation = attributes.Handle.Generation,
-            EntryValid = (ulong)(_options.EntryMicros / MicrosPerSecond),
-            EntryValidNanos = (uint)(_options.EntryMicros % MicrosPerSecond * 1000),
-            AttrValid = (ulong)(_options.AttributeMicros / MicrosPerSecond),
-            AttrValidNanos = (uint)(_options.AttributeMicros % MicrosPerSecond * 1000),
+            EntryValid = (ulong)(entryMicros / MicrosPerSecond),
+            EntryValidNanos = (uint)(entryMicros % MicrosPerSecond * 1000),
+            AttrValid = (ulong)(attributeMicros / MicrosPerSecond),
+            AttrValidNanos = (uint)(attributeMicros % MicrosPerSecond * 1000),
             Attr = AttrOf(attributes),
         };
     }

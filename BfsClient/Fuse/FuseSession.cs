@@ -38,12 +38,14 @@ internal interface IFuseReplies
 /// </summary>
 internal sealed partial class FuseSession
 {
-    private readonly IFileOperations _files;
+    private readonly RemoteFileSystem _files;
     private readonly IFuseReplies _replies;
     private readonly FuseSessionOptions _options;
     private readonly Func<uint, bool> _isKilled;
     private readonly Action<Action> _later;
     private readonly KernelView _kernel = new();
+    private readonly KernelPages _pages;
+    private readonly KernelNames _names;
     private readonly CopiesUp _copiesUp = new();
     private readonly BackgroundWork _work = new();
     private readonly Dictionary<ulong, FuseRequest> _active = [];
@@ -54,13 +56,23 @@ internal sealed partial class FuseSession
 
     /// <param name="isKilled">Whether a thread, by its number, is about to die of a signal.</param>
     /// <param name="later">Runs an action after about a second.</param>
-    public FuseSession(IFileOperations files, IFuseReplies replies, FuseSessionOptions options,
+    public FuseSession(RemoteFileSystem files, IFuseReplies replies, FuseSessionOptions options,
         Func<uint, bool> isKilled,
         Action<Action> later)
     {
         (_files, _replies, _options, _isKilled, _later) = (files, replies, options, isKilled, later);
+        _pages = new KernelPages(_kernel, (file, leastSize) => InvalidatePages(file, leastSize));
+        _names = new KernelNames(files, options.EntryMicros);
         files.AttributesOutdated = InvalidateAttributes;
+        files.WriteBackPages = _pages.DropAsync;
+        files.InvalidateCaches = InvalidateCachesAsync;
     }
+
+    /// <summary>
+    /// Makes the kernel write back and drop a file's pages, drop its attributes, and then extend its cached size to the
+    /// given one. That may block in the kernel, so it is done off the loop; it completes on the loop.
+    /// </summary>
+    public Func<FileHandle, ulong, ValueTask> InvalidatePages { get; init; } = (_, _) => default;
 
     /// <summary>Called when the kernel's INIT was answered: the drive is usable.</summary>
     public Action? Started { get; set; }
@@ -86,9 +98,6 @@ internal sealed partial class FuseSession
         _hasReplied = false;
         return expects;
     }
-
-    /// <summary>The replicas have undone operations: the next open of a file drops its pages and attributes.</summary>
-    public void NoteRollback() => _kernel.InvalidateAll();
 
     /// <summary>One message from the device. Data that is too short or contradicts itself is refused.</summary>
     public void Receive(ReadOnlySpan<byte> message)
@@ -196,7 +205,15 @@ internal sealed partial class FuseSession
         ulong lookups = reader.Take<ulong>();
         if (reader.Ok)
         {
-            _kernel.Forget(node, lookups);
+            Forget(node, lookups);
+        }
+    }
+
+    private void Forget(ulong node, ulong lookups)
+    {
+        if (_kernel.Forget(node, lookups))
+        {
+            _names.Forget(node);
         }
     }
 
@@ -206,7 +223,7 @@ internal sealed partial class FuseSession
         for (uint i = 0; i < count && reader.Ok; i++)
         {
             FuseForgetOne one = reader.Take<FuseForgetOne>();
-            _kernel.Forget(one.NodeId, one.Lookups);
+            Forget(one.NodeId, one.Lookups);
         }
     }
 
@@ -254,10 +271,7 @@ internal sealed partial class FuseSession
             _work.Start(RepeatIfCapableAsync(request, error));
             return;
         }
-        if (error == Errno.ESTALE)
-        {
-            _repeated.Fails(request.Caller.Pid);
-        }
+        error = error == Errno.ESTALE ? NoteStale(request) : error;
         // The kernel takes -1 to -511.
         Errno known = (int)error is > 0 and < 512 ? error : Errno.EIO;
         ReplyMessage(request, request.Small.AsSpan(0, Unsafe.SizeOf<FuseOutHeader>()), known);

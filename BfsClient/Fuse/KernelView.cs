@@ -31,9 +31,10 @@ internal sealed class KernelView
     {
         ulong node = attributes.Handle.Packed;
         long ctime = attributes.CtimeNanos;
-        if (!_entries.TryGetValue(node, out Entry entry) && _isComplete)
+        if (!_entries.TryGetValue(node, out Entry entry))
         {
-            entry.Attributes = ctime;
+            entry.Attributes = _isComplete ? ctime : 0;
+            entry.Size = KernelSize.First(attributes.SizeBytes, isSure: _isComplete);
         }
         FileRights rights = FileRights.Of(attributes);
         // Older ones that are on their way as well may be the ones that it takes.
@@ -42,7 +43,7 @@ internal sealed class KernelView
             Told = ctime,
             Attributes = ctime < entry.Attributes ? 0 : entry.Attributes,
             Pages = ctime < entry.Told ? 0 : entry.Pages,
-            Size = attributes.SizeBytes,
+            Size = entry.Size.Offered(attributes.SizeBytes),
             Lookups = entry.Lookups + lookups,
             Rights = rights,
             RightsSince = rights == entry.Rights ? entry.RightsSince : Now + 1,
@@ -92,37 +93,44 @@ internal sealed class KernelView
     {
         ulong node = attributes.Handle.Packed;
         long ctime = attributes.CtimeNanos;
-        _entries.TryGetValue(node, out Entry entry);
+        Entry entry = EntryOf(node);
         if (ctime < entry.Told)
         {
             // A power failure may have undone a change that the kernel has seen.
             (entry.Attributes, entry.Pages) = (0, 0);
         }
         attributesHold = entry.Attributes == ctime;
-        Keep(node, entry with
-        {
-            Told = ctime,
-            Attributes = ctime,
-            Size = Math.Min(entry.Size, attributes.SizeBytes),
-        });
+        Keep(node, entry with { Told = ctime, Attributes = ctime });
         return entry.Pages == ctime;
     }
 
-    /// <summary>
-    /// Whether the kernel may believe that the file ends earlier. It does so until it takes attributes, also if it has
-    /// dropped those it had.
-    /// </summary>
-    public bool MayEndEarlier(in FileAttributes attributes) =>
-        !_entries.TryGetValue(attributes.Handle.Packed, out Entry entry) || entry.Size < attributes.SizeBytes;
+    /// <summary>Whether the kernel has no attributes or pages of the file but those of this version.</summary>
+    public bool IsCurrent(in FileAttributes attributes) =>
+        _entries.TryGetValue(attributes.Handle.Packed, out Entry entry) && entry.Told == attributes.CtimeNanos
+            && entry.Attributes == entry.Told && entry.Pages == entry.Told;
 
-    /// <summary>The kernel was told where the file ends, and nothing else of it.</summary>
-    public void ToldEnd(in FileAttributes attributes)
+    /// <summary>The kernel has dropped attributes and pages of the file since it became this version.</summary>
+    public void Invalidated(in FileAttributes attributes)
     {
-        if (_entries.TryGetValue(attributes.Handle.Packed, out Entry entry))
+        (ulong node, long ctime) = (attributes.Handle.Packed, attributes.CtimeNanos);
+        Keep(node, EntryOf(node) with { Told = ctime, Attributes = ctime, Pages = ctime });
+    }
+
+    public KernelSize SizeOf(ulong node) => EntryOf(node).Size;
+
+    public void SetSize(ulong node, KernelSize size)
+    {
+        if (_entries.TryGetValue(node, out Entry entry))
         {
-            _entries[attributes.Handle.Packed] = entry with { Size = attributes.SizeBytes };
+            _entries[node] = entry with { Size = size };
         }
     }
+
+    /// <inheritdoc cref="KernelSize.Offered"/>
+    public void SizeOffered(ulong node, ulong size) => SetSize(node, SizeOf(node).Offered(size));
+
+    /// <inheritdoc cref="KernelSize.Raised"/>
+    public void SizeRaised(ulong node, ulong size) => SetSize(node, SizeOf(node).Raised(size));
 
     /// <summary>
     /// A file whose opening said that pages do not hold is read: so its opening has returned, and before that the
@@ -145,12 +153,11 @@ internal sealed class KernelView
         _entries.TryGetValue(node, out Entry entry) && entry.Pages != 0 && entry.Pages == entry.Told;
 
     /// <summary>The file was written to here, so that the next open finds another change time.</summary>
-    /// <param name="end">Where the kernel believes that this ended, if it does.</param>
-    public void Written(ulong node, ulong end = 0)
+    public void Written(ulong node)
     {
         if (_entries.TryGetValue(node, out Entry entry))
         {
-            _entries[node] = entry with { Pages = 0, Size = Math.Max(entry.Size, end) };
+            _entries[node] = entry with { Pages = 0 };
         }
     }
 
@@ -165,20 +172,24 @@ internal sealed class KernelView
 
     /// <param name="lookups">How many of those that it was told are forgotten; with the last, the kernel has nothing of
     /// the node.</param>
-    public void Forget(ulong node, ulong lookups)
+    /// <returns>Whether that is sure to have been the last.</returns>
+    public bool Forget(ulong node, ulong lookups)
     {
-        if (_entries.TryGetValue(node, out Entry entry))
+        if (!_entries.TryGetValue(node, out Entry entry))
         {
-            if (entry.Lookups <= lookups)
-            {
-                Remove(node);
-            }
-            else
-            {
-                _entries[node] = entry with { Lookups = entry.Lookups - lookups };
-            }
+            return false;
         }
+        if (entry.Lookups > lookups)
+        {
+            _entries[node] = entry with { Lookups = entry.Lookups - lookups };
+            return false;
+        }
+        Remove(node);
+        return _isComplete;
     }
+
+    private Entry EntryOf(ulong node) => _entries.TryGetValue(node, out Entry entry)
+        ? entry : new Entry { Size = KernelSize.First(0, isSure: false) };
 
     private void Keep(ulong node, Entry entry)
     {
@@ -207,10 +218,10 @@ internal sealed class KernelView
     /// <param name="Attributes">The kernel's attributes, if it has any that count, are of this change time or a later
     /// one; 0: not known.</param>
     /// <param name="Pages">The same of the pages that it has cached.</param>
-    /// <param name="Size">It believes that the file has so many bytes or more.</param>
+    /// <param name="Size">Bounds of the size that it has cached.</param>
     /// <param name="Lookups">How many times it has to forget the node.</param>
     /// <param name="RightsSince"><see cref="Now"/> after it last got other rights or another list; 0: never.</param>
     /// <param name="Kept"><see cref="Now"/> when it was last told of the node.</param>
-    private record struct Entry(long Told, long Attributes, long Pages, ulong Size, ulong Lookups, FileRights Rights,
-        long RightsSince, long Kept);
+    private record struct Entry(long Told, long Attributes, long Pages, KernelSize Size, ulong Lookups,
+        FileRights Rights, long RightsSince, long Kept);
 }

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using BfsClient.FileSystem;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
@@ -5,29 +6,30 @@ using BfsCore.Hosting;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Has the kernel drop the pages and attributes of files that may be in use. It locks each page for that, and the
-/// holder of such a lock may be waiting for the event loop: so a thread of its own sends the messages.
+/// Has the kernel drop the pages and attributes of a file that may be in use. It locks each page for that and writes
+/// dirty ones back, and both may wait for the event loop: so another thread sends the messages.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class PageInvalidation
 {
-    /// <summary>Completes on the loop's thread.</summary>
-    public static ValueTask RunAsync(EventLoop loop, FuseDevice device, FileHandle[] files)
+    /// <inheritdoc cref="FuseSession.InvalidatePages"/>
+    public static ValueTask RunAsync(EventLoop loop, FuseDevice device, FileHandle file, ulong leastSize)
     {
         // The device may be closed before the thread is done.
         int descriptor = Native.Fcntl(device.Descriptor, Native.DuplicateCloseOnExec, 0);
         var signal = Signal.Rent();
         ValueTask done = signal.Task;
-        Thread thread = new(() =>
+        ThreadPool.UnsafeQueueUserWorkItem(state =>
         {
-            Array.ForEach(files, file => Invalidate(descriptor, file));
+            Invalidate(descriptor, file);
+            // In this order, or readers would find zeros behind the old end in what was the last page.
+            if (leastSize > 0)
+            {
+                Extend(descriptor, file, leastSize);
+            }
             _ = Native.Close(descriptor);
             loop.Post(signal.Set);
-        })
-        {
-            IsBackground = true,
-        };
-        thread.Start();
+        }, null);
         return done;
     }
 
@@ -36,5 +38,29 @@ internal static class PageInvalidation
     {
         FuseInvalidation message = new(file.Packed, offset: 0);
         _ = Native.Write(descriptor, (byte*)&message, sizeof(FuseInvalidation));
+    }
+
+    /// <summary>
+    /// Storing the last byte is the only notification that changes the kernel's size. Any value might overwrite what a
+    /// program has just put into that page, so the byte is given at address 0: the kernel sets the size first, and then
+    /// fails to copy it (fuse_notify_store).
+    /// </summary>
+    private static unsafe void Extend(int descriptor, FileHandle file, ulong size)
+    {
+        Store message = new()
+        {
+            Header = new FuseOutHeader { Length = (uint)sizeof(Store) + 1, Error = FuseConstants.NotifyStore },
+            Body = new FuseNotifyStoreOut { NodeId = file.Packed, Offset = size - 1, Size = 1 },
+        };
+        // Two of struct iovec.
+        nint* parts = stackalloc nint[] { (nint)(&message), sizeof(Store), 0, 1 };
+        _ = Native.WriteParts(descriptor, parts, 2);
+    }
+
+    [StructLayout(LayoutKind.Sequential)]
+    private struct Store
+    {
+        public FuseOutHeader Header;
+        public FuseNotifyStoreOut Body;
     }
 }

@@ -1,40 +1,144 @@
+using BfsCore.FileProtocol;
+
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Calls that found that another mount has put a new file in the place of the one that the kernel knows. When they end
-/// with ESTALE the kernel looks all names up again, once only. If what it finds then is replaced too, the call gets the
-/// file that it was: the name has led there since the call began.
+/// Recognizes system calls that the kernel repeats after ESTALE, which it does once only. Requests do not say so, nor
+/// when a call ends: the repetition is the thread's next chain of lookups, each in the directory that the last found.
 /// </summary>
 internal sealed class RepeatedCalls
 {
-    /// <summary>Who did not come again would stay here for ever.</summary>
-    private const int Most = 1024;
+    /// <summary>A thread is forgotten so many seconds after the last lookup of its repetition.</summary>
+    private const int LifeTicks = 3;
 
-    // By thread: what it has looked up last since.
-    private readonly Dictionary<uint, ulong> _found = [];
+    /// <summary>Of a longer path only the end is remembered.</summary>
+    private const int MostFound = 64;
 
-    /// <summary>A call of the thread ended with ESTALE.</summary>
-    public void Fails(uint thread)
+    /// <summary>More lookups of one name in a row are a program that polls it.</summary>
+    private const int MostAgain = 32;
+
+    /// <summary>All threads outside the relay's PID namespace: their chains cannot be told apart.</summary>
+    private const uint UnknownThread = 0;
+
+    private readonly Dictionary<uint, Call> _calls = [];
+
+    public bool IsEmpty => _calls.Count == 0;
+
+    /// <summary>A request of the thread about this node ends with ESTALE.</summary>
+    public void Fails(uint thread, ulong node)
     {
-        if (_found.Count == Most)
+        if (thread != UnknownThread || !_calls.TryGetValue(thread, out Call? call))
         {
-            _found.Clear();
+            _calls[thread] = call = new Call();
         }
-        _found[thread] = 0;
+        (call.Node, call.Age) = (node, 0);
     }
 
-    public void Finds(uint thread, ulong node)
+    /// <summary>Whether the thread got ESTALE a moment ago, in this call or an earlier one.</summary>
+    public bool HasFailed(uint thread) => _calls.ContainsKey(thread);
+
+    /// <returns>Whether the lookup belongs to a repetition.</returns>
+    public bool LooksUp(uint thread, ulong parent, ReadOnlySpan<byte> name)
     {
-        if (_found.ContainsKey(thread))
+        if (Repetition(thread) is not { } call)
         {
-            _found[thread] = node;
+            return false;
+        }
+        // A name is looked up again each time that the kernel has another file under it, which other threads add to.
+        (ulong, ulong) lookup = (parent, NameHash.KeyOf(name));
+        (call.Lookup, call.Again) = (lookup, lookup == call.Lookup ? call.Again + 1 : 0);
+        call.IsOver = thread != UnknownThread
+            && (call.Again > 0 ? call.Again > MostAgain : !call.GoesOnAnywhere && parent != call.Directory);
+        (call.Node, call.Directory, call.GoesOnAnywhere) = (parent, 0, false);
+        return !call.IsOver;
+    }
+
+    /// <param name="target">Of a symbolic link.</param>
+    public void Finds(uint thread, in FileAttributes file, byte[]? target)
+    {
+        if (Repetition(thread) is not { } call)
+        {
+            return;
+        }
+        if (call.Found.Count == MostFound)
+        {
+            call.Found.RemoveAt(0);
+        }
+        call.Found.Add((file, target));
+        call.Directory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory ? file.Handle.Packed : 0;
+        call.Age = thread == UnknownThread ? call.Age : 0;
+    }
+
+    /// <summary>The thread reads a symbolic link.</summary>
+    /// <returns>The target, if a repetition has found the link.</returns>
+    public byte[]? Follows(uint thread, ulong link)
+    {
+        if (Repetition(thread) is not { } call || call.IndexOf(link) is not (>= 0 and int at))
+        {
+            return null;
+        }
+        call.GoesOnAnywhere = true;
+        return call.Found[at].Target;
+    }
+
+    /// <summary>The node's attributes when the thread's repetition looked it up; null if it did not.</summary>
+    public FileAttributes? Found(uint thread, ulong node) =>
+        Repetition(thread) is { } call && call.IndexOf(node) is >= 0 and int at ? call.Found[at].File : null;
+
+    public bool HasFound(uint thread, ulong node) => Repetition(thread)?.IndexOf(node) >= 0;
+
+    /// <summary>Whether a repetition has found the node, or starts from it: no cached name has led there.</summary>
+    public bool Reached(uint thread, ulong node) =>
+        Repetition(thread) is { } call && (call.Node == node || call.IndexOf(node) >= 0);
+
+    /// <summary>The thread's call has succeeded.</summary>
+    public void End(uint thread)
+    {
+        if (thread != UnknownThread)
+        {
+            _calls.Remove(thread);
         }
     }
 
-    /// <summary>Whether the thread's call was repeated and has found this file.</summary>
-    public bool HasFound(uint thread, ulong node) =>
-        _found.Count > 0 && _found.TryGetValue(thread, out ulong found) && found == node;
+    /// <summary>A second has passed.</summary>
+    public void Tick()
+    {
+        foreach ((uint thread, Call call) in _calls)
+        {
+            if (++call.Age == LifeTicks)
+            {
+                _calls.Remove(thread);
+            }
+        }
+    }
 
-    /// <summary>The thread's next call is another one.</summary>
-    public void End(uint thread) => _found.Remove(thread);
+    private Call? Repetition(uint thread) =>
+        _calls.Count > 0 && _calls.TryGetValue(thread, out Call? call) && !call.IsOver ? call : null;
+
+    private sealed class Call
+    {
+        public List<(FileAttributes File, byte[]? Target)> Found { get; } = [];
+
+        /// <summary>That of the last lookup, or before any of the request that failed.</summary>
+        public ulong Node { get; set; }
+
+        /// <summary>The last one: its directory, and the hash of the name.</summary>
+        public (ulong, ulong) Lookup { get; set; }
+
+        /// <summary>How often it has come again.</summary>
+        public int Again { get; set; }
+
+        /// <summary>What the last lookup found, if the path can go on there; else 0.</summary>
+        public ulong Directory { get; set; }
+
+        /// <summary>At the start, and after a symbolic link.</summary>
+        public bool GoesOnAnywhere { get; set; } = true;
+
+        /// <summary>The thread has begun another path.</summary>
+        public bool IsOver { get; set; }
+
+        public int Age { get; set; }
+
+        public int IndexOf(ulong node) => Found.FindLastIndex(found => found.File.Handle.Packed == node);
+    }
 }

@@ -85,6 +85,31 @@ public sealed class ContentsAheadTests : IDisposable
     }
 
     [Fact]
+    public void A_file_with_several_names_is_prefetched_once()
+    {
+        for (int i = 0; i < 120; i++)
+        {
+            _service.Execute(TestVolume.Operation(FileOp.Link, (ref WireWriter w) =>
+            {
+                w.Handle(_listed[i % 12].File);
+                w.Handle(FileHandle.Root);
+                w.Name([(byte)(128 + i)]);
+            }), own: false);
+        }
+        List<(FileHandle File, byte)> names = List(FileHandle.Root);
+        Assert.Equal(Files + 120, names.Count);
+        LeasingService.RunContinuationsHere();
+        (_service.Holds, _asked) = (true, 0);
+        foreach ((FileHandle file, _) in names)
+        {
+            Task opened = _invoker.InvokeAsync(Open(file), readOnly: true, new byte[Limits.MaxResultBytes]).AsTask();
+            _service.CompleteInAnyOrder(new BfsSim.SimRandom(1));
+            Assert.True(opened.IsCompletedSuccessfully);
+        }
+        Assert.Equal(Files, _asked);
+    }
+
+    [Fact]
     public void In_another_order_nothing_is_asked_for_in_vain()
     {
         _listed.Reverse();

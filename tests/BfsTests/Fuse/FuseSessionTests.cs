@@ -108,7 +108,7 @@ public sealed class FuseSessionTests : IDisposable
         Assert.True(invalidated);
         Assert.Equal(Unchanged, OpenAndRead(file, out invalidated));
         Assert.False(invalidated);
-        _fixture.Drive.ChangeElsewhere(file, [1, 2, 3]);
+        _fixture.Drive.ChangeElsewhere(file, []);
         Assert.Equal(Changed, OpenAndRead(file, out invalidated));
         Assert.True(invalidated);
         Assert.Equal(Unchanged, OpenAndRead(file, out _));
@@ -125,7 +125,7 @@ public sealed class FuseSessionTests : IDisposable
         Assert.Equal(Changed, Open(file).OpenFlags);
         Read(file, first);
         Assert.Equal(Unchanged, Open(file).OpenFlags);
-        _fixture.Drive.ChangeElsewhere(file, [1]);
+        _fixture.Drive.ChangeElsewhere(file, []);
         ulong second = Open(file).FileHandle;
         Read(file, first);
         Assert.Equal(Changed, Open(file).OpenFlags);
@@ -143,7 +143,7 @@ public sealed class FuseSessionTests : IDisposable
         OpenAndRead(file, out bool invalidated);
         Assert.False(invalidated);
         // It may have asked for these before it took others, and then ignores them.
-        _fixture.Drive.ChangeElsewhere(file, [1]);
+        _fixture.Drive.ChangeElsewhere(file, []);
         Ask(FuseOpcode.Lookup, 1, Name("a"));
         OpenAndRead(file, out invalidated);
         Assert.True(invalidated);

@@ -47,7 +47,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void ReadingAFileThatChangedIsOneOperationIfItsNameWasLookedUp()
+    public void AFileThatChangedBringsItsContentIfItsNameWasLookedUp()
     {
         FileHandle file = NewFile("a", 100);
         ulong handle = Open(file, 0);
@@ -59,7 +59,7 @@ public sealed class RoundTripTests : IDisposable
         Close(file, handle);
         Change(file, 300);
         Lookup("a");
-        Costs("", () => handle = Open(file, 0), FileOp.Open);
+        Costs("without a lease the name is checked", () => handle = Open(file, 0), FileOp.Lookup, FileOp.Open);
         Costs("", () => Assert.Equal(300, Read(file, handle, 0, Page)));
     }
 
@@ -83,7 +83,7 @@ public sealed class RoundTripTests : IDisposable
         var file = FileHandle.Unpack(entry.NodeId);
         Costs("the kernel asks before it makes the next one", () => Stat(FileHandle.Root));
         Costs("", () => { Write(file, handle, 0, 3000); Close(file, handle); }, FileOp.Write);
-        Costs("what was written is read back", () => handle = Open(file, 0), FileOp.Open);
+        Costs("what was written is read back", () => handle = Open(file, 0), FileOp.Lookup, FileOp.Open);
         Costs("", () => Assert.Equal(3000, Read(file, handle, 0, Page)));
     }
 

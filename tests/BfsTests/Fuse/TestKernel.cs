@@ -1,7 +1,9 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Text;
+using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
 
@@ -10,13 +12,20 @@ namespace BfsTests.Fuse;
 /// </summary>
 internal sealed class TestKernel : IFuseReplies
 {
-    private readonly FileSystemFixture _fixture;
+    private readonly Action _settle;
     private ulong _unique = 2;
 
     public TestKernel(FileSystemFixture fixture, bool strict = false, Func<uint, bool>? isKilled = null,
         Action<Action>? later = null)
+        : this(fixture.Files, () => Settle(fixture), strict, isKilled, later)
     {
-        _fixture = fixture;
+    }
+
+    /// <param name="settle">Completes the operations that are in flight.</param>
+    public TestKernel(RemoteFileSystem files, Action settle, bool strict = false, Func<uint, bool>? isKilled = null,
+        Action<Action>? later = null)
+    {
+        _settle = settle;
         FuseSessionOptions options = new()
         {
             AttributeMicros = 1_000_000,
@@ -24,8 +33,16 @@ internal sealed class TestKernel : IFuseReplies
             Strict = strict,
             ReadaheadBytes = 1 << 20,
         };
-        Session = new FuseSession(fixture.Files, this, options, isKilled ?? (_ => false), later ?? (_ => { }));
+        Session = new FuseSession(files, this, options, isKilled ?? (_ => false), later ?? (_ => { }))
+        {
+            InvalidatePages = (file, leastSize) => InvalidatePages(file, leastSize),
+        };
     }
+
+    /// <summary>The thread that requests come from.</summary>
+    public uint Pid { get; set; } = 100;
+
+    public Func<FileHandle, ulong, ValueTask> InvalidatePages { get; set; } = (_, _) => default;
 
     public FuseSession Session { get; }
 
@@ -42,7 +59,7 @@ internal sealed class TestKernel : IFuseReplies
     public (int Error, byte[] Body) Ask(FuseOpcode opcode, ulong node, params byte[][] parts)
     {
         ulong unique = _unique += 2;
-        Receive(Message(opcode, node, unique, [.. parts.SelectMany(p => p)]));
+        Receive(Message(opcode, node, unique, [.. parts.SelectMany(p => p)], Pid));
         Settle();
         byte[]? reply = Sent.LastOrDefault(m => MemoryMarshal.Read<FuseOutHeader>(m).Unique == unique);
         return reply is null ? (0, []) : (MemoryMarshal.Read<FuseOutHeader>(reply).Error, reply[16..]);
@@ -55,11 +72,13 @@ internal sealed class TestKernel : IFuseReplies
         Session.Receive(message);
     }
 
-    public void Settle()
+    public void Settle() => _settle();
+
+    private static void Settle(FileSystemFixture fixture)
     {
-        while (_fixture.Invoker.Outstanding > 0)
+        while (fixture.Invoker.Outstanding > 0)
         {
-            _fixture.Loop.RunOnce();
+            fixture.Loop.RunOnce();
         }
     }
 

@@ -44,6 +44,7 @@ public sealed class RingTests : IDisposable
             rm -r {{drive}}/[2-5]; ls {{plain}}
             """);
         Assert.Equal("1\n", output);
+        Assert.Equal("right\n", _cluster.Work("/", CoherenceTests.Python(drive, plain, CoherenceTests.Counters)));
         _cluster.Bfs("unmount", drive).Succeeded();
     }
 

@@ -1,0 +1,164 @@
+using System.Runtime.CompilerServices;
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Fuse;
+
+// Path resolution. The kernel walks through cached names that another mount may have changed. A call that must not go
+// by such a name gets ESTALE; the kernel then repeats it once, looking up every name. That repetition must succeed.
+internal sealed partial class FuseSession
+{
+    /// <summary>Lookups of a symbolic link that is replaced each time before its target is read.</summary>
+    private const int MostLinkLookups = 64;
+
+    private readonly RepeatedCalls _repeated = new();
+    private bool _isTicking;
+
+    /// <summary>
+    /// Not while a call may be repeated: its thread's next call must show by its lookups that it is another one.
+    /// </summary>
+    private bool CachesNames => _options.EntryMicros > 0 && _repeated.IsEmpty;
+
+    /// <summary>ESTALE if the call may have reached its node through a name that is out of date.</summary>
+    private ValueTask<Errno> CheckPathAsync(FuseRequest request) =>
+        _repeated.Reached(request.Caller.Pid, request.Node.Packed)
+            ? new(Errno.Ok) : _names.CheckAsync(request.Caller, request.Node);
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask LookUpAsync(FuseRequest request, byte[] name)
+    {
+        (Caller caller, FileHandle parent) = (request.Caller, request.Node);
+        bool isRepeated = _repeated.LooksUp(caller.Pid, parent.Packed, name);
+        request.TakesRemoved &= isRepeated;
+        long stamp = _files.Drive.LeaseStampOf(parent);
+        Outcome<FileAttributes> found =
+            await (isRepeated ? LookUpAgainAsync(caller, parent, name) : _files.LookupAsync(caller, parent, name));
+        if (found.Error == Errno.ESTALE
+            || (found.Error == Errno.ENOENT && !isRepeated && await _names.CheckAsync(caller, parent) == Errno.ESTALE))
+        {
+            found = await LookUpInSuccessorAsync(caller, parent, name, found.Error);
+        }
+        ReplyNamed(request, name, stamp, found);
+    }
+
+    /// <summary>A lookup of a repeated call. What it finds must stay usable, as there is no third attempt.</summary>
+    private async ValueTask<Outcome<FileAttributes>> LookUpAgainAsync(Caller caller, FileHandle parent, byte[] name)
+    {
+        await _files.KeepRemovedFilesAsync();
+        for (int attempt = 1; ; attempt++)
+        {
+            Outcome<FileAttributes> found = await _files.LookupAsync(caller, parent, name);
+            if (found.Failed)
+            {
+                return found;
+            }
+            byte[]? target = null;
+            if ((found.Value.Mode & ModeBits.TypeMask) == ModeBits.Symlink)
+            {
+                // The replicas keep only regular files after their removal.
+                target = new byte[FileLimits.MaxSymlinkBytes];
+                Outcome<int> length = await _files.ReadlinkAsync(caller, found.Value.Handle, target);
+                if (length.Error == Errno.ESTALE && attempt < MostLinkLookups)
+                {
+                    continue;
+                }
+                target = length.Failed ? null : target[..length.Value];
+            }
+            _repeated.Finds(caller.Pid, found.Value, target);
+            return found;
+        }
+    }
+
+    /// <summary>
+    /// A name is missing in a directory that another mount has removed or moved. The kernel does not repeat a call
+    /// whose ESTALE comes from looking up the name that it is to make, so the answer is ENOENT if the directory that is
+    /// in that place now lacks the name too. What is there is not given out: who has the old directory open would find
+    /// the new one's files in it, and might remove them.
+    /// </summary>
+    /// <param name="error">ESTALE if the directory was removed, else ENOENT.</param>
+    private async ValueTask<Errno> LookUpInSuccessorAsync(Caller caller, FileHandle directory, byte[] name, Errno error)
+    {
+        Outcome<FileHandle> now = await _names.ResolveAgainAsync(caller, directory);
+        if (now.Failed || now.Value == directory)
+        {
+            return now.Error == Errno.ESTALE ? Errno.ESTALE : error;
+        }
+        Outcome<FileAttributes> found = await _files.LookupAsync(caller, now.Value, name);
+        return found.Error == Errno.ENOENT ? Errno.ENOENT : Errno.ESTALE;
+    }
+
+    private async ValueTask<Outcome<int>> ReadTargetAsync(FuseRequest request, Memory<byte> target)
+    {
+        Errno path = await CheckPathAsync(request);
+        if (_repeated.Follows(request.Caller.Pid, request.Node.Packed) is { } known)
+        {
+            known.CopyTo(target);
+            return known.Length;
+        }
+        return path != Errno.Ok ? path : await _files.ReadlinkAsync(request.Caller, request.Node, target);
+    }
+
+    /// <param name="stamp">Of the directory's lease before the name was made.</param>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask ReplyMadeAsync(FuseRequest request, byte[] name, long stamp,
+        ValueTask<Outcome<FileAttributes>> pending) => ReplyNamed(request, name, stamp, await pending);
+
+    private void ReplyNamed(FuseRequest request, byte[] name, long stamp, in Outcome<FileAttributes> named)
+    {
+        if (named.Failed)
+        {
+            ReplyError(request, named.Error);
+            return;
+        }
+        if (!IsDots(name))
+        {
+            NoteName(request.Node, name, named.Value.Handle, stamp);
+        }
+        ReplyStruct(request, EntryOf(named.Value, request.Opcode));
+    }
+
+    private void NoteName(FileHandle parent, byte[] name, FileHandle file, long stamp)
+    {
+        _names.Told(new KernelNames.Place(parent, name, stamp), file, CachesNames);
+        KeepTicking();
+    }
+
+    /// <summary>A repeated call sees a file that has gone since its lookup as that found it.</summary>
+    private Outcome<FileAttributes> OrAsFound(FuseRequest request, in Outcome<FileAttributes> outcome) =>
+        outcome.Error == Errno.ESTALE && _repeated.Found(request.Caller.Pid, request.Node.Packed) is { } found
+            ? found : outcome;
+
+    /// <returns>What to reply in place of ESTALE.</returns>
+    private Errno NoteStale(FuseRequest request)
+    {
+        if (request.TakesRemoved && request.Opcode is not (FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.Link))
+        {
+            // It was removed during the call, which a local file system answers like this.
+            return request.Opcode == FuseOpcode.GetXattr ? Errno.ENODATA : Errno.ENOENT;
+        }
+        _repeated.Fails(request.Caller.Pid, request.Node.Packed);
+        KeepTicking();
+        return Errno.ESTALE;
+    }
+
+    /// <summary>Ages go by ticks, not by the clock: requests that waited for a suspended relay are not late.</summary>
+    private void KeepTicking()
+    {
+        if (!_isTicking)
+        {
+            _isTicking = true;
+            _later(Tick);
+        }
+    }
+
+    private void Tick()
+    {
+        _isTicking = false;
+        _names.Tick();
+        _repeated.Tick();
+        if (!_names.IsEmpty || !_repeated.IsEmpty)
+        {
+            KeepTicking();
+        }
+    }
+}

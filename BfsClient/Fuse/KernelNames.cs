@@ -1,0 +1,281 @@
+using System.Diagnostics.CodeAnalysis;
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Fuse;
+
+/// <summary>
+/// The names that the kernel may have in its dentry cache, to check those that lead to a node. A name is right while
+/// the lease on its directory holds; otherwise it is looked up again. Names stay here until they expire, also after
+/// the kernel was given others in their place: a thread may have passed one before that.
+/// </summary>
+/// <param name="entryMicros">How long the kernel caches a name.</param>
+internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
+{
+    /// <summary>At some 200 bytes each. With more, no path is trusted until these have expired.</summary>
+    public const int Most = 1 << 19;
+
+    /// <summary>Seconds for a thread to get from a cached name to its request.</summary>
+    private const int SlackTicks = 3;
+
+    /// <summary>With more names above a node, or more to look up, it is cheaper to let the kernel walk again.</summary>
+    private const int MostVisited = 256;
+    private const int MostDoubtful = 32;
+
+    private readonly long _lifeTicks = SlackTicks + ((entryMicros + 999_999) / 1_000_000);
+
+    // The newest name of each node; it links the others.
+    private readonly Dictionary<ulong, Entry> _byNode = new(HandleComparer.Instance);
+
+    // The newest entry of each place, by a hash of directory and name.
+    private readonly Dictionary<ulong, Entry> _byPlace = new(HandleComparer.Instance);
+    private readonly Stack<ulong> _toVisit = new();
+    private int _count;
+    private long _now;
+    private long _visit;
+    private long _incompleteUntil;
+
+    /// <summary>A name in a directory.</summary>
+    /// <param name="Stamp">Of the directory's lease before the name was read or made.</param>
+    public readonly record struct Place(FileHandle Parent, byte[] Name, long Stamp)
+    {
+        public ulong Key => NameHash.KeyOf(Name) + Parent.Packed;
+    }
+
+    public bool IsEmpty => _count == 0 && _now >= _incompleteUntil;
+
+    /// <summary>The kernel is given a name.</summary>
+    /// <param name="isCached">If not, the name only links the node to the cached names above it.</param>
+    public void Told(Place place, FileHandle node, bool isCached)
+    {
+        long stamp = files.Drive.LeaseHolds(place.Parent, place.Stamp)
+            ? place.Stamp : files.Drive.LeaseStampOf(place.Parent, place.Name, node);
+        Add(place with { Stamp = stamp }, node, isCached);
+    }
+
+    /// <summary>The kernel moves its cached name along with a rename of its own, whether or not that was right.</summary>
+    public void Renamed(Place from, Place to, bool exchanges)
+    {
+        (Entry? moved, Entry? other) = (Take(from), exchanges ? Take(to) : null);
+        Put(moved, to);
+        Put(other, from);
+
+        void Put(Entry? entry, Place place)
+        {
+            if (entry is not null)
+            {
+                Add(IsLeased(entry) ? place : place with { Stamp = Asked.NoStamp }, entry.Node,
+                    isCached: _now < entry.CachedUntil);
+            }
+        }
+    }
+
+    /// <summary>The kernel has dropped the node, and so all its names.</summary>
+    public void Forget(ulong node)
+    {
+        while (_byNode.TryGetValue(node, out Entry? entry))
+        {
+            Remove(entry);
+        }
+    }
+
+    /// <summary>A second has passed.</summary>
+    public void Tick()
+    {
+        if (++_now % _lifeTicks != 0)
+        {
+            return;
+        }
+        List<Entry> expired = [];
+        foreach (Entry newest in _byNode.Values)
+        {
+            for (Entry? entry = newest; entry is not null; entry = entry.Older)
+            {
+                if (_now >= entry.Expires)
+                {
+                    expired.Add(entry);
+                }
+            }
+        }
+        expired.ForEach(Remove);
+    }
+
+    /// <summary>ESTALE if a cached name of the node, or of a directory above it, is out of date.</summary>
+    public ValueTask<Errno> CheckAsync(in Caller caller, FileHandle node)
+    {
+        if (entryMicros == 0 || _now < _incompleteUntil)
+        {
+            return new(entryMicros == 0 ? Errno.Ok : Errno.ESTALE);
+        }
+        List<Entry>? doubtful = null;
+        int visited = 0;
+        _visit++;
+        _toVisit.Clear();
+        _toVisit.Push(node.Packed);
+        while (_toVisit.TryPop(out ulong next))
+        {
+            for (Entry? entry = Newest(next); IsLive(entry) && entry.Visit != _visit; entry = entry.Older)
+            {
+                entry.Visit = _visit;
+                _toVisit.Push(entry.Place.Parent.Packed);
+                if (_now < entry.CachedUntil && !IsLeased(entry))
+                {
+                    (doubtful ??= []).Add(entry);
+                }
+                if (++visited > MostVisited || doubtful?.Count > MostDoubtful)
+                {
+                    return new(Errno.ESTALE);
+                }
+            }
+        }
+        return doubtful is null ? new(Errno.Ok) : CheckAllAsync(caller, doubtful);
+    }
+
+    /// <summary>
+    /// The directory that is now where the kernel last found this one. ESTALE if a symbolic link is on the way.
+    /// </summary>
+    public async ValueTask<Outcome<FileHandle>> ResolveAgainAsync(Caller caller, FileHandle directory)
+    {
+        Stack<Entry> path = new();
+        FileHandle now = directory;
+        while (path.Count < MostVisited && Newest(now.Packed) is var entry && IsLive(entry))
+        {
+            path.Push(entry);
+            now = entry.Place.Parent;
+        }
+        foreach (Entry entry in path)
+        {
+            if (now == entry.Place.Parent && IsLeased(entry))
+            {
+                now = entry.Node;
+                continue;
+            }
+            Outcome<FileAttributes> found = await files.LookupAsync(caller, now, entry.Place.Name);
+            uint type = found.Value.Mode & ModeBits.TypeMask;
+            if (found.Failed || type != ModeBits.Directory)
+            {
+                return type == ModeBits.Symlink ? Errno.ESTALE : Errno.ENOENT;
+            }
+            now = found.Value.Handle;
+        }
+        return now;
+    }
+
+    /// <summary>All lookups are in flight together.</summary>
+    private async ValueTask<Errno> CheckAllAsync(Caller caller, List<Entry> entries)
+    {
+        Errno status = Errno.Ok;
+        foreach (Task<Errno> check in entries.ConvertAll(entry => CheckAsync(caller, entry)))
+        {
+            Errno result = await check;
+            status = status == Errno.Ok ? result : status;
+        }
+        return status;
+    }
+
+    private async Task<Errno> CheckAsync(Caller caller, Entry entry)
+    {
+        Place place = entry.Place;
+        long stamp = files.Drive.LeaseStampOf(place.Parent);
+        Outcome<FileAttributes> found = await files.LookupAsync(caller, place.Parent, place.Name);
+        if (found.Failed || found.Value.Handle != entry.Node)
+        {
+            // A caller that may not search the directory did not come through it.
+            return found.Error switch
+            {
+                Errno.EACCES => Errno.Ok,
+                Errno.Ok or Errno.ENOENT => Errno.ESTALE,
+                _ => found.Error,
+            };
+        }
+        stamp = Math.Max(stamp, files.Drive.LeaseStampOf(place.Parent, place.Name, entry.Node));
+        entry.Place = place with { Stamp = stamp };
+        return Errno.Ok;
+    }
+
+    private Entry? Newest(ulong node) => _byNode.GetValueOrDefault(node);
+
+    /// <summary>A node's names are in the order of their expiry.</summary>
+    private bool IsLive([NotNullWhen(true)] Entry? entry) => _now < entry?.Expires;
+
+    private bool IsLeased(Entry entry) => files.Drive.LeaseHolds(entry.Place.Parent, entry.Place.Stamp);
+
+    private void Add(Place place, FileHandle node, bool isCached)
+    {
+        ulong key = place.Key;
+        if (_byPlace.TryGetValue(key, out Entry? entry) && entry.IsAt(place) && entry.Node == node)
+        {
+            Remove(entry);
+        }
+        else if (_count < Most)
+        {
+            entry = new Entry(key, node);
+        }
+        else
+        {
+            _incompleteUntil = _now + _lifeTicks;
+            return;
+        }
+        (entry.Place, entry.Expires) = (place, _now + _lifeTicks);
+        entry.CachedUntil = isCached ? entry.Expires : entry.CachedUntil;
+        (entry.Newer, entry.Older) = (null, Newest(node.Packed));
+        entry.Older?.Newer = entry;
+        _byNode[node.Packed] = _byPlace[key] = entry;
+        _count++;
+    }
+
+    private Entry? Take(Place place)
+    {
+        if (!_byPlace.TryGetValue(place.Key, out Entry? entry) || !entry.IsAt(place))
+        {
+            return null;
+        }
+        Remove(entry);
+        return entry;
+    }
+
+    private void Remove(Entry entry)
+    {
+        _count--;
+        entry.Older?.Newer = entry.Newer;
+        if (entry.Newer is not null)
+        {
+            entry.Newer.Older = entry.Older;
+        }
+        else if (entry.Older is not null)
+        {
+            _byNode[entry.Node.Packed] = entry.Older;
+        }
+        else
+        {
+            _byNode.Remove(entry.Node.Packed);
+        }
+        if (_byPlace.GetValueOrDefault(entry.Key) == entry)
+        {
+            _byPlace.Remove(entry.Key);
+        }
+    }
+
+    private sealed class Entry(ulong key, FileHandle node)
+    {
+        public ulong Key => key;
+
+        public FileHandle Node => node;
+
+        public Place Place { get; set; }
+
+        /// <summary>The tick from which the kernel cannot be using it without a lookup.</summary>
+        public long CachedUntil { get; set; }
+
+        public long Expires { get; set; }
+
+        /// <summary>The last check that came here; outdated names may form a cycle.</summary>
+        public long Visit { get; set; }
+
+        /// <summary>Other names of the node.</summary>
+        public Entry? Newer { get; set; }
+        public Entry? Older { get; set; }
+
+        public bool IsAt(Place place) => Place.Parent == place.Parent && Place.Name.AsSpan().SequenceEqual(place.Name);
+    }
+}

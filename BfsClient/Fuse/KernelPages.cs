@@ -1,0 +1,116 @@
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Fuse;
+
+/// <summary>
+/// Brings the kernel's pages and size of an open file up to date before a lock or an open returns. Attribute replies
+/// cannot do that: the kernel discards one that crosses a write or an invalidation, and reads on with what it has.
+/// </summary>
+/// <param name="invalidate">See <see cref="FuseSession.InvalidatePages"/>.</param>
+internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, ValueTask> invalidate)
+{
+    /// <summary>Readers that keep coming delay an invalidation by so many reads.</summary>
+    private const int MostReadsAwaited = 8;
+
+    // By node. Invalidations of a file take turns, so that calls which need the same one share it.
+    private readonly Dictionary<ulong, Arrival> _turns = new(HandleComparer.Instance);
+    private readonly Dictionary<ulong, int> _reads = new(HandleComparer.Instance);
+    private readonly Dictionary<ulong, Signal> _awaitingRead = new(HandleComparer.Instance);
+
+    /// <summary>A lock was granted.</summary>
+    /// <param name="current">The file's attributes since then. Without them the pages are dropped in any case.</param>
+    public async ValueTask RefreshAsync(OpenFile file, Outcome<FileAttributes> current)
+    {
+        if (!current.Failed && !_turns.ContainsKey(file.Handle.Packed) && view.IsCurrent(current.Value))
+        {
+            return;
+        }
+        await TakeTurnAsync(file.Handle);
+        FileAttributes newest = file.Node.Known.Newest(current.Value);
+        if (current.Failed)
+        {
+            await InvalidateAsync(file.Handle, leastSize: 0);
+        }
+        else if (!view.IsCurrent(newest))
+        {
+            await InvalidateAsync(file.Handle, newest.SizeBytes);
+            view.Invalidated(newest);
+        }
+        EndTurn(file.Handle);
+    }
+
+    /// <summary>
+    /// A file is being opened. The kernel drops its pages by itself then, but keeps the size, where reads would end.
+    /// </summary>
+    public ValueTask ExtendAsync(OpenFile file) =>
+        _turns.ContainsKey(file.Handle.Packed) || MayEndEarlier(file) ? ExtendInTurnAsync(file) : default;
+
+    /// <summary>Invalidation is also the only way to make the kernel write dirty pages.</summary>
+    public async ValueTask DropAsync(FileHandle file)
+    {
+        await TakeTurnAsync(file);
+        await InvalidateAsync(file, leastSize: 0);
+        EndTurn(file);
+    }
+
+    public void BeginRead(FileHandle file) => _reads[file.Packed] = _reads.GetValueOrDefault(file.Packed) + 1;
+
+    public void EndRead(FileHandle file)
+    {
+        if (_reads.Remove(file.Packed, out int count) && count > 1)
+        {
+            _reads.Add(file.Packed, count - 1);
+        }
+        if (_awaitingRead.Remove(file.Packed, out Signal? signal))
+        {
+            signal.Set();
+        }
+    }
+
+    private bool MayEndEarlier(OpenFile file) => view.SizeOf(file.Handle.Packed).Least < file.Attributes.SizeBytes;
+
+    private async ValueTask ExtendInTurnAsync(OpenFile file)
+    {
+        await TakeTurnAsync(file.Handle);
+        file.Attributes = file.Node.Known.Newest(file.Attributes);
+        if (MayEndEarlier(file))
+        {
+            FileAttributes attributes = file.Attributes;
+            await InvalidateAsync(file.Handle, attributes.SizeBytes);
+            view.Invalidated(attributes);
+        }
+        EndTurn(file.Handle);
+    }
+
+    private async ValueTask InvalidateAsync(FileHandle file, ulong leastSize)
+    {
+        view.SizeRaised(file.Packed, leastSize);
+        await invalidate(file, leastSize);
+    }
+
+    /// <summary>
+    /// Also waits for reads in progress, which hold page locks. Waiting for those in the kernel cannot be interrupted:
+    /// a relay that is killed meanwhile would never exit, and its mount would hang.
+    /// </summary>
+    private async ValueTask TakeTurnAsync(FileHandle file)
+    {
+        while (_turns.TryGetValue(file.Packed, out Arrival? earlier))
+        {
+            await earlier.WaitAsync();
+        }
+        _turns.Add(file.Packed, new Arrival());
+        for (int i = 0; i < MostReadsAwaited && _reads.ContainsKey(file.Packed); i++)
+        {
+            var signal = Signal.Rent();
+            _awaitingRead.Add(file.Packed, signal);
+            await signal.Task;
+        }
+    }
+
+    private void EndTurn(FileHandle file)
+    {
+        _turns.Remove(file.Packed, out Arrival? turn);
+        turn!.Come();
+    }
+}

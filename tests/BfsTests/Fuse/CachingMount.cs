@@ -1,0 +1,148 @@
+using System.Runtime.InteropServices;
+using System.Text;
+using BfsClient.FileSystem;
+using BfsClient.Fuse;
+using BfsCore.FileProtocol;
+using BfsSim;
+using BfsTests.Snfsd;
+using static BfsTests.Fuse.TestKernel;
+
+namespace BfsTests.Fuse;
+
+/// <summary>A FUSE session with a lease on the real file service, and another client that changes the drive.</summary>
+internal sealed class CachingMount : IDisposable
+{
+    public const ulong Root = 1;
+    public const uint WriteOnly = 1;
+    public const uint ReadWrite = 2;
+
+    private readonly List<Action> _later = [];
+
+    public CachingMount(bool delegates = false)
+    {
+        KnownDrive drive = new(Service, Service, maxAgeMicros: 1_000_000, () => 0);
+        Files = new RemoteFileSystem(drive, new FileSystemOptions(1_000_000, Strict: false, FileSystemFixture.Root),
+            () => 0, (_, _) => { });
+        Kernel = new TestKernel(Files, () => Service.CompleteInAnyOrder(new SimRandom(1)), later: _later.Add)
+        {
+            InvalidatePages = (_, leastSize) =>
+            {
+                Invalidations.Add(leastSize);
+                return Invalidating?.WaitAsync() ?? default;
+            },
+        };
+        Files.IsAlone = () => delegates;
+        Service.Executing = () => Operations++;
+    }
+
+    public LeasingService Service { get; } = new();
+
+    public RemoteFileSystem Files { get; }
+
+    public TestKernel Kernel { get; }
+
+    /// <summary>Of this mount.</summary>
+    public int Operations { get; set; }
+
+    /// <summary>For each invalidation of pages, the size that the file was extended to.</summary>
+    public List<ulong> Invalidations { get; } = [];
+
+    /// <summary>If set, invalidations end when it comes.</summary>
+    public Arrival? Invalidating { get; set; }
+
+    public void Dispose() => Service.Dispose();
+
+    public void PassSeconds(int seconds)
+    {
+        for (int i = 0; i < seconds; i++)
+        {
+            Action[] due = [.. _later];
+            _later.Clear();
+            Array.ForEach(due, action => action());
+        }
+    }
+
+    public Errno Status(FuseOpcode opcode, ulong node, params byte[][] parts) =>
+        (Errno)(-Kernel.Ask(opcode, node, parts).Error);
+
+    public T Reply<T>(FuseOpcode opcode, ulong node, params byte[][] parts)
+        where T : unmanaged
+    {
+        (int error, byte[] body) = Kernel.Ask(opcode, node, parts);
+        Assert.Equal(Errno.Ok, (Errno)(-error));
+        return MemoryMarshal.Read<T>(body);
+    }
+
+    public ulong LookUp(ulong directory, string name) =>
+        Reply<FuseEntryOut>(FuseOpcode.Lookup, directory, Name(name)).NodeId;
+
+    public Errno TryOpen(ulong node, uint flags = 0) =>
+        Status(FuseOpcode.Open, node, Bytes(new FuseOpenIn { Flags = flags }));
+
+    public ulong Open(ulong node, uint flags = 0) =>
+        Reply<FuseOpenOut>(FuseOpcode.Open, node, Bytes(new FuseOpenIn { Flags = flags })).FileHandle;
+
+    public (ulong Node, ulong Handle) Create(ulong directory, string name, uint flags = ReadWrite)
+    {
+        (int error, byte[] body) =
+            Kernel.Ask(FuseOpcode.Create, directory, Bytes(new FuseCreateIn { Flags = flags, Mode = 0x81A4 }), Name(name));
+        Assert.Equal(0, error);
+        return (MemoryMarshal.Read<FuseEntryOut>(body).NodeId,
+            MemoryMarshal.Read<FuseOpenOut>(body.AsSpan(Marshal.SizeOf<FuseEntryOut>())).FileHandle);
+    }
+
+    public string Read(ulong node, ulong handle) => Encoding.UTF8.GetString(
+        Kernel.Ask(FuseOpcode.Read, node, Bytes(new FuseReadIn { FileHandle = handle, Size = 4096 })).Body);
+
+    public void Write(ulong node, ulong handle, ulong offset, string text, uint flags = 0) => Reply<FuseWriteOut>(
+        FuseOpcode.Write, node,
+        Bytes(new FuseWriteIn { FileHandle = handle, Offset = offset, Size = (uint)text.Length, Flags = flags }),
+        Encoding.UTF8.GetBytes(text));
+
+    public void Flush(ulong node, ulong handle) =>
+        Assert.Equal(Errno.Ok, Status(FuseOpcode.Flush, node, Bytes(new FuseFlushIn { FileHandle = handle })));
+
+    public void Close(ulong node, ulong handle)
+    {
+        Flush(node, handle);
+        Status(FuseOpcode.Release, node, Bytes(new FuseReleaseIn { FileHandle = handle }));
+    }
+
+    public ulong MakeElsewhere(ulong directory, string name, string content = "")
+    {
+        ulong file = Made(Elsewhere(FileOp.Create, directory, name, [0xa4, 1, 0, 0, 0]).AsSpan(1));
+        WriteElsewhere(file, 0, content);
+        return file;
+    }
+
+    public ulong MakeDirectoryElsewhere(ulong directory, string name) =>
+        Made(Elsewhere(FileOp.Mkdir, directory, name, [0xed, 1, 0, 0]));
+
+    public ulong MakeLinkElsewhere(ulong directory, string name, string target) =>
+        Made(Elsewhere(FileOp.Symlink, directory, name, WireName(target)));
+
+    public void RenameElsewhere(ulong directory, string name, string newName) =>
+        Elsewhere(FileOp.Rename, directory, name, [.. Bytes(directory), .. WireName(newName), 0, 0, 0, 0, 0, 0]);
+
+    public void RemoveDirectoryElsewhere(ulong directory, string name) =>
+        Elsewhere(FileOp.Rmdir, directory, name, [0, 0]);
+
+    public void WriteElsewhere(ulong file, ulong offset, string text) =>
+        Elsewhere(FileOp.Write, file, name: null, [.. Bytes(offset), 0, .. Encoding.UTF8.GetBytes(text)]);
+
+    private static byte[] WireName(string name) => [.. Bytes((ushort)name.Length), .. Encoding.UTF8.GetBytes(name)];
+
+    private static ulong Made(ReadOnlySpan<byte> body) => new WireReader(body).Handle().Packed;
+
+    private byte[] Elsewhere(FileOp op, ulong node, string? name, byte[] rest)
+    {
+        byte[] result = Service.Execute(TestVolume.Operation(op, (ref WireWriter w) =>
+        {
+            w.Handle(FileHandle.Unpack(node));
+            w.Bytes(name is null ? [] : WireName(name));
+            w.Bytes(rest);
+        }), own: false);
+        Assert.Equal(Errno.Ok, (Errno)BitConverter.ToInt32(result));
+        return result[sizeof(int)..];
+    }
+}

@@ -1,0 +1,158 @@
+using BfsClient.Fuse;
+using BfsCore.FileProtocol;
+using static BfsTests.Fuse.CachingMount;
+using static BfsTests.Fuse.TestKernel;
+
+namespace BfsTests.Fuse;
+
+/// <summary>Calls that come through names in the kernel's cache which another mount has changed.</summary>
+public sealed class KernelNamesTests : IDisposable
+{
+    private readonly CachingMount _mount = new();
+
+    public void Dispose() => _mount.Dispose();
+
+    [Fact]
+    public void Leased_names_cost_an_open_nothing()
+    {
+        ulong directory = _mount.Reply<FuseEntryOut>(FuseOpcode.Mkdir, Root, Bytes(new FuseMkdirIn { Mode = 0x1ed }),
+            Name("d")).NodeId;
+        Assert.Equal(directory, _mount.LookUp(Root, "d"));
+        (ulong file, ulong handle) = _mount.Create(directory, "new");
+        _mount.Write(file, handle, 0, "text");
+        _mount.Close(file, handle);
+        Rename(directory, "new", Root, "f");
+        _mount.Close(file, _mount.Open(file));
+        _mount.Operations = 0;
+        Assert.Equal("text", _mount.Read(file, _mount.Open(file)));
+        Assert.Equal((0, 0), (_mount.Operations, _mount.Invalidations.Count));
+    }
+
+    [Fact]
+    public void A_name_that_is_still_right_costs_one_lookup_after_its_directory_changed()
+    {
+        _mount.MakeElsewhere(Root, "f");
+        ulong file = _mount.LookUp(Root, "f");
+        _mount.MakeElsewhere(Root, "other");
+        _mount.Operations = 0;
+        _mount.Open(file);
+        _mount.Open(file);
+        Assert.Equal(1, _mount.Operations);
+    }
+
+    [Fact]
+    public void A_file_is_not_truncated_through_a_name_that_it_has_lost()
+    {
+        const uint truncate = 0x200;
+        _mount.MakeElsewhere(Root, "doc", "old");
+        ulong old = _mount.LookUp(Root, "doc");
+        _mount.RenameElsewhere(Root, "doc", "doc~");
+        ulong fresh = _mount.MakeElsewhere(Root, "doc");
+        Assert.Equal(Errno.ESTALE, _mount.TryOpen(old, WriteOnly | truncate));
+        Assert.Equal(fresh, _mount.LookUp(Root, "doc"));
+        Assert.Equal(Errno.Ok, _mount.TryOpen(fresh, WriteOnly | truncate));
+
+        // Another thread passed the old name before the kernel dropped it.
+        _mount.Kernel.Pid++;
+        Assert.Equal(Errno.ESTALE, _mount.TryOpen(old));
+        Assert.Equal("old", _mount.Read(old, _mount.Open(_mount.LookUp(Root, "doc~"))));
+    }
+
+    [Fact]
+    public void A_name_is_checked_where_this_mount_has_moved_it()
+    {
+        _mount.MakeDirectoryElsewhere(Root, "d");
+        ulong directory = _mount.LookUp(Root, "d"), file = _mount.Create(Root, "f").Node;
+        Rename(Root, "f", directory, "g");
+        Assert.Equal(Errno.Ok, _mount.TryOpen(file));
+        _mount.RenameElsewhere(directory, "g", "h");
+        Assert.Equal(Errno.ESTALE, _mount.TryOpen(file));
+    }
+
+    [Theory]
+    [InlineData("open")]
+    [InlineData("opendir")]
+    [InlineData("create")]
+    [InlineData("readlink")]
+    [InlineData("link")]
+    [InlineData("lookup")]
+    public void A_call_below_a_directory_that_was_replaced_is_repeated(string call)
+    {
+        ulong old = _mount.MakeDirectoryElsewhere(Root, "d");
+        _mount.MakeElsewhere(old, "f");
+        _mount.MakeLinkElsewhere(old, "l", "f");
+        (ulong file, ulong link) = (_mount.LookUp(_mount.LookUp(Root, "d"), "f"), _mount.LookUp(old, "l"));
+        _mount.RenameElsewhere(Root, "d", "d.old");
+        _mount.MakeElsewhere(_mount.MakeDirectoryElsewhere(Root, "d"), "new");
+        Errno Call() => call switch
+        {
+            "open" => _mount.TryOpen(file),
+            "opendir" => _mount.Status(FuseOpcode.OpenDir, old, Bytes(new FuseOpenIn())),
+            "create" => _mount.Status(FuseOpcode.Create, old, Bytes(new FuseCreateIn { Mode = 0x81a4 }), Name("g")),
+            "readlink" => _mount.Status(FuseOpcode.Readlink, link),
+            "link" => _mount.Status(FuseOpcode.Link, Root, Bytes(new FuseLinkIn { OldNodeId = file }), Name("g")),
+            _ => _mount.Status(FuseOpcode.Lookup, old, Name("new")),
+        };
+        Assert.Equal(Errno.ESTALE, Call());
+        // It began at a descriptor, so that the kernel comes again without looking "d" up.
+        Assert.Equal(call == "lookup" ? Errno.ENOENT : Errno.Ok, Call());
+    }
+
+    [Fact]
+    public void A_name_that_is_in_neither_directory_can_be_made()
+    {
+        _mount.MakeDirectoryElsewhere(Root, "d");
+        ulong old = _mount.LookUp(Root, "d");
+        _mount.RemoveDirectoryElsewhere(Root, "d");
+        _mount.MakeDirectoryElsewhere(Root, "d");
+        Assert.Equal(Errno.ENOENT, _mount.Status(FuseOpcode.Lookup, old, Name("new")));
+    }
+
+    [Fact]
+    public void A_repeated_call_follows_a_symbolic_link_that_is_replaced_again()
+    {
+        Swap("0");
+        ulong first = _mount.LookUp(Root, "current");
+        Swap("1");
+        Assert.Equal(Errno.ESTALE, _mount.Status(FuseOpcode.Readlink, first));
+        ulong second = _mount.LookUp(Root, "current");
+        Swap("2");
+        Assert.Equal(1ul, _mount.Reply<FuseAttrOut>(FuseOpcode.GetAttr, second).Attr.Size);
+        Assert.Equal("1"u8, _mount.Kernel.Ask(FuseOpcode.Readlink, second).Body);
+
+        void Swap(string target)
+        {
+            _mount.MakeLinkElsewhere(Root, "next", target);
+            _mount.RenameElsewhere(Root, "next", "current");
+        }
+    }
+
+    [Fact]
+    public void The_call_after_a_repeated_stat_is_checked_again()
+    {
+        _mount.MakeElsewhere(_mount.MakeDirectoryElsewhere(Root, "d"), "f");
+        _mount.MakeLinkElsewhere(Root, "l", "0");
+        (ulong directory, ulong link) = (_mount.LookUp(Root, "d"), _mount.LookUp(Root, "l"));
+        _mount.MakeElsewhere(Root, "next");
+        _mount.RenameElsewhere(Root, "next", "l");
+        _mount.RenameElsewhere(Root, "d", "e");
+        Assert.Equal(Errno.ESTALE, _mount.Status(FuseOpcode.GetAttr, link));
+        Assert.Equal(0ul, _mount.Reply<FuseEntryOut>(FuseOpcode.Lookup, Root, Name("l")).EntryValid);
+        Assert.Equal(Errno.ESTALE, _mount.TryOpen(_mount.LookUp(directory, "f")));
+        _mount.PassSeconds(3);
+        Assert.Equal(1ul, _mount.Reply<FuseEntryOut>(FuseOpcode.Lookup, Root, Name("l")).EntryValid);
+    }
+
+    [Fact]
+    public void Names_expire()
+    {
+        _mount.MakeElsewhere(Root, "f");
+        ulong file = _mount.LookUp(Root, "f");
+        _mount.RenameElsewhere(Root, "f", "g");
+        _mount.PassSeconds(4);
+        Assert.Equal(Errno.Ok, _mount.TryOpen(file));
+    }
+
+    private void Rename(ulong from, string name, ulong to, string newName) => Assert.Equal(Errno.Ok,
+        _mount.Status(FuseOpcode.Rename, from, Bytes(new FuseRenameIn { NewDirectory = to }), Name(name), Name(newName)));
+}
