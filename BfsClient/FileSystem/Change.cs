@@ -10,6 +10,9 @@ namespace BfsClient.FileSystem;
 /// <param name="file">The file that it names first, or the directory.</param>
 internal abstract class Change(FileOp op, Asker by, FileHandle file)
 {
+    /// <summary>What a <see cref="Fence"/> adds: itself and the operation's number.</summary>
+    public const int FenceBytes = LockFence.WireBytes + sizeof(ushort);
+
     public FileOp Op => op;
     public Asker By => by;
     public FileHandle File => file;
@@ -23,17 +26,41 @@ internal abstract class Change(FileOp op, Asker by, FileHandle file)
     /// <summary>What became of it, once it was made or is foreseen.</summary>
     public ChangeResult Result { get; set; }
 
+    /// <summary>The locks that it relies on; zero if none.</summary>
+    public LockFence Fence { get; set; }
+
     /// <summary>No more than this.</summary>
-    public int EncodedBytes => By.EncodedBytes + FileHandle.SizeBytes + ArgumentBytes;
+    public int EncodedBytes => HeadBytes + ArgumentBytes;
+
+    /// <summary>What comes before the arguments.</summary>
+    public int HeadBytes => By.EncodedBytes + (Fence == default ? 0 : FenceBytes) + FileHandle.SizeBytes;
 
     protected abstract int ArgumentBytes { get; }
 
     protected abstract void WriteArguments(ref WireWriter writer);
 
-    public void Write(ref WireWriter writer)
+    public void Write(ref WireWriter writer) => Write(ref writer, Fence);
+
+    /// <summary>
+    /// As a part of Changes, which is not repeated if the replicas turn out not to know tokens. Without a serial number
+    /// it needs none: the rule for late changes covers locks that were granted under the delegation.
+    /// </summary>
+    public void WriteInBatch(ref WireWriter writer) => Write(ref writer, Fence.Serial == 0 ? default : Fence);
+
+    public void WriteHead(ref WireWriter writer, LockFence fence)
     {
-        By.Write(ref writer, Op);
+        By.Write(ref writer, fence == default ? Op : FileOp.Fenced);
+        if (fence != default)
+        {
+            fence.Write(ref writer);
+            writer.U16((ushort)Op);
+        }
         writer.Handle(File);
+    }
+
+    private void Write(ref WireWriter writer, LockFence fence)
+    {
+        WriteHead(ref writer, fence);
         WriteArguments(ref writer);
     }
 

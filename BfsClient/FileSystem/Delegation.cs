@@ -59,6 +59,7 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     // One after the other, since the replicas may take what is under way together in any order.
     private bool _isAsking;
     private bool _isReturning;
+    private bool _mayBeUndone;
     private bool _isClosed;
     private int _changes;
     private int _rollbacks;
@@ -72,6 +73,9 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
 
     /// <summary>Done each time before it is given back.</summary>
     public Func<ValueTask> BeforeReturn { get; set; } = () => default;
+
+    /// <summary>Told when the replicas had taken it away before it was returned.</summary>
+    public Action Revoked { get; set; } = () => { };
 
     /// <summary>Told each time that it is given whether there are limits to keep to.</summary>
     public Action<bool> Given { get; set; } = _ => { };
@@ -150,6 +154,7 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     {
         _inodes.Clear();
         _rollbacks++;
+        _mayBeUndone = true;
         Changes.NoteRollback();
         _notBeforeMicros = nowMicros() + RefusedMicros;
         if (!_isReturning)
@@ -267,7 +272,11 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     {
         await Changes.DrainAsync();
         await BeforeReturn();
-        await inner.InvokeAsync(_return, readOnly: false, default);
-        (_isReturning, _changes) = (false, 0);
+        InvokeResult result = await inner.InvokeAsync(_return, readOnly: false, default);
+        if (result.Status == Errno.ESTALE && !_mayBeUndone)
+        {
+            Revoked();
+        }
+        (_isReturning, _mayBeUndone, _changes) = (false, false, 0);
     }
 }

@@ -24,8 +24,7 @@ internal sealed partial class KnownDrive
     /// <summary>
     /// Tells of all locks that programs hold on a file. They are known here alone while nobody else uses the drive.
     /// </summary>
-    /// <returns>What became of it, and whether others have locks on the file.</returns>
-    public async ValueTask<(Errno Status, bool HaveOthers)> TellOfLocksAsync(OpBuffer locks)
+    public async ValueTask<LockReply> TellOfLocksAsync(OpBuffer locks)
     {
         _delegation?.Use();
         if (!KnowsAllOf(locks.File))
@@ -33,9 +32,9 @@ internal sealed partial class KnownDrive
             await _delegation!.Changes.DrainAsync();
         }
         InvokeResult result = await _replicas.InvokeAsync(locks.Operation, readOnly: false, locks.Body);
-        bool haveOthers = locks.Result(result).U8() != 0;
+        var reply = LockReply.Read(result.Status, locks.Result(result));
         Return(locks);
-        return (result.Status, haveOthers);
+        return reply;
     }
 
     /// <summary>What a power failure of the replicas may undo; null where nothing would tell of one.</summary>

@@ -1,15 +1,23 @@
+using BfsCore.FileProtocol;
+
 namespace BfsClient.FileSystem;
 
 /// <summary>The locks on a file that is open here, and who waits for some of them.</summary>
 internal sealed class LockedFile
 {
-    private readonly Queue<Signal> _turns = new();
     private readonly List<Waiter> _waiters = [];
 
     /// <summary>Openings whose locks end with them, and of which a descriptor was closed: the last, perhaps.</summary>
     private readonly HashSet<OpenFile> _closed = [];
 
-    private bool _isTaken;
+    /// <summary>Orders the requests of programs. Its holder may wait for the file's writes.</summary>
+    public AsyncMutex Requests { get; } = new();
+
+    /// <summary>
+    /// Held while the locks change or are sent: the replicas are told of all locks on a file at a time. Writes may wait
+    /// for it.
+    /// </summary>
+    public AsyncMutex Exchange { get; } = new();
 
     public ProgramLocks Locks { get; set; } = ProgramLocks.None;
 
@@ -30,14 +38,42 @@ internal sealed class LockedFile
     /// <summary>What it takes of the <see cref="LockRoom"/>.</summary>
     public int Room { get; set; }
 
-    /// <summary>The entry of the <see cref="UnsyncedLog"/> for the last change of the locks.</summary>
-    public long LastEntry { get; set; }
+    /// <summary>The locks' serial number at the replicas; 0 if these have none, or do not fence.</summary>
+    public uint Serial { get; set; }
 
-    /// <summary>The file's change time as it was known at the first unsynced change of the locks.</summary>
+    /// <summary>The file's change time when they were told last, or when it was created here.</summary>
     public long CtimeNanos { get; set; }
 
+    /// <summary>How many rollbacks the mount had seen then.</summary>
+    public int Rollbacks { get; set; }
+
+    /// <summary>
+    /// The locks are no longer valid, and their programs have not released them all. Until then the file is fenced: no
+    /// program here changes its content or gets a lock, as the kernel does not say whose dirty pages it writes.
+    /// </summary>
+    public bool IsLost { get; set; }
+
+    /// <summary>How often the locks were lost.</summary>
+    public int Losses { get; set; }
+
+    /// <summary>What must hold at the replicas for the locks to be valid.</summary>
+    public LockFence Fence => Locks.Held.Count == 0 ? default : new(Serial, IsAhead ? CtimeNanos : 0);
+
+    /// <summary>
+    /// The file's change time when a lock was released under the delegation, if the kernel may still have dirty pages
+    /// from that lock; else 0. They must not overwrite what others write if the delegation is revoked first.
+    /// </summary>
+    public long DirtyPagesCtimeNanos { get; set; }
+
+    /// <summary>The token for changes of the file's content.</summary>
+    public LockFence WriteFence => DirtyPagesCtimeNanos == 0 ? Fence : Fence with { CtimeNanos = DirtyPagesCtimeNanos };
+
     /// <summary>Nobody holds a lock, or is about to.</summary>
-    public bool IsIdle => !_isTaken && !IsAhead && Locks.Held.Count == 0;
+    public bool IsIdle => !Requests.IsHeld && !Exchange.IsHeld && !IsAhead && Locks.Held.Count == 0;
+
+    /// <summary>Whether a lost lock was taken through this opening.</summary>
+    public bool HasLost(OpenFile file) =>
+        IsLost && file.HasLocks && Locks.Held.Any(held => file.LockOwners.Contains(held.Owner));
 
     /// <summary>
     /// The owner's locks end with this opening, and with no earlier one: the kernel gives the number of an opening to
@@ -77,27 +113,6 @@ internal sealed class LockedFile
 
     /// <summary>Whether another opening may have ended with its locks, of which the kernel has yet to tell.</summary>
     public bool MayBeReleasedBeside(OpenFile file) => _closed.Count > (_closed.Contains(file) ? 1 : 0);
-
-    /// <summary>
-    /// Waits for one's turn to change the locks: the replicas are told of all locks on a file at a time.
-    /// </summary>
-    public ValueTask TakeTurnAsync()
-    {
-        if (!_isTaken)
-        {
-            _isTaken = true;
-            return default;
-        }
-        var signal = Signal.Rent();
-        _turns.Enqueue(signal);
-        return signal.Task;
-    }
-
-    public void EndTurn()
-    {
-        _isTaken = _turns.TryDequeue(out Signal? next);
-        next?.Set();
-    }
 
     /// <summary>Waits until locks on it were given up here, or for a time: other clients' do not tell.</summary>
     public ValueTask WhenSomeAreFreeAsync(TimeSpan atMost, Action<TimeSpan, Action> after)

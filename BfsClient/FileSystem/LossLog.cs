@@ -20,6 +20,9 @@ internal sealed class LossLog(Action<string> log)
         }
     }
 
+    public void NoteRevocation() => log("this mount lost the delegation, as it did not return it within 2 s: other "
+        + "mounts may have missed its last changes and locks, and all changes wait for the replicas for 10 minutes");
+
     public void Note(LostChange lost)
     {
         if (_paths.Count < MostPaths && _paths.Add(lost.Path))

@@ -29,5 +29,6 @@ internal readonly record struct LostChange(FileHandle File, string Path, Errno S
     public override string ToString() => $"{Path}: what was changed here is lost, since "
         + (Status is Errno.EOUTDATED or Errno.EEXIST or Errno.ESTALE or Errno.ENOENT
             ? "another mount has changed the same meanwhile and did not wait for this one"
+            : Status == Errno.ELOCKLOST ? "another mount has taken its lock"
             : $"the replicas refused it: {Status}");
 }

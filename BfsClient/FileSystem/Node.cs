@@ -39,9 +39,6 @@ internal sealed class Node(KnownFile known)
     /// <summary>How often it has lost acknowledged changes or its locks while it was in use here.</summary>
     public int Losses { get; set; }
 
-    /// <summary>How often another mount has taken its locks.</summary>
-    public int LockLosses { get; set; }
-
     /// <summary>
     /// How often the drive had been shared when this mount, alone on it, made the file; null if it did not.
     /// </summary>

@@ -10,7 +10,7 @@ public sealed class OpenFile
     internal OpenFile(Node node, Asker opener, OpenMode mode)
     {
         (Node, Opener, Mode) = (node, opener, mode);
-        (SeenErrors, SeenLosses, SeenLockLosses) = (node.Writes.ErrorCount, node.Losses, node.LockLosses);
+        (SeenErrors, SeenLosses) = (node.Writes.ErrorCount, node.Losses);
     }
 
     public FileHandle Handle => Node.Handle;
@@ -53,11 +53,8 @@ public sealed class OpenFile
     /// <summary>How many of the node's losses an fsync has reported here.</summary>
     internal int SeenLosses { get; set; }
 
-    /// <summary>The node's lock losses when a lock was last taken or released through this opening.</summary>
-    internal int SeenLockLosses { get; set; }
-
     /// <summary>Its program believes that it holds a lock which another mount has taken.</summary>
-    internal bool HasLostLocks => HasLocks && SeenLockLosses != Node.LockLosses;
+    internal bool HasLostLocks => Node.Locked?.HasLost(this) ?? false;
 
     /// <summary>Who has locked it through this opening.</summary>
     internal HashSet<ulong> LockOwners => _lockOwners ??= [];

@@ -41,6 +41,13 @@ internal sealed class ProgramLocks(IReadOnlyList<FileLock> held)
         return null;
     }
 
+    /// <summary>Whether the owner holds any lock of flock(2), or any of fcntl(2).</summary>
+    public bool HasOwner(ulong owner, bool ofWhole) => held.Any(l => l.Owner == owner && l.OfWhole == ofWhole);
+
+    /// <summary>Whether a request is an unlock, or turns an exclusive lock of its owner into a shared one.</summary>
+    public bool IsWeakenedBy(FileLock wanted) => wanted.Kind == LockKind.None
+        || (wanted.Kind == LockKind.Shared && held.Any(l => l.Owner == wanted.Owner && wanted.IsExcludedBy(l)));
+
     /// <summary>
     /// The locks as they are when the owner has this one; with <see cref="LockKind.None"/>, none there.
     /// </summary>

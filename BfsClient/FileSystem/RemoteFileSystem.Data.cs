@@ -10,6 +10,10 @@ public sealed partial class RemoteFileSystem
 
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
     {
+        if (file.HasLostLocks)
+        {
+            return new(Errno.EIO);
+        }
         // Who reads past the kernel's pages wants to know what is there now.
         bool mayBeOld = (file.Mode & OpenMode.WithContent) != 0;
         if (_drive.TryRead(file.Opener, file.Node.Known, offset, destination.Span, mayBeOld, out int known))
@@ -28,7 +32,7 @@ public sealed partial class RemoteFileSystem
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends = false)
     {
-        if (file.HasLostLocks)
+        if (file.Node.Locked is { IsLost: true })
         {
             return new(Errno.EIO);
         }

@@ -2,17 +2,24 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.FileSystem;
 
-// Locks of programs. Here they are kept apart from each other; the replicas keep machines apart, and are told of all
-// locks on a file together. While this mount has the drive to itself they are told when that ends.
+// Locks of programs. Here they are kept apart from each other; LockLeases has the replicas keep machines apart.
 public sealed partial class RemoteFileSystem
 {
+    /// <summary>Renewals in flight: one by one, thousands would outlast their leases on a slow network.</summary>
+    private const int MaxRenewals = 16;
+
     private static readonly TimeSpan s_shortestWait = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan s_longestWait = TimeSpan.FromMilliseconds(100);
 
-    private readonly LockRoom _lockRoom = new();
+    /// <summary>
+    /// How long a lock that was granted under the delegation stays unknown to the replicas. It ends with the
+    /// delegation, which a mount that stalls loses far sooner than a lease.
+    /// </summary>
+    private static readonly TimeSpan s_longestAhead = TimeSpan.FromSeconds(1);
 
-    /// <summary>How often the replicas were told of locks because others were to use the drive.</summary>
-    private long _sharings;
+    private readonly LockLeases _leases;
+    private bool _willSendAhead;
+    private bool _isRenewing;
 
     /// <summary>
     /// Told of a file whose locks were lost: another mount got them, as the replicas did not hear from this one for
@@ -24,35 +31,51 @@ public sealed partial class RemoteFileSystem
 
     public async ValueTask<Errno> SetLockAsync(OpenFile file, FileLock wanted, bool waits, CallToken? call)
     {
-        // Nobody else can have locked what was made here since this mount has the drive to itself.
-        LockedFile locked = file.Node.Locked ??= new LockedFile
+        if (call is { Interrupted: true })
         {
-            IsOurs = file.Node.MadeAlone is { } made && SharingsIfAlone() == made,
-        };
-        (locked.User, file.SeenLockLosses) = (file, file.Node.LockLosses);
-        if (wanted.Kind != LockKind.None)
-        {
-            await AwaitReleasesAsync(file);
-            locked.NoteOwner(file, wanted.Owner);
+            return Errno.EINTR;
         }
-        bool hadSome = locked.Locks.Held.Any(l => l.Owner == wanted.Owner);
+        Node node = file.Node;
+        // Nobody else can have locked what was made here since this mount has the drive to itself.
+        LockedFile locked = node.Locked ??= new LockedFile
+        {
+            IsOurs = node.MadeAlone is { } made && SharingsIfAlone() == made,
+            CtimeNanos = node.Known.Last.CtimeNanos,
+        };
+        locked.User = file;
+        // What the replicas have released cannot be undone, so such a request is not abandoned for a signal.
+        call?.EndsWithSignal = waits && !locked.Locks.IsWeakenedBy(wanted);
+        if (wanted.Kind == LockKind.None)
+        {
+            return await UnlockAsync(node, wanted);
+        }
+        await AwaitReleasesAsync(file);
+        locked.NoteOwner(file, wanted.Owner);
         for (TimeSpan pause = s_shortestWait; ; pause = pause < s_longestWait ? 2 * pause : pause)
         {
-            Errno status = call is { Interrupted: true } ? Errno.EINTR : await TrySetLockAsync(file.Node, wanted);
+            Errno status = await TryLockAsync(node, wanted, call);
             if (status == Errno.ENOLCK)
             {
                 await ConfirmLocksAsync(l => l.IsAhead && l.Told > l.Locks.Held.Count);
-                status = await TrySetLockAsync(file.Node, wanted);
+                status = await TryLockAsync(node, wanted, call);
             }
-            if (status == Errno.Ok && wanted.Kind != LockKind.None && call is { Interrupted: true } && !hadSome)
+            bool holds = locked.Locks.HasOwner(wanted.Owner, wanted.OfWhole);
+            if (holds && wanted.OfWhole && (status == Errno.ELOCKLOST || (status == Errno.EAGAIN && waits)))
             {
-                // Its program was told that it has nothing.
-                await TrySetLockAsync(file.Node, wanted with { Kind = LockKind.None });
-                return Errno.EINTR;
+                // flock(2) converts by unlocking first; else two that upgrade would wait for each other.
+                await UnlockAsync(node, wanted with { Kind = LockKind.None });
+                continue;
             }
+            // A program that extends a lost record lock would act on what it read under it.
+            status = status != Errno.ELOCKLOST ? status : holds ? Errno.EIO : Errno.EAGAIN;
             if (status != Errno.EAGAIN || !waits)
             {
                 return status;
+            }
+            // A signal ends the wait but not an attempt: under frequent signals none would ever succeed.
+            if (call is { Signalled: true })
+            {
+                return Errno.EINTR;
             }
             await locked.WhenSomeAreFreeAsync(pause, _after);
         }
@@ -67,7 +90,7 @@ public sealed partial class RemoteFileSystem
         {
             return (FileLock?)own;
         }
-        if (locked is { IsOurs: true } && IsAlone())
+        if (locked is not null && _leases.AreLocal(locked))
         {
             return (FileLock?)null;
         }
@@ -99,181 +122,205 @@ public sealed partial class RemoteFileSystem
         if (file.Node.Locked is { } locked && locked.MayBeReleasedBeside(file))
         {
             await EarlierCallsArrived();
-            await locked.TakeTurnAsync();
-            locked.EndTurn();
+            await locked.Requests.EnterAsync();
+            locked.Requests.Exit();
         }
     }
 
     private async ValueTask<Errno> FlushThenUnlockAsync(OpenFile file, ulong owner)
     {
-        file.Node.Locked!.NoteClosing(file, owner);
+        LockedFile locked = file.Node.Locked!;
+        bool hasLost = file.HasLostLocks;
+        locked.NoteClosing(file, owner);
         Errno status = await FlushDataAsync(file);
-        if (file.Node.Locked.Locks.Held.Any(l => l.Owner == owner && !l.OfWhole))
+        if (locked.Locks.HasOwner(owner, ofWhole: false))
         {
-            await TrySetLockAsync(file.Node, new FileLock(LockKind.None, OfWhole: false, owner, 0, ulong.MaxValue));
+            int losses = locked.Losses;
+            await ReleaseAsync(file.Node, new FileLock(LockKind.None, OfWhole: false, owner, 0, ulong.MaxValue));
+            hasLost |= locked.Losses != losses;
         }
-        return status;
+        return hasLost ? Errno.EIO : status;
     }
 
     /// <summary>The last descriptor of an opening is gone, and with it all locks that were taken through it.</summary>
     private async ValueTask ReleaseAllLocksAsync(OpenFile file)
     {
-        file.Node.Locked!.NoteRelease(file);
-        foreach (ulong owner in file.LockOwners)
+        LockedFile locked = file.Node.Locked!;
+        locked.NoteRelease(file);
+        await locked.Requests.EnterAsync();
+        ProgramLocks next = new([.. locked.Locks.Held.Where(l => !file.LockOwners.Contains(l.Owner))]);
+        if (next.Held.Count < locked.Locks.Held.Count)
         {
-            foreach (bool ofWhole in (ReadOnlySpan<bool>)[false, true])
-            {
-                if (file.Node.Locked!.Locks.Held.Any(l => l.Owner == owner && l.OfWhole == ofWhole))
-                {
-                    _work.Start(ForgetLocksAsync(file.Node, new FileLock(LockKind.None, ofWhole, owner, 0,
-                        ulong.MaxValue)));
-                }
-            }
+            await ReduceLocksAsync(file.Node, next);
         }
-        // Behind those.
-        await file.Node.Locked!.TakeTurnAsync();
-        file.Node.Locked.EndTurn();
+        locked.Requests.Exit();
+        locked.WakeWaiters();
         CloseOpening(file);
     }
 
-    private async ValueTask ForgetLocksAsync(Node node, FileLock released) => await TrySetLockAsync(node, released);
+    private async ValueTask<Errno> UnlockAsync(Node node, FileLock released)
+    {
+        if (node.Locked!.IsLost)
+        {
+            // Dirty pages of a memory map must be written, and refused, while the file is still fenced.
+            await InvalidateCaches([node.Handle]);
+        }
+        return await ReleaseAsync(node, released);
+    }
 
-    private async ValueTask<Errno> TrySetLockAsync(Node node, FileLock wanted)
+    private async ValueTask<Errno> ReleaseAsync(Node node, FileLock released)
     {
         LockedFile locked = node.Locked!;
-        await locked.TakeTurnAsync();
-        Errno status = Errno.EAGAIN;
-        if (wanted.Kind == LockKind.None || locked.Locks.WhatExcludes(wanted) is null)
+        await locked.Requests.EnterAsync();
+        Errno status = await ReduceLocksAsync(node, locked.Locks.With(released));
+        locked.Requests.Exit();
+        locked.WakeWaiters();
+        return status;
+    }
+
+    private async ValueTask<Errno> ReduceLocksAsync(Node node, ProgramLocks next)
+    {
+        // The next holder is to see what was written. Under the delegation too: returning that waits for no writes.
+        await _writes.DrainAsync(node);
+        bool wasLost = node.Locked!.IsLost;
+        Errno status = await _leases.ReleaseAsync(node, next);
+        if (wasLost && !node.Locked.IsLost)
         {
-            ProgramLocks next = locked.Locks.With(wanted);
-            status = _lockRoom.Allows(locked, next.Held.Count) ? await ChangeLocksAsync(node, next, wanted.Kind)
-                : Errno.ENOLCK;
+            InvalidateFenced(node);
         }
-        locked.EndTurn();
-        if (status == Errno.Ok && wanted.Kind != LockKind.Exclusive)
+        return status;
+    }
+
+    private async ValueTask<Errno> TryLockAsync(Node node, FileLock wanted, CallToken? call)
+    {
+        LockedFile locked = node.Locked!;
+        await locked.Requests.EnterAsync();
+        Errno status = call is { Interrupted: true } ? Errno.EINTR
+            : locked.IsLost ? Errno.ELOCKLOST
+            : locked.Locks.WhatExcludes(wanted) is not null ? Errno.EAGAIN
+            : await AcquireAsync(node, wanted, call);
+        locked.Requests.Exit();
+        if (status == Errno.Ok && wanted.Kind == LockKind.Shared)
         {
             locked.WakeWaiters();
         }
         return status;
     }
 
-    private async ValueTask<Errno> ChangeLocksAsync(Node node, ProgramLocks next, LockKind wanted)
+    private async ValueTask<Errno> AcquireAsync(Node node, FileLock wanted, CallToken? call)
     {
         LockedFile locked = node.Locked!;
-        _lockRoom.Give(locked, Math.Max(locked.Room, next.Held.Count));
-        Errno status = await AgreeOnLocksAsync(node, next);
-        // What was given up stays so: the replicas forget what is not confirmed.
-        locked.Locks = status == Errno.Ok || wanted == LockKind.None ? next : locked.Locks;
-        SettleRoom(locked);
-        if (status == Errno.Ok)
+        ProgramLocks before = locked.Locks;
+        bool weakens = before.IsWeakenedBy(wanted);
+        if (weakens || !_leases.AreLocal(locked))
         {
-            NoteUnsyncedLocks(node);
+            await _writes.DrainAsync(node);
         }
-        return status;
-    }
-
-    private void NoteUnsyncedLocks(Node node)
-    {
-        if (_drive.Unsynced is { } unsynced)
+        Errno status = await _leases.AcquireAsync(node, before.With(wanted));
+        if (status != Errno.Ok)
         {
-            LockedFile locked = node.Locked!;
-            locked.CtimeNanos = unsynced.Contains(locked.LastEntry) ? locked.CtimeNanos : node.Known.Last.CtimeNanos;
-            locked.LastEntry = unsynced.Add(UnsyncedKind.Locks, node.Handle);
+            return status;
         }
-    }
-
-    private void SettleRoom(LockedFile locked) =>
-        _lockRoom.Give(locked, Math.Max(locked.Locks.Held.Count, locked.IsAhead ? locked.Told : 0));
-
-    private async ValueTask<Errno> AgreeOnLocksAsync(Node node, ProgramLocks next)
-    {
-        LockedFile locked = node.Locked!;
-        if (locked.IsOurs && IsAlone())
+        if (call is { Interrupted: true } && !weakens)
         {
-            locked.IsAhead = next.Held.Count > 0 || locked.Told > 0;
-            return Errno.Ok;
+            // The program got EINTR. Undone before the next request, which may be this call restarted.
+            await _leases.ReleaseAsync(node, before);
+            return Errno.EINTR;
         }
-        // Who locks it next is to see what was written, and who has it locked what others wrote.
-        await _writes.DrainAsync(node);
-        Errno status = await TellOfLocksAsync(node, next);
+        call?.EndsWithSignal = false;
+        // The holder is to see what others wrote.
         node.Known.Revalidate();
-        return status;
-    }
-
-    /// <summary>
-    /// While it stays the same nobody else has used the drive; null if somebody may do so now.
-    /// </summary>
-    private long? SharingsIfAlone() => IsAlone() ? _sharings : null;
-
-    private async ValueTask<Errno> TellOfLocksAsync(Node node, ProgramLocks locks)
-    {
-        OpenFile user = node.Locked!.User!;
-        OpBuffer buffer = _drive.Rent();
-        WireWriter writer = buffer.Begin(FileOp.SetLocks, user.Opener, node.Handle);
-        writer.U16((ushort)locks.Held.Count);
-        foreach (FileLock held in locks.Held)
+        if (locked.IsAhead && !_willSendAhead)
         {
-            writer.U8((byte)held.Kind);
-            writer.U8(held.OfWhole ? (byte)1 : (byte)0);
-            writer.U64(held.First);
-            writer.U64(held.Last);
+            _willSendAhead = true;
+            _after(s_longestAhead, SendLocksAhead);
         }
-        // The answer may be older than the delegation: then others may have locked the file between the two.
-        long? alone = SharingsIfAlone();
-        (Errno status, bool haveOthers) = await _drive.TellOfLocksAsync(buffer.Written(writer));
-        LockedFile locked = node.Locked!;
-        locked.IsAhead = false;
-        locked.Told = status == Errno.Ok ? locks.Held.Count : locked.Told;
-        locked.IsOurs = status == Errno.Ok && !haveOthers && alone is not null && SharingsIfAlone() == alone;
-        // Replicas of an earlier version keep no locks: they count on this machine only, as they did.
-        return status == Errno.ENOSYS ? Errno.Ok : status;
+        return Errno.Ok;
     }
+
+    private void SendLocksAhead()
+    {
+        _willSendAhead = false;
+        _work.Start(ConfirmLocksAsync(l => l.IsAhead && l.Locks.Held.Count > 0));
+    }
+
+    /// <summary>Has a change made; one of a locked file's content only while the locks are valid.</summary>
+    private ValueTask<Errno> ChangeFencedAsync(Change change, CallToken? call) =>
+        change.Reshapes && _nodes.TryGetValue(change.File.Packed, out Node? node)
+            ? _leases.ChangeAsync(node, change, call) : _drive.ChangeAsync(change, call);
+
+    private void OnLocksLost(Node node)
+    {
+        FailOpenings(node);
+        InvalidateFenced(node);
+        LocksLost?.Invoke(node.Handle);
+    }
+
+    /// <summary>The caches may hold writes that were refused.</summary>
+    private void InvalidateFenced(Node node)
+    {
+        _drive.ForgetContent(node.Known);
+        node.Known.Revalidate();
+        _work.Start(InvalidateCaches([node.Handle]));
+    }
+
+    private long? SharingsIfAlone() => _leases.SharingsIfAlone();
 
     /// <summary>
     /// Others may use the drive from now on: the replicas are told of locks that were only known here.
     /// </summary>
     public async ValueTask ShareLocksAsync()
     {
-        _sharings++;
+        _leases.NoteSharing();
         foreach (Node node in _nodes.Values)
         {
             node.Locked?.IsOurs = false;
         }
         await FlushUnlockedAsync();
+        foreach (Node node in _nodes.Values)
+        {
+            node.Locked?.DirtyPagesCtimeNanos = 0;
+        }
         await ConfirmLocksAsync(l => l.IsAhead);
     }
 
-    /// <summary>Tells the replicas of the locks on some files, one after the other.</summary>
-    /// <param name="which">Asked when it is a file's turn: it may have been closed meanwhile, and its locks then are
-    /// those of another node.</param>
+    /// <summary>With each heartbeat, unless the last renewals still wait for the replicas.</summary>
+    private async ValueTask RenewLocksAsync()
+    {
+        if (!_isRenewing)
+        {
+            _isRenewing = true;
+            await ConfirmLocksAsync(l => l.Locks.Held.Count > 0);
+            _isRenewing = false;
+        }
+    }
+
+    /// <summary>Tells the replicas of the locks on some files.</summary>
     private async ValueTask ConfirmLocksAsync(Func<LockedFile, bool> which)
     {
-        Node[] nodes = [.. _nodes.Values.Where(n => n.Locked is not null)];
-        foreach (Node node in nodes.Where(n => which(n.Locked!)))
+        Queue<Task> inFlight = new();
+        foreach (Node node in _nodes.Values.Where(n => n.Locked is { } locked && which(locked)).ToArray())
         {
-            await ConfirmLocksAsync(node);
+            inFlight.Enqueue(ConfirmLocksAsync(node).AsTask());
+            if (inFlight.Count == MaxRenewals)
+            {
+                await inFlight.Dequeue();
+            }
+        }
+        while (inFlight.TryDequeue(out Task? confirming))
+        {
+            await confirming;
         }
     }
 
     private async ValueTask ConfirmLocksAsync(Node node)
     {
-        LockedFile locked = node.Locked!;
-        await locked.TakeTurnAsync();
-        bool wasAhead = locked.IsAhead;
-        if (await TellOfLocksAsync(node, locked.Locks) == Errno.EAGAIN)
+        await _leases.RenewAsync(node);
+        // It may have been dropped meanwhile, and the file opened again.
+        if (_nodes.GetValueOrDefault(node.Handle.Packed) == node)
         {
-            locked.Locks = ProgramLocks.None;
-            node.LockLosses++;
-            FailOpenings(node);
-            LocksLost?.Invoke(node.Handle);
+            DropIfUnused(node, Housekeeping);
         }
-        else if (wasAhead)
-        {
-            NoteUnsyncedLocks(node);
-        }
-        SettleRoom(locked);
-        locked.EndTurn();
-        DropIfUnused(node, Housekeeping);
     }
 
     /// <summary>
@@ -285,18 +332,7 @@ public sealed partial class RemoteFileSystem
         OpenFile open = Use(_options.Housekeeping, file, OpenMode.Read);
         LockedFile locked = open.Node.Locked ??= new LockedFile();
         locked.User ??= open;
-        (bool wasHeld, long ctimeNanos) = (locked.Locks.Held.Count > 0, locked.CtimeNanos);
-        await ConfirmLocksAsync(open.Node);
-        if (wasHeld && locked.Locks.Held.Count > 0)
-        {
-            Outcome<FileAttributes> now = await _drive.AskForAttributesAsync(locked.User.Opener, file, call: null);
-            if (now.Failed || now.Value.CtimeNanos != ctimeNanos)
-            {
-                // Another mount may have locked, changed and unlocked it in between.
-                FailOpenings(open.Node);
-            }
-            NoteUnsyncedLocks(open.Node);
-        }
+        await _leases.RenewAsync(open.Node, isRecovery: true);
         Release(open);
     }
 }

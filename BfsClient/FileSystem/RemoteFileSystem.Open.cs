@@ -169,6 +169,7 @@ public sealed partial class RemoteFileSystem
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<OpenFile>> CreateAsync(Caller caller, Change file, OpenMode mode)
     {
+        await WhenCountedOnAsync();
         long? alone = SharingsIfAlone();
         Errno status = await _drive.ChangeAsync(file, caller.Call);
         if (status != Errno.Ok)
@@ -176,6 +177,8 @@ public sealed partial class RemoteFileSystem
             return status == Errno.ENOSYS ? Errno.EOPNOTSUPP : status;
         }
         OpenFile open = Use(caller, file.Result.Made.Handle, mode);
+        // It may have stopped while the replicas took long.
+        StartHeartbeat();
         open.Node.Orphaned |= file.Op == FileOp.CreateUnnamed;
         open.Attributes = _drive.Newest(file.Result.Made);
         if (file.Result.Existed)

@@ -16,6 +16,7 @@ public sealed partial class RemoteFileSystem
     // The first operation of a mount says it too.
     private long _saidMicros;
     private bool _willSayAgain;
+    private int _saying;
     private readonly List<Signal> _waitingToBeCountedOn = [];
 
     /// <summary>
@@ -28,22 +29,32 @@ public sealed partial class RemoteFileSystem
     /// </summary>
     private ValueTask WhenCountedOnAsync()
     {
-        if (!_willSayAgain)
+        StartHeartbeat();
+        if (IsSaidRecently || IsCountedOnAlone())
         {
-            _willSayAgain = true;
-            _after(s_sayAgainTime, SayAgain);
+            return default;
         }
-        if (_nowMicros() - _saidMicros < KnownMicros || IsCountedOnAlone())
+        // Now also if nobody has to wait for it: the first heartbeat might come too late.
+        SayUnlessSaying();
+        if (_saying == 0 || _nowMicros() - _saidMicros < KnownMicros)
         {
             return default;
         }
         var signal = Signal.Rent();
         _waitingToBeCountedOn.Add(signal);
-        if (_waitingToBeCountedOn.Count == 1)
-        {
-            _work.Start(SayWhatIsOpenAsync());
-        }
         return signal.Task;
+    }
+
+    private bool IsSaidRecently => TimeSpan.FromMicroseconds(_nowMicros() - _saidMicros) <= s_sayAgainTime;
+
+    /// <summary>Renews open files and locks at the replicas, until no file is open.</summary>
+    private void StartHeartbeat()
+    {
+        if (!_willSayAgain)
+        {
+            _willSayAgain = true;
+            _after(s_sayAgainTime, SayAgain);
+        }
     }
 
     /// <summary>
@@ -59,32 +70,49 @@ public sealed partial class RemoteFileSystem
 
     private void SayAgain()
     {
-        _willSayAgain = _nodes.Values.Any(n => n.OpenCount > 0);
-        if (!_willSayAgain)
+        _willSayAgain = false;
+        if (_nodes.Values.Any(n => n.OpenCount > 0))
         {
-            return;
+            StartHeartbeat();
+            // Also with the delegation: files that others removed before it expire all the same.
+            SayUnlessSaying();
+            _work.Start(RenewLocksAsync());
         }
-        _after(s_sayAgainTime, SayAgain);
-        if (!IsCountedOnAlone())
+    }
+
+    private void SayUnlessSaying()
+    {
+        if (_saying == 0)
         {
             _work.Start(SayWhatIsOpenAsync());
-            // Who says nothing for half a minute may lose its locks.
-            _work.Start(ConfirmLocksAsync(l => l.Locks.Held.Count > 0));
         }
     }
 
     private async ValueTask SayWhatIsOpenAsync()
     {
-        long now = _nowMicros();
-        ulong[] open = [.. _nodes.Values.Where(n => n.OpenCount > 0).Select(n => n.Handle.Packed)];
-        for (int start = 0; start == 0 || start < open.Length; start += FileLimits.MaxOpenHandles)
+        _saying++;
+        // After a long wait it is not known when the replicas executed it, and heartbeats were skipped.
+        if (await SayAllAsync() == Errno.Ok && !IsSaidRecently)
         {
-            await SayAsync(open.AsMemory(start, Math.Min(FileLimits.MaxOpenHandles, open.Length - start)));
+            await SayAllAsync();
         }
-        _saidMicros = now;
+        _saying--;
         Signal[] waiting = [.. _waitingToBeCountedOn];
         _waitingToBeCountedOn.Clear();
         Array.ForEach(waiting, w => w.Set());
+    }
+
+    private async ValueTask<Errno> SayAllAsync()
+    {
+        long now = _nowMicros();
+        ulong[] open = [.. _nodes.Values.Where(n => n.OpenCount > 0).Select(n => n.Handle.Packed)];
+        Errno status = Errno.Ok;
+        for (int start = 0; start == 0 || start < open.Length; start += FileLimits.MaxOpenHandles)
+        {
+            status = await SayAsync(open.AsMemory(start, Math.Min(FileLimits.MaxOpenHandles, open.Length - start)));
+        }
+        _saidMicros = Math.Max(_saidMicros, now);
+        return status;
     }
 
     private ValueTask<Errno> SayAsync(ReadOnlyMemory<ulong> open)

@@ -33,7 +33,7 @@ public sealed partial class RemoteFileSystem
         file.SeenLosses = file.Node.Losses;
         // Most kernels do not pass syncfs on, so the root directory stands for the drive.
         hasLost |= file.Handle == FileHandle.Root && _losses.TakeForDrive();
-        return hasLost ? Errno.EIO : status;
+        return hasLost || file.HasLostLocks ? Errno.EIO : status;
     }
 
     public async ValueTask<Errno> SyncAllAsync()
@@ -136,6 +136,7 @@ public sealed partial class RemoteFileSystem
             node.MadeAlone = null;
             node.Locked?.IsOurs = false;
         }
+        _leases.NoteRollback();
         KnownPaths paths = _drive.NoteRollback();
         Arrival? earlier = _recovered;
         _recovered = new Arrival();

@@ -39,7 +39,8 @@ public sealed partial class RemoteFileSystem : IFileOperations
     {
         (_drive, _options, _nowMicros, _after) = (drive, options, nowMicros, after);
         _saidMicros = nowMicros();
-        _writes = new WriteBehind(drive, _work, OnWriteSettled, after);
+        _leases = new LockLeases(drive, () => IsAlone(), OnLocksLost);
+        _writes = new WriteBehind(_leases, _work, OnWriteSettled, after);
     }
 
     public Action<FileHandle>? AttributesOutdated { get; set; }
@@ -195,7 +196,7 @@ public sealed partial class RemoteFileSystem : IFileOperations
             // Nobody knows in which order these and the change will be executed.
             _drive.ForgetContent(node.Known);
         }
-        ValueTask<Errno> changed = _drive.ChangeAsync(change, call);
+        ValueTask<Errno> changed = ChangeFencedAsync(change, call);
         return changed.IsCompletedSuccessfully ? new(AttributesOf(change, changed.Result, call))
             : ChangedAttributesAsync(changed, change, call);
     }

@@ -8,13 +8,13 @@ namespace BfsClient.FileSystem;
 /// relay of BFS do the same with NFS's block daemons). What is outstanding is bounded: beyond that, an acknowledgement
 /// waits.
 /// </summary>
-/// <param name="drive">Has the changes made.</param>
+/// <param name="leases">Has the changes made, fenced by the locks on their files.</param>
 /// <param name="work">Counts what is under way.</param>
 /// <param name="settled">
 /// Told when an operation has its result, and which set-ID bits the file had before.
 /// </param>
 /// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<Node, uint> settled,
+internal sealed class WriteBehind(LockLeases leases, BackgroundWork work, Action<Node, uint> settled,
     Action<TimeSpan, Action> after)
 {
     /// <summary>How long data waits for more to join it.</summary>
@@ -176,7 +176,7 @@ internal sealed class WriteBehind(KnownDrive drive, BackgroundWork work, Action<
     private async ValueTask SendAsync(Node node, WriteBundle bundle)
     {
         uint setId = node.SetId;
-        Errno error = await drive.ChangeAsync(new DataWriting(bundle), call: null);
+        Errno error = await leases.ChangeAsync(node, new DataWriting(bundle), call: null);
         node.Writes.Remove(bundle, error);
         _ = node.Writes.IsEmpty && _written.Remove(node);
         OutstandingBytes -= bundle.DataBytes;

@@ -70,8 +70,10 @@ internal sealed class WriteBundle
     {
         if (Pieces.Count == 1)
         {
-            return Pieces[0].Encode();
+            return Pieces[0].Encode(writing);
         }
+        // It is encoded again if its token was refused.
+        ReturnBuffer();
         _buffer = ArrayPool<byte>.Shared.Rent(writing.EncodedBytes);
         WireWriter writer = new(_buffer);
         writing.Write(ref writer);
@@ -88,6 +90,11 @@ internal sealed class WriteBundle
         }
         Pieces.Clear();
         DataBytes = 0;
+        ReturnBuffer();
+    }
+
+    private void ReturnBuffer()
+    {
         if (_buffer.Length > 0)
         {
             ArrayPool<byte>.Shared.Return(_buffer);

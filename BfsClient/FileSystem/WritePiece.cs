@@ -10,8 +10,8 @@ namespace BfsClient.FileSystem;
 /// </summary>
 internal sealed class WritePiece
 {
-    /// <summary>Caller, groups, handle, offset and flags, bytes.</summary>
-    private const int HeadBytes = 12 + (4 * FileLimits.MaxGroups) + FileHandle.SizeBytes + 8 + 1;
+    /// <summary>Caller, groups, fencing token, handle, offset and flags, bytes.</summary>
+    private const int HeadBytes = 12 + (4 * FileLimits.MaxGroups) + Change.FenceBytes + FileHandle.SizeBytes + 8 + 1;
 
     private const int PageBytes = 4096;
 
@@ -83,13 +83,12 @@ internal sealed class WritePiece
     public ReadOnlySpan<byte> Data => _buffer.AsSpan(HeadBytes, DataBytes);
 
     /// <summary>The Write of this piece: the operation's head is put in front of the data.</summary>
-    public ReadOnlyMemory<byte> Encode()
+    public ReadOnlyMemory<byte> Encode(Change writing)
     {
-        int headBytes = HeadBytes - (4 * (FileLimits.MaxGroups - File.Opener.Groups.Length));
+        int headBytes = writing.HeadBytes + sizeof(ulong) + sizeof(byte);
         int start = HeadBytes - headBytes;
         WireWriter writer = new(_buffer.AsSpan(start, headBytes));
-        File.Opener.Write(ref writer, FileOp.Write);
-        writer.Handle(File.Handle);
+        writing.WriteHead(ref writer, writing.Fence);
         writer.U64(Offset);
         writer.U8(Flags);
         BfsAssert.That(writer.Remaining == 0);

@@ -19,7 +19,8 @@ internal sealed partial class FuseSession
     /// <summary>
     /// A signal for somebody who waits. Programs do not expect calls on files to end for a timer or a child's end, so
     /// only one that is being killed is heeded: then nobody is left to be told the result. The kernel tells of signals
-    /// once only, so these requests are looked at from time to time.
+    /// once only, so these requests are looked at from time to time. A wait for a lock ends by itself at a signal. It
+    /// is abandoned only if it is still there at the next look, as when the replicas do not answer.
     /// </summary>
     private void Interrupt(ref FuseReader reader)
     {
@@ -29,16 +30,16 @@ internal sealed partial class FuseSession
             return;
         }
         request.Signalled = true;
-        AbandonKilled();
+        AbandonSignalled(isOverdue: false);
     }
 
-    private void AbandonKilled()
+    private void AbandonSignalled(bool isOverdue)
     {
         bool waiting = false;
         FuseRequest[] signalled = [.. _active.Values.Where(r => r is { Signalled: true, Abandoned: false })];
         foreach (FuseRequest request in signalled)
         {
-            if (!request.EndsWithSignal && !_isKilled(request.Caller.Pid))
+            if (!(isOverdue && request.EndsWithSignal) && !_isKilled(request.Caller.Pid))
             {
                 waiting = true;
                 continue;
@@ -71,6 +72,6 @@ internal sealed partial class FuseSession
             request.MayBeSignalled = false;
             request.Signalled |= IsSignalled(request.Caller.Pid);
         }
-        AbandonKilled();
+        AbandonSignalled(isOverdue: true);
     }
 }

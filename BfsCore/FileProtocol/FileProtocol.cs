@@ -101,6 +101,9 @@ public enum FileOp : ushort
 
     /// <summary>Such limits, and what is taken of each. Since version 3.</summary>
     GetQuotas = 39,
+
+    /// <summary>Changes a file's content only if the client's locks are valid. Since version 8.</summary>
+    Fenced = 40,
 }
 
 /// <summary>Whom SetQuota limits.</summary>
@@ -370,6 +373,9 @@ public enum Errno
     /// Nor is this: a change that comes late would undo what others have changed since. Nothing was done.
     /// </summary>
     EOUTDATED = 601,
+
+    /// <summary>Nor this: the operation relies on locks that its client has lost. Nothing was done.</summary>
+    ELOCKLOST = 602,
 }
 
 /// <summary>Bounds of the file protocol.</summary>

@@ -1,4 +1,5 @@
 using BfsCore.FileProtocol;
+using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsReplica.Snfsd;
 
@@ -23,24 +24,31 @@ public sealed partial class FileService
     private Errno SetLocks(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         FileHandle handle = reader.Handle();
-        if (!TryReadLocks(ref reader, handle, caller))
+        bool isWellFormed = TryReadLocks(ref reader, handle, caller);
+        // Mounts of earlier releases send no token.
+        bool hasFence = _volume.Version >= 8 && reader.Remaining > 0;
+        (uint serial, LockFence fence) = hasFence ? (reader.U32(), LockFence.Read(ref reader)) : default;
+        if (!isWellFormed || !reader.Ok)
         {
             return Errno.EINVAL;
         }
-        // Locks can be given up whatever has become of the file.
+        _locks.Open();
+        if (!Holds(fence, handle, caller))
+        {
+            return Errno.ELOCKLOST;
+        }
+        // Locks can be given up whatever has become of the file, and renewed whatever has become of its mode.
         Errno status = _wantedLocks.Count == 0 && _volume.Version >= 7 ? Errno.Ok : MayLock(handle, caller);
-        if (status != Errno.Ok)
+        if (status != Errno.Ok && !(status == Errno.EACCES && fence.Serial != 0))
         {
             return status;
         }
-        _locks.Open();
         if (IsInTheWay(handle, caller))
         {
             return Errno.EAGAIN;
         }
-        int own = CountLocks(caller.Client, out int ownHere, handle);
-        int more = _wantedLocks.Count - ownHere;
-        if (own + more > FileLimits.MaxClientLocks)
+        int more = _wantedLocks.Count - _locks.Of(caller.Client, handle).Count;
+        if (_locks.Of(caller.Client, file: null).Count + more > FileLimits.MaxClientLocks)
         {
             return Errno.ENOLCK;
         }
@@ -49,9 +57,58 @@ public sealed partial class FileService
             return Errno.ENOSPC;
         }
         RemoveLocks(caller.Client, handle);
-        _wantedLocks.ForEach(l => _locks.Add(l));
+        _wantedLocks.ForEach(l => _locks.Add(l with { Serial = serial }));
         body.U8(HasLocksOfOthers(handle, caller) ? (byte)1 : (byte)0);
+        if (hasFence)
+        {
+            body.I64(Resolve(handle, out uint number) == Errno.Ok ? _volume.GetInode(number).CtimeNanos : 0);
+        }
         return Errno.Ok;
+    }
+
+    /// <summary>Executes a change of a file's content if the locks that it relies on are valid.</summary>
+    private Errno Fenced(ref WireReader reader, scoped in Caller caller, scoped in ExecutionContext context,
+        ref WireWriter body)
+    {
+        var fence = LockFence.Read(ref reader);
+        var op = (FileOp)reader.U16();
+        if (!ChangesContent(op, reader, out FileHandle file))
+        {
+            return Errno.EINVAL;
+        }
+        _locks.Open();
+        // It is not known which locks of others conflict with ones that were never sent.
+        return !Holds(fence, file, caller) || (fence.CtimeNanos != 0 && HasLocksOfOthers(file, caller))
+            ? Errno.ELOCKLOST : Dispatch(op, ref reader, caller, context, ref body);
+    }
+
+    /// <param name="arguments">A copy of the reader, which stands behind the caller.</param>
+    private static bool ChangesContent(FileOp op, WireReader arguments, out FileHandle file)
+    {
+        file = arguments.Handle();
+        return arguments.Ok && (op is FileOp.Write or FileOp.WriteParts or FileOp.Allocate or FileOp.Copy
+            || (op == FileOp.SetAttr && ((SetAttrMask)arguments.U32() & SetAttrMask.Size) != 0));
+    }
+
+    /// <summary>Whether an operation would change the content of a file that another client has locked.</summary>
+    private bool ChangesLockedContent(FileOp op, WireReader arguments, scoped in Caller caller)
+    {
+        _locks.Open();
+        return ChangesContent(op, arguments, out FileHandle file) && HasLocksOfOthers(file, caller);
+    }
+
+    private bool Holds(LockFence fence, FileHandle file, scoped in Caller caller)
+    {
+        // Not "later than": a power failure takes change times back.
+        if (fence.CtimeNanos != 0 && Resolve(file, out uint number) == Errno.Ok
+            && _volume.GetInode(number).CtimeNanos != fence.CtimeNanos
+            && _volume.GetInode(number).ChangedBy != caller.Client + 1)
+        {
+            return false;
+        }
+        // All of a client's locks on a file have the same serial number. These wrap.
+        return fence.Serial == 0 || (_locks.Of(caller.Client, file) is [int first, ..]
+            && _locks[first].Serial is > 0 and var serial && (int)(serial - fence.Serial) >= 0);
     }
 
     private Errno MayLock(FileHandle handle, scoped in Caller caller)
@@ -98,70 +155,37 @@ public sealed partial class FileService
     /// </summary>
     private bool IsInTheWay(FileHandle file, scoped in Caller caller)
     {
-        for (int i = 0; i < _locks.Count; i++)
+        LockRanges? wanted = null;
+        int client = caller.Client;
+        bool Conflicts(HeldLock held) => held.Client != client && (wanted ??= new(_wantedLocks)).Excludes(held);
+        while (_locks.On(file).Where(l => Conflicts(l.Held)).Take(1).ToArray() is [var (index, held)])
         {
-            HeldLock held = _locks[i];
-            if (!IsOn(held, file) || held.Client == caller.Client || !_wantedLocks.Exists(w => Excludes(held, w)))
-            {
-                continue;
-            }
             held.UnconfirmedNanos += held.WantedNanos == 0 ? 0
                 : Math.Min(caller.ElapsedNanos - held.WantedNanos, ConfirmNanos);
             held.WantedNanos = caller.ElapsedNanos;
             if (held.UnconfirmedNanos < ForsakenNanos)
             {
-                _locks[i] = held;
+                _locks[index] = held;
                 return true;
             }
             RemoveLocks(held.Client, file);
-            i = -1;
         }
         return false;
     }
-
-    private static bool IsOn(in HeldLock held, FileHandle file) =>
-        held.Inode == file.Inode && held.Generation == file.Generation;
-
-    private static bool Excludes(in HeldLock held, in HeldLock wanted) =>
-        held.OfWhole == wanted.OfWhole && held.First <= wanted.Last && wanted.First <= held.Last
-            && (held.Kind == (byte)LockKind.Exclusive || wanted.Kind == (byte)LockKind.Exclusive);
 
     private bool HasLocksOfOthers(FileHandle file, scoped in Caller caller)
     {
-        for (int i = 0; i < _locks.Count; i++)
-        {
-            if (IsOn(_locks[i], file) && _locks[i].Client != caller.Client)
-            {
-                return true;
-            }
-        }
-        return false;
-    }
-
-    private int CountLocks(int client, out int onFile, FileHandle file)
-    {
-        int count = 0;
-        onFile = 0;
-        for (int i = 0; i < _locks.Count; i++)
-        {
-            HeldLock held = _locks[i];
-            count += held.Client == client ? 1 : 0;
-            onFile += held.Client == client && IsOn(held, file) ? 1 : 0;
-        }
-        return count;
+        int client = caller.Client;
+        return _locks.Count > 0 && _locks.On(file).Any(l => l.Held.Client != client);
     }
 
     /// <param name="file">Null: all that the client holds.</param>
     private void RemoveLocks(int client, FileHandle? file)
     {
-        for (int i = _locks.Count - 1; i >= 0; i--)
-        {
-            HeldLock held = _locks[i];
-            if (held.Client == client && (file is not { } one || IsOn(held, one)))
-            {
-                _locks.RemoveAt(i);
-            }
-        }
+        List<int> places = _locks.Of(client, file);
+        // From the end, which moves none of the others.
+        places.Reverse();
+        places.ForEach(_locks.RemoveAt);
     }
 
     /// <summary>The client's programs of before are gone, and their locks with them.</summary>
@@ -184,11 +208,9 @@ public sealed partial class FileService
             return status;
         }
         _locks.Open();
-        for (int i = 0; i < _locks.Count; i++)
+        foreach ((_, HeldLock held) in _locks.On(handle))
         {
-            HeldLock held = _locks[i];
-            if (IsOn(held, handle) && held.Client != caller.Client
-                && body.Length + FileLimits.LockBytes <= FileLimits.MaxTransferBytes)
+            if (held.Client != caller.Client && body.Length + FileLimits.LockBytes <= FileLimits.MaxTransferBytes)
             {
                 body.U8(held.Kind);
                 body.U8(held.OfWhole);

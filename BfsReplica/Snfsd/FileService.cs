@@ -145,6 +145,7 @@ public sealed partial class FileService(ClusterConfig config) : IService
             FileOp.Seek when _volume.Version > 0 => Seek(ref reader, caller, ref body),
             FileOp.SetQuota when _volume.Version > 2 => SetQuota(ref reader, caller, ref body),
             FileOp.GetQuotas when _volume.Version > 2 => GetQuotas(ref reader, ref body),
+            FileOp.Fenced when _volume.Version >= 8 => Fenced(ref reader, caller, context, ref body),
             _ => Errno.ENOSYS,
         };
 

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
@@ -9,15 +10,15 @@ internal struct HeldLock
     public uint Inode;
     public uint Generation;
 
-    /// <summary>The client's place in the cluster file.</summary>
-    public int Client;
+    private ushort _client;
+    private ushort _serialHigh;
 
     /// <summary><see cref="BfsCore.FileProtocol.LockKind"/>.</summary>
     public byte Kind;
 
     /// <summary>1: of flock(2), which does not know those of fcntl(2).</summary>
     public byte OfWhole;
-    public ushort Zero;
+    private ushort _serialLow;
     public ulong First;
     public ulong Last;
 
@@ -26,6 +27,24 @@ internal struct HeldLock
 
     /// <summary>For so long others have wanted it, and its client did not confirm it.</summary>
     public long UnconfirmedNanos;
+
+    /// <summary>The client's place in the cluster file.</summary>
+    public int Client
+    {
+        readonly get => _client;
+        set => _client = (ushort)value;
+    }
+
+    /// <summary>
+    /// What its client numbered the SetLocks; 0 if it did not. In bytes that were zero before version 8.
+    /// </summary>
+    public uint Serial
+    {
+        readonly get => ((uint)_serialHigh << 16) | _serialLow;
+        set => (_serialHigh, _serialLow) = ((ushort)(value >> 16), (ushort)value);
+    }
+
+    public readonly bool IsOn(FileHandle file) => Inode == file.Inode && Generation == file.Generation;
 }
 
 /// <summary>
@@ -67,6 +86,53 @@ internal sealed class LockTable(Volume volume)
         set => MemoryMarshal.Write(volume.ChangeBlock(_blocks[index / PerBlock], PlaceOf(index), s_lockBytes),
             in value);
     }
+
+    /// <summary>The locks on a file with their places, in order. Nothing may be removed in between.</summary>
+    public IEnumerable<(int Index, HeldLock Held)> On(FileHandle file)
+    {
+        for (int i = NextOn(file, 0); i < Count; i = NextOn(file, i + 1))
+        {
+            yield return (i, this[i]);
+        }
+    }
+
+    private int NextOn(FileHandle file, int index)
+    {
+        while (index < Count)
+        {
+            foreach (ref readonly HeldLock held in InBlock(index / PerBlock)[(index % PerBlock)..])
+            {
+                if (held.IsOn(file))
+                {
+                    return index;
+                }
+                index++;
+            }
+        }
+        return Count;
+    }
+
+    /// <summary>The places of a client's locks, in order.</summary>
+    /// <param name="file">Null: on all files.</param>
+    public List<int> Of(int client, FileHandle? file)
+    {
+        List<int> places = [];
+        for (int index = 0; index < Count;)
+        {
+            foreach (ref readonly HeldLock held in InBlock(index / PerBlock))
+            {
+                if (held.Client == client && (file is not { } one || held.IsOn(one)))
+                {
+                    places.Add(index);
+                }
+                index++;
+            }
+        }
+        return places;
+    }
+
+    private ReadOnlySpan<HeldLock> InBlock(int place) => MemoryMarshal.Cast<byte, HeldLock>(
+        volume.Block(_blocks[place])[HeadBytes..])[..Math.Min(PerBlock, Count - (place * PerBlock))];
 
     private static int PlaceOf(int index) => HeadBytes + (index % PerBlock * s_lockBytes);
 

@@ -65,20 +65,29 @@ public sealed class OpenElsewhereTests : IDisposable
         Assert.Equal(3, Said);
     }
 
+    /// <summary>The replicas stop counting on a mount half a minute after its last word.</summary>
     [Fact]
-    public void A_mount_that_has_the_drive_to_itself_tells_nothing()
+    public void A_file_opened_late_after_the_last_heartbeat_does_not_wait_for_the_next()
     {
-        bool alone = true;
-        _fixture.Files.IsAlone = () => alone;
+        _nowMicros += 19_000_000;
         Open(_other.Create("f").Handle);
+        Assert.Equal(1, Said);
+    }
+
+    [Fact]
+    public void Heartbeats_do_not_pile_up_while_the_replicas_are_away()
+    {
+        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.StartAsync()));
+        Open(_other.Create("f").Handle);
+        _fixture.Invoker.Held = true;
         for (int i = 0; i < 5; i++)
         {
-            Pass();
+            _nowMicros += 10_000_000;
+            _fixture.Timers[^1].Action();
         }
-        Assert.Equal(0, Said);
-        alone = false;
-        Pass();
         Assert.Equal(1, Said);
+        _fixture.Invoker.ExecuteAll();
+        Assert.Equal(2, Said);
     }
 
     [Fact]

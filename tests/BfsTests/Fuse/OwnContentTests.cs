@@ -136,6 +136,7 @@ public class OwnContentTests
     {
         using FileSystemFixture fixture = new(timers: false);
         OpenFile file = fixture.Create("a", Mode);
+        fixture.TimersAsked.Clear();
         fixture.Invoker.Held = true;
         Write(fixture, file, 0, Pattern(50, 0));
         Write(fixture, file, 100, Pattern(50, 1));

@@ -192,7 +192,7 @@ public sealed class RollbackTests : IDisposable
         Assert.Equal((Errno.Ok, Errno.Ok), (other.Lock(theirs), other.Write(theirs, 0, "mine")));
         Assert.Equal(Errno.Ok, other.Lock(theirs, isReleasedAgain ? LockKind.None : LockKind.Exclusive));
         Assert.Equal(Errno.EIO, _mount.Fsync(_file));
-        Assert.Equal(isReleasedAgain ? Errno.Ok : Errno.EIO, _mount.Write(_file, 4, "two "));
+        Assert.Equal(Errno.EIO, _mount.Write(_file, 4, "two "));
         Assert.Equal((Errno.Ok, Errno.Ok), (other.Lock(theirs, LockKind.None), _mount.Lock(_file)));
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Write(_file, 4, "two "), _mount.Fsync(_file)));
     }

@@ -32,6 +32,9 @@ internal sealed class VolatileDrive : IDisposable
         Replay();
     }
 
+    /// <summary>What the replicas have agreed on.</summary>
+    public int Version { get; set; } = ProtocolVersion.Latest;
+
     public long ClockNanos => _elapsedNanos + _clockOffsetNanos;
 
     public void Dispose() => _state.Dispose();
@@ -79,6 +82,30 @@ internal sealed class VolatileDrive : IDisposable
 
     public void MoveClock(TimeSpan by) => _clockOffsetNanos += by.Ticks * TimeSpan.NanosecondsPerTick;
 
+    /// <summary>A mount's operations do not reach the replicas from now on.</summary>
+    /// <param name="mount">In the order in which they were made.</param>
+    public void CutOff(int mount) => _connections[mount].Delayed = [];
+
+    /// <summary>They arrive, the last one first.</summary>
+    public void Reconnect(int mount)
+    {
+        Stack<Signal> delayed = _connections[mount].Delayed!;
+        _connections[mount].Delayed = null;
+        while (delayed.TryPop(out Signal? operation))
+        {
+            operation.Set();
+        }
+    }
+
+    /// <summary>Lets time pass in small steps, so that timers run when they are due.</summary>
+    public void Idle(double seconds)
+    {
+        for (int i = 0; i < seconds * 100; i++)
+        {
+            Pass(TimeSpan.FromMilliseconds(10));
+        }
+    }
+
     /// <summary>The replicas are back a second later, and no lease holds.</summary>
     public void LosePower()
     {
@@ -109,7 +136,7 @@ internal sealed class VolatileDrive : IDisposable
         _elapsedNanos += 1000;
         ExecutionContext context = new(from.Id, ClockNanos, readOnly)
         {
-            Version = ProtocolVersion.Latest,
+            Version = Version,
             ElapsedNanos = _elapsedNanos,
         };
         TouchedParts parts = new();
@@ -134,6 +161,7 @@ internal sealed class VolatileDrive : IDisposable
     {
         public ClientId Id => id;
         public bool HasLost { get; set; }
+        public Stack<Signal>? Delayed { get; set; }
         public long Stamp { get; set; }
         public Action? OperationsLost { get; set; }
         public Action? Changed { get; set; }
@@ -150,6 +178,11 @@ internal sealed class VolatileDrive : IDisposable
         public async ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly,
             Memory<byte> body, CallToken? call = null)
         {
+            if (Delayed is not null)
+            {
+                Delayed.Push(Signal.Rent());
+                await Delayed.Peek().Task;
+            }
             bool durable = call == CallToken.Durable || call == CallToken.Barrier;
             InvokeResult result = drive.Execute(this, operation.Span, readOnly, body.Span, durable);
             var arrived = Signal.Rent();

@@ -87,8 +87,29 @@ public sealed class SharingTests : IDisposable
             done
             wait
             sqlite3 $there/db 'select count(*) from lines; pragma integrity_check'
+
+            # A timer's signal restarts the calls.
+            printf 000 > count
+            for side in . $there; do python3 - $side/count <<'END' &
+            import fcntl, os, signal, sys, time
+            signal.signal(signal.SIGALRM, lambda *_: None)
+            signal.siginterrupt(signal.SIGALRM, False)
+            signal.setitimer(signal.ITIMER_REAL, 0.003, 0.003)
+            file = os.open(sys.argv[1], os.O_RDWR)
+            for _ in range(100):
+                fcntl.flock(file, fcntl.LOCK_EX)
+                count = int(os.pread(file, 3, 0))
+                time.sleep(0.001)
+                os.pwrite(file, b'%03d' % (count + 1), 0)
+                fcntl.flock(file, fcntl.LOCK_UN)
+                time.sleep(0.001)
+            signal.setitimer(signal.ITIMER_REAL, 0)
+            END
+            done
+            wait
+            cat count
             """);
-        Assert.Equal("free\n20\nok\n", output);
+        Assert.Equal("free\n20\nok\n200", output);
     }
 
     /// <summary>As services in sandboxes and containers have.</summary>

@@ -118,6 +118,65 @@ public sealed class LockTests : IDisposable
         Assert.Equal(Errno.EINVAL, Set(0, FileHandle.Root, out _, (LockKind.Shared, 0, 0)));
     }
 
+    private Errno SetNumbered(uint serial, LockFence fence) => _volume.Call(FileOp.SetLocks, (ref WireWriter w) =>
+    {
+        w.Handle(_file);
+        w.U16(1);
+        w.Bytes([(byte)LockKind.Shared, .. new byte[FileLimits.LockBytes - 1]]);
+        w.U32(serial);
+        fence.Write(ref w);
+    }).Status;
+
+    private Errno Fenced(uint serial, FileOp op = FileOp.Write) => _volume.Call(FileOp.Fenced, (ref WireWriter w) =>
+    {
+        new LockFence(serial, 0).Write(ref w);
+        w.U16((ushort)op);
+        w.Handle(_file);
+        w.Bytes(new byte[10]);
+    }).Status;
+
+    [Fact]
+    public void A_token_is_good_for_its_client_s_locks_and_later_ones_also_when_the_numbers_wrap()
+    {
+        Assert.Equal((Errno.ELOCKLOST, Errno.Ok), (Fenced(uint.MaxValue), SetNumbered(uint.MaxValue, default)));
+        Assert.Equal((Errno.Ok, Errno.ELOCKLOST), (Fenced(uint.MaxValue), Fenced(1)));
+        Assert.Equal(Errno.Ok, SetNumbered(1, new LockFence(uint.MaxValue, 0)));
+        Assert.Equal((Errno.Ok, Errno.Ok, Errno.ELOCKLOST), (Fenced(uint.MaxValue), Fenced(1), Fenced(2)));
+        _volume.Client = 1;
+        Assert.Equal((Errno.ELOCKLOST, Errno.ELOCKLOST), (Fenced(1), SetNumbered(2, new LockFence(1, 0))));
+    }
+
+    [Fact]
+    public void Only_changes_of_content_take_a_token() => Assert.All(
+        [FileOp.Fenced, FileOp.Changes, FileOp.Read, FileOp.SetAttr, FileOp.Unlink],
+        op => Assert.Equal(Errno.EINVAL, Fenced(0, op)));
+
+    [Fact]
+    public void Before_version_8_serial_numbers_leave_no_trace()
+    {
+        _volume.Version = 7;
+        Assert.Equal((Errno.Ok, Errno.ENOSYS), (SetNumbered(5, new LockFence(4, 4)), Fenced(5)));
+        _volume.Version = 8;
+        Assert.Equal(Errno.ELOCKLOST, Fenced(5));
+    }
+
+    [Fact]
+    public void Locks_conflict_exactly_where_they_overlap_in_whatever_order_they_are_named()
+    {
+        var random = new BfsSim.SimRandom(1);
+        (LockKind Kind, ulong First, ulong Last)[] Some() => [.. Enumerable.Range(0, random.Below(5))
+            .Select(_ => (ulong)random.Below(40))
+            .Select(first => ((LockKind)(1 + random.Below(2)), first, first + (ulong)random.Below(8)))];
+        for (int i = 0; i < 2000; i++)
+        {
+            (LockKind Kind, ulong First, ulong Last)[] held = Some(), wanted = Some();
+            bool conflict = held.Any(h => wanted.Any(w => h.First <= w.Last && w.First <= h.Last
+                && (h.Kind == LockKind.Exclusive || w.Kind == LockKind.Exclusive)));
+            Assert.Equal((Errno.Ok, conflict ? Errno.EAGAIN : Errno.Ok, Errno.Ok),
+                (Set(0, held), Set(1, wanted), Set(1)));
+        }
+    }
+
     [Fact]
     public void Who_may_not_use_a_file_may_not_lock_it()
     {

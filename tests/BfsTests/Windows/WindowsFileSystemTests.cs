@@ -245,7 +245,7 @@ public class WindowsFileSystemTests
             Assert.True(Enum.IsDefined(status));
             Assert.Equal(error == Errno.Ok, status == NtStatus.Success);
             // Our own two, which no program is ever to see.
-            Assert.Equal(error is Errno.EDELEGATED or Errno.EOUTDATED, status == NtStatus.InternalError);
+            Assert.Equal(error >= Errno.EDELEGATED, status == NtStatus.InternalError);
         }
     }
 }

@@ -1,0 +1,298 @@
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+
+namespace BfsTests.Fuse;
+
+/// <summary>A mount loses a lock while it is cut off, or in a power failure, and another mount gets it.</summary>
+public sealed class FencingTests : IDisposable
+{
+    private const string Theirs = "theirs";
+
+    private static readonly FileLock s_flock = new(LockKind.Exclusive, OfWhole: true, Owner: 7, 0, ulong.MaxValue);
+    private static readonly FileLock s_record = new(LockKind.Shared, OfWhole: false, Owner: 8, 0, 9);
+
+    private readonly VolatileDrive _drive = new();
+    private VolatileMount _mount = null!;
+    private VolatileMount _other = null!;
+    private OpenFile _file = null!;
+    private OpenFile _there = null!;
+    private int _losses;
+
+    public void Dispose() => _drive.Dispose();
+
+    private void Start(bool delegates = false)
+    {
+        _mount = new VolatileMount(_drive, delegates);
+        _other = new VolatileMount(_drive, delegates: false);
+        _mount.Files.LocksLost = _ => _losses++;
+        _there = _other.Create("file");
+        _other.Write(_there, 0, "before");
+        Assert.Equal(Errno.Ok, _other.Fsync(_there));
+        _mount.WarmUp();
+        _file = _mount.Open(_there.Handle);
+        Assert.Equal((Errno.Ok, delegates), (_mount.Fsync(_file), _mount.Cache.HasDelegation));
+    }
+
+    private Errno Set(VolatileMount mount, OpenFile file, FileLock wanted, bool waits = false) =>
+        _drive.Wait(mount.Files.SetLockAsync(file, wanted, waits, call: null));
+
+    private void OtherTakesOver(FileLock? wanted = null, bool writes = true, bool unlocks = false)
+    {
+        Assert.Equal(Errno.Ok, Set(_other, _there, wanted ?? s_flock, waits: true));
+        Assert.Equal(Errno.Ok, writes ? _other.Write(_there, 0, Theirs) : Errno.Ok);
+        Assert.Equal(Errno.Ok, unlocks ? _other.Lock(_there, LockKind.None) : Errno.Ok);
+    }
+
+    private string ReadThere() => _other.Read(_other.Open(_there.Handle));
+
+    private async ValueTask<Errno> ChangeAsync(string how, OpenFile source) => how switch
+    {
+        "truncate" => (await _mount.Files.SetAttrAsync(FileSystemFixture.Root, _file.Handle,
+            new AttributeChange(SetAttrMask.Size, 0, 0, 0, 0, 0, 0))).Error,
+        "punch" => await _mount.Files.AllocateAsync(_file, 0, 3, AllocateChange.Free, call: null),
+        "copy" => (await _mount.Files.CopyAsync(source, 0, _file, 0, 1 << 20, call: null)).Error,
+        _ => await WriteAsync(how == "scatter" ? 3 : 1),
+    };
+
+    private async ValueTask<Errno> WriteAsync(int places)
+    {
+        for (ulong i = 0; i < (ulong)places; i++)
+        {
+            // Those that end with a page wait for each other, and go together.
+            await _mount.Files.WriteAsync(_file, 2 * i * 4096, new byte[4096], keepSetId: false);
+        }
+        return await _mount.Files.FlushAsync(_file);
+    }
+
+    [Theory]
+    [InlineData("write", false)]
+    [InlineData("write", true)]
+    [InlineData("scatter", false)]
+    [InlineData("truncate", false)]
+    [InlineData("punch", false)]
+    [InlineData("copy", false)]
+    public void A_change_that_arrives_before_the_mount_knows_of_the_loss_is_refused(string how, bool isFreeAgain)
+    {
+        Start();
+        OpenFile source = _mount.Create("source");
+        _mount.Write(source, 1 << 20, "end");
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive.CutOff(0);
+        OtherTakesOver(unlocks: isFreeAgain);
+        ValueTask<Errno> change = ChangeAsync(how, source);
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.EIO, Theirs, 1), (_drive.Wait(change), ReadThere(), _losses));
+    }
+
+    /// <summary>As with a lock file: nothing but the replicas' record tells of the other holder.</summary>
+    [Fact]
+    public void A_lock_that_another_mount_held_in_between_is_not_renewed()
+    {
+        Start();
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive.CutOff(0);
+        OtherTakesOver(writes: false, unlocks: true);
+        _drive.Reconnect(0);
+        _drive.Idle(0.1);
+        Assert.Equal((1, Errno.Ok), (_losses, _other.Lock(_there)));
+    }
+
+    [Fact]
+    public void A_mount_that_is_cut_off_keeps_a_lock_that_nobody_wants()
+    {
+        Start();
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive.CutOff(0);
+        _drive.Idle(100);
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.Ok, Errno.Ok, 0), (_mount.Write(_file, 0, "mine"), _mount.Fsync(_file), _losses));
+        Assert.Equal(Errno.EAGAIN, _other.Lock(_there));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_file_is_fenced_on_that_mount_until_the_holder_unlocks_or_closes(bool closes)
+    {
+        Start();
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive.CutOff(0);
+        OtherTakesOver(unlocks: true);
+        _drive.Reconnect(0);
+        _drive.Idle(0.1);
+        Assert.Equal([Errno.EIO, Errno.EIO, Errno.EIO, Errno.EIO, Errno.EIO],
+        [
+            _drive.Wait(_mount.Files.ReadAsync(_file, 0, new byte[1], call: null)).Error, _mount.Write(_file, 0, "x"),
+            _mount.Fsync(_file), _mount.Fsync(_file), _mount.Flush(_file),
+        ]);
+        // As the command that flock(1) runs does.
+        OpenFile second = _mount.Open(_file.Handle);
+        Assert.Equal((Theirs, Errno.EIO), (_mount.Read(second), _mount.Write(second, 0, "x")));
+        Assert.Equal(Errno.EAGAIN, Set(_mount, second, s_record));
+        if (closes)
+        {
+            _mount.Files.Release(_file);
+        }
+        else
+        {
+            Assert.Equal(Errno.Ok, _mount.Lock(_file, LockKind.None));
+        }
+        Assert.Equal((Errno.Ok, Errno.Ok, Errno.Ok),
+            (Set(_mount, second, s_record), _mount.Write(second, 0, "T"), _mount.Fsync(second)));
+        Assert.Equal("Theirs", ReadThere());
+    }
+
+    /// <summary>SQLite reads under a shared lock, and then takes more locks to write.</summary>
+    [Fact]
+    public void A_lost_record_lock_cannot_be_upgraded()
+    {
+        Start();
+        FileLock exclusive = s_record with { Kind = LockKind.Exclusive };
+        Assert.Equal(Errno.Ok, Set(_mount, _file, s_record));
+        _drive.CutOff(0);
+        OtherTakesOver(exclusive);
+        Assert.Equal(Errno.Ok, Set(_other, _there, s_record with { Kind = LockKind.None }));
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.EIO, Errno.EIO),
+            (Set(_mount, _file, exclusive), Set(_mount, _file, exclusive with { First = 20, Last = 20 })));
+        Assert.Equal((Errno.Ok, Errno.Ok),
+            (Set(_mount, _file, s_record with { Kind = LockKind.None }), Set(_mount, _file, exclusive)));
+    }
+
+    /// <summary>The other mount has only read so far, so the change would undo nothing of it yet.</summary>
+    [Theory]
+    [InlineData("write", false)]
+    [InlineData("write", true)]
+    [InlineData("truncate", false)]
+    [InlineData("punch", false)]
+    [InlineData("punch", true)]
+    public void A_lock_that_only_the_holder_of_the_delegation_knew_of_fences_it(string how, bool wasShared)
+    {
+        Start(delegates: true);
+        Assert.Equal(Errno.Ok, Set(_mount, _file, s_record));
+        Assert.Equal(Errno.Ok, wasShared ? Errno.Ok : Set(_mount, _file, s_record with { Kind = LockKind.None }));
+        if (!wasShared)
+        {
+            // A file of whose locks the replicas never heard.
+            _file = _mount.Create("new");
+            _mount.Write(_file, 0, "before");
+        }
+        Assert.Equal(Errno.Ok, Set(_mount, _file, s_record with { Kind = LockKind.Exclusive }));
+        _mount.Stat(_file.Handle);
+        _drive.CutOff(0);
+        ValueTask<Errno> change = ChangeAsync(how, _file);
+        _there = _other.Open(_file.Handle);
+        OtherTakesOver(s_record, writes: false);
+        _drive.Reconnect(0);
+        _drive.Wait(change);
+        _drive.Idle(0.1);
+        Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), _losses));
+    }
+
+    /// <summary>Under the delegation an unlock leaves the dirty pages of a memory map with the kernel.</summary>
+    [Fact]
+    public void Pages_from_a_released_lock_do_not_overwrite_the_next_holder_s_data()
+    {
+        Start(delegates: true);
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        Assert.True(_mount.Files.BeforeUnlockAsync(_file, s_flock.Owner).AsTask().IsCompleted);
+        Assert.Equal(Errno.Ok, _mount.Lock(_file, LockKind.None));
+        var written = Signal.Rent();
+        _mount.Files.WriteBackPages = _ => written.Task;
+        // The replicas still have the first lock, so this takes half a minute.
+        OtherTakesOver(unlocks: true);
+        Assert.Equal((Errno.EIO, Theirs), (_drive.Wait(WriteAsync(places: 1)), ReadThere()));
+        written.Set();
+        _drive.Idle(0.1);
+        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Write(_file, 0, "T"), _mount.Fsync(_file)));
+    }
+
+    [Fact]
+    public void A_holder_that_only_loses_the_delegation_keeps_its_locks_and_changes()
+    {
+        Start(delegates: true);
+        _file = _mount.Create("new");
+        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Fsync(_file), _mount.Lock(_file)));
+        _drive.CutOff(0);
+        _mount.Write(_file, 0, "mine");
+        _there = _other.Open(_file.Handle);
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.Ok, 0), (_mount.Fsync(_file), _losses));
+        _drive.Idle(0.1);
+        Assert.Equal(("mine", Errno.EAGAIN), (ReadThere(), _other.Lock(_there)));
+    }
+
+    [Fact]
+    public void A_lock_held_for_a_second_outlasts_the_delegation()
+    {
+        Start(delegates: true);
+        _file = _mount.Create("new");
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive.Idle(1.1);
+        _drive.CutOff(0);
+        Assert.Equal(Errno.EAGAIN, _other.Lock(_other.Open(_file.Handle)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_write_in_flight_during_a_power_failure_is_refused_if_another_mount_has_the_lock(bool isUpgrade)
+    {
+        Start();
+        if (isUpgrade)
+        {
+            // The replicas come back with a weaker lock of the same mount.
+            Assert.Equal((Errno.Ok, Errno.Ok), (Set(_mount, _file, s_record), _mount.Fsync(_file)));
+        }
+        Assert.Equal(Errno.Ok, Set(_mount, _file, s_record with { Kind = LockKind.Exclusive }));
+        _drive.LosePower();
+        _drive.CutOff(0);
+        ValueTask<Errno> write = WriteAsync(places: 1);
+        OtherTakesOver(s_record, writes: false);
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.EIO, "before", 1), (_drive.Wait(write), ReadThere(), _losses));
+        Assert.Equal(Errno.Ok, Set(_other, _there, s_record with { Kind = LockKind.Exclusive }));
+    }
+
+    [Fact]
+    public void The_same_write_succeeds_if_nobody_else_came()
+    {
+        Start();
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive.LosePower();
+        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Write(_file, 0, "BE"), _mount.Fsync(_file)));
+        Assert.Equal(("BEfore", 0, Errno.EAGAIN), (ReadThere(), _losses, _other.Lock(_there)));
+    }
+
+    [Fact]
+    public void A_change_by_another_program_that_an_unlock_overtakes_is_made()
+    {
+        Start();
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive.CutOff(0);
+        ValueTask<Errno> truncation = ChangeAsync("truncate", _file);
+        ValueTask<Errno> unlock = _mount.Files.SetLockAsync(_file, s_flock with { Kind = LockKind.None }, false, null);
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.Ok, Errno.Ok, ""), (_drive.Wait(unlock), _drive.Wait(truncation), ReadThere()));
+    }
+
+    [Fact]
+    public void Locked_files_can_be_changed_on_replicas_that_do_not_fence_yet_and_when_they_begin_to()
+    {
+        _drive.Version = 7;
+        Start(delegates: true);
+        OpenFile made = _mount.Create("new");
+        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(made), _mount.Write(made, 0, "text")));
+        Assert.Equal(Errno.Ok, _drive.Wait(_mount.Files.AllocateAsync(made, 0, 9, AllocateChange.Extend, null)));
+        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Write(_file, 0, "B")));
+        _drive.Version = 8;
+        Assert.Equal((Errno.Ok, Errno.Ok, Errno.Ok),
+            (_mount.Write(_file, 1, "E"), _mount.Fsync(_file), _mount.Fsync(made)));
+        _drive.Idle(11);
+        _drive.CutOff(0);
+        OtherTakesOver();
+        ValueTask<Errno> write = WriteAsync(places: 1);
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.EIO, Theirs), (_drive.Wait(write), ReadThere()));
+    }
+}
