@@ -45,7 +45,10 @@ internal sealed class MountNode : SimNode
             ReadaheadBytes = options.ReadaheadKib * 1024,
         };
         _session = new FuseSession(_parts.Files, kernel, session, kernel.IsKilled,
-            action => After(TimeSpan.FromSeconds(1), action));
+            action => After(TimeSpan.FromSeconds(1), action))
+        {
+            InvalidatePages = InvalidatePagesAsync,
+        };
         kernel.Connection.Readable = WakeUpSoon;
     }
 
@@ -127,6 +130,22 @@ internal sealed class MountNode : SimNode
         }
         Invoker.Flush();
         Invoker.Client.Tick(now);
+    }
+
+    /// <summary>Completes in the relay's event loop.</summary>
+    private ValueTask InvalidatePagesAsync(FileHandle file, ulong leastSize)
+    {
+        var done = Signal.Rent();
+        ValueTask task = done.Task;
+        Kernel.Scheduler.Spawn(RunAsync());
+        return task;
+
+        async Task RunAsync()
+        {
+            await Kernel.InvalidatePagesAsync(file.Packed, (long)leastSize);
+            After(TimeSpan.Zero, done.Set);
+            WakeUpSoon();
+        }
     }
 
     private long NowMicros() => Now.MonotonicMicros;

@@ -15,9 +15,6 @@ internal readonly record struct Place(Inode Directory, string Name);
 /// </summary>
 internal sealed class DentryCache(FuseConnection connection, InodeCache inodes)
 {
-    /// <summary>Dentries of earlier epochs are invalid.</summary>
-    public long Epoch { get; set; }
-
     public async Task<Outcome<Place>> WalkToParentAsync(KernelThread thread, string path, bool force)
     {
         string[] names = path.Split('/');
@@ -55,12 +52,12 @@ internal sealed class DentryCache(FuseConnection connection, InodeCache inodes)
             return Errno.ENOENT;
         }
         InodeCache.Pin(thread, dentry.Inode);
-        if (dentry.Epoch == Epoch && !force && !inodes.HasPassed(dentry.ValidUntilMicros))
+        if (!force && !inodes.HasPassed(dentry.ValidUntilMicros))
         {
             connection.Tally.Add("names found in the kernel's cache");
             return dentry;
         }
-        Errno status = dentry.Epoch == Epoch ? await RevalidateAsync(thread, dentry) : Errno.ENOENT;
+        Errno status = await RevalidateAsync(thread, dentry);
         if (status == Errno.ENOENT)
         {
             inodes.Drop(dentry);
@@ -83,26 +80,24 @@ internal sealed class DentryCache(FuseConnection connection, InodeCache inodes)
             }
         }
         directory.InLookup.Add(name);
-        (AttributeStamp asked, long epoch) = (inodes.Stamp, Epoch);
+        AttributeStamp asked = inodes.Stamp;
         FuseReply reply = await connection.CallAsync(thread, FuseOpcode.Lookup, directory.Node, Name(name));
         Outcome<Dentry> found = reply.Failed
-            ? reply.Error : await AddAsync(thread, place, reply.As<FuseEntryOut>(), asked, epoch);
+            ? reply.Error : await AddAsync(thread, place, reply.As<FuseEntryOut>(), asked);
         directory.InLookup.Remove(name);
         directory.Changed.WakeAll();
         return found;
     }
 
     /// <summary>Caches a name that a reply has brought. A directory's dentry moves here (d_splice_alias).</summary>
-    /// <param name="epoch">When the request was made.</param>
-    public async Task<Dentry> AddAsync(KernelThread thread, Place place, FuseEntryOut entry, AttributeStamp asked,
-        long epoch)
+    public async Task<Dentry> AddAsync(KernelThread thread, Place place, FuseEntryOut entry, AttributeStamp asked)
     {
         SimulationException.Require(entry.NodeId != 0, "the kernel's model has no negative dentries");
         Inode inode = await inodes.GetAsync(thread, entry, asked);
         Dentry dentry = inode.Alias ?? new Dentry(place.Directory, place.Name, inode);
         inode.Alias = inode.IsDirectory ? dentry : null;
         Move(dentry, place);
-        (dentry.ValidUntilMicros, dentry.Epoch) = (inodes.Deadline(entry.EntryValid, entry.EntryValidNanos), epoch);
+        dentry.ValidUntilMicros = inodes.Deadline(entry.EntryValid, entry.EntryValidNanos);
         return dentry;
     }
 

@@ -94,8 +94,6 @@ internal sealed class Dentry(Inode parent, string name, Inode inode)
 
     public long ValidUntilMicros { get; set; }
 
-    public long Epoch { get; set; }
-
     public bool IsHashed => Parent.Children.GetValueOrDefault(Name) == this;
 }
 

@@ -1,6 +1,4 @@
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using System.Text;
 using BfsClient.Fuse;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 
@@ -12,8 +10,6 @@ namespace BfsSim.Mounts.Kernel;
 /// </summary>
 internal sealed class KernelModel : IFuseReplies
 {
-    private const int NotifyInvalidateEntry = 3, NotifyIncrementEpoch = 8;
-
     /// <summary>The model behaves as if all of these were agreed.</summary>
     private const FuseInitFlags Assumed = FuseInitFlags.AsyncRead | FuseInitFlags.AtomicTruncate
         | FuseInitFlags.PosixLocks | FuseInitFlags.FlockLocks | FuseInitFlags.AutoInvalidateData
@@ -21,7 +17,6 @@ internal sealed class KernelModel : IFuseReplies
         | FuseInitFlags.HasExpireOnly;
 
     private readonly InodeCache _inodes;
-    private readonly DentryCache _names;
     private readonly SimRandom _random;
     private readonly Dictionary<uint, KernelThread> _threads = [];
 
@@ -30,8 +25,7 @@ internal sealed class KernelModel : IFuseReplies
         (Scheduler, _random) = (scheduler, random);
         Connection = new FuseConnection(scheduler);
         _inodes = new InodeCache(scheduler, Connection, random);
-        _names = new DentryCache(Connection, _inodes);
-        Paths = new PathCalls(scheduler, Connection, _inodes, _names);
+        Paths = new PathCalls(scheduler, Connection, _inodes, new DentryCache(Connection, _inodes));
         Files = new FileCalls(scheduler, Connection, _inodes);
     }
 
@@ -66,42 +60,52 @@ internal sealed class KernelModel : IFuseReplies
     /// <summary>A write by the relay's event loop, which must never wait for a lock of the kernel.</summary>
     public void Send(ReadOnlySpan<byte> message)
     {
-        if (MemoryMarshal.Read<FuseOutHeader>(message).Unique != 0)
+        FuseOutHeader header = MemoryMarshal.Read<FuseOutHeader>(message);
+        if (header.Unique != 0)
         {
             Connection.Answer(message);
             return;
         }
-        Task notified = NotifyAsync(message.ToArray());
-        SimulationException.Require(notified.IsCompleted,
-            "the relay's event loop waits for a lock of the kernel, whose holder may be waiting for the relay");
-        notified.GetAwaiter().GetResult();
+        FuseNotifyInvalidateInodeOut body = MemoryMarshal.Read<FuseInvalidation>(message).Body;
+        SimulationException.Require(header.Error == FuseConstants.NotifyInvalidateInode && body.Offset < 0,
+            $"the relay's event loop sends notification {header.Error}, which may block or is not modelled");
+        Connection.Tally.Add("invalidations of attributes");
+        Connection.Trace?.Invoke($"invalidates attributes of {body.NodeId:x}");
+        if (_inodes.Find(body.NodeId) is { } inode)
+        {
+            _inodes.Invalidate(inode, Stale.All);
+        }
     }
 
-    /// <summary>The write of a notification. It returns when the kernel has acted on it.</summary>
-    public async Task NotifyAsync(byte[] message)
+    /// <summary>
+    /// The thread of <see cref="PageInvalidation"/>: it invalidates an inode with its pages, waiting for their locks,
+    /// and then raises the size with a STORE whose data cannot be read.
+    /// </summary>
+    public async Task InvalidatePagesAsync(ulong node, long leastSize)
     {
-        int code = MemoryMarshal.Read<FuseOutHeader>(message).Error;
-        FuseReply body = new(default, message[Unsafe.SizeOf<FuseOutHeader>()..]);
-        Connection.Tally.Add($"FUSE notification {code}");
-        if (code == NotifyIncrementEpoch)
-        {
-            _names.Epoch++;
-            return;
-        }
-        if (_inodes.Find(body.As<ulong>()) is not { } inode)
+        await Scheduler.YieldAsync();
+        Connection.Tally.Add("invalidations of pages");
+        Connection.Trace?.Invoke($"invalidates pages of {node:x}");
+        if (_inodes.Find(node) is not { } inode)
         {
             return;
         }
-        Connection.Trace?.Invoke($"is notified: {code} for {inode.Node:x}, {body.As<long>(sizeof(ulong))}");
         inode.References++;
-        await (code switch
+        _inodes.Invalidate(inode, Stale.All);
+        await _inodes.Pages.InvalidateAsync(inode);
+        await Scheduler.PreemptAsync();
+        if (leastSize > inode.Size)
         {
-            FuseConstants.NotifyInvalidateInode => InvalidateAsync(inode, body.As<FuseNotifyInvalidateInodeOut>()),
-            NotifyInvalidateEntry => InvalidateEntryAsync(inode, body),
-            FuseConstants.NotifyStore => StoreAsync(inode, body),
-            _ => throw new SimulationException($"the kernel's model lacks notification {code}"),
-        });
+            Connection.Trace?.Invoke($"extends {node:x} to {leastSize}");
+            _inodes.Invalidate(inode, Stale.Size | Stale.Times);
+            inode.Size = leastSize;
+        }
+        if (leastSize > 0)
+        {
+            (await _inodes.Pages.GrabAsync(inode, (leastSize - 1) / Page.Bytes)).Lock.Unlock();
+        }
         _inodes.Put(inode);
+        await Scheduler.YieldAsync();
     }
 
     /// <summary>Memory is short: some names and pages go, and with them inodes.</summary>
@@ -115,43 +119,5 @@ internal sealed class KernelModel : IFuseReplies
             await _inodes.Pages.InvalidateAsync(inode);
             _inodes.Put(inode);
         }
-    }
-
-    private Task InvalidateAsync(Inode inode, FuseNotifyInvalidateInodeOut range)
-    {
-        _inodes.Invalidate(inode, Stale.All);
-        return range.Offset < 0 ? Task.CompletedTask : _inodes.Pages.InvalidateAsync(inode, range.Offset / Page.Bytes,
-            range.Length <= 0 ? long.MaxValue : (range.Offset + range.Length - 1) / Page.Bytes);
-    }
-
-    private async Task InvalidateEntryAsync(Inode directory, FuseReply body)
-    {
-        const int lengthAt = 8, flagsAt = 12, nameAt = 16, expireOnly = 1;
-        string name = Encoding.UTF8.GetString(body.Body, nameAt, body.As<int>(lengthAt));
-        using KernelLock locked = await directory.Lock.LockAsync();
-        if (directory.Children.TryGetValue(name, out Dentry? dentry))
-        {
-            (directory.Stale, dentry.ValidUntilMicros) = (Stale.All, 0);
-            if ((body.As<int>(flagsAt) & expireOnly) == 0)
-            {
-                _inodes.Drop(dentry);
-            }
-        }
-    }
-
-    /// <summary>Of data within one page.</summary>
-    private async Task StoreAsync(Inode inode, FuseReply body)
-    {
-        FuseNotifyStoreOut store = body.As<FuseNotifyStoreOut>();
-        (long offset, long end) = ((long)store.Offset, (long)store.Offset + store.Size);
-        if (end > inode.Size)
-        {
-            _inodes.Invalidate(inode, Stale.Size | Stale.Times);
-            inode.Size = end;
-        }
-        Page page = await _inodes.Pages.GrabAsync(inode, offset / Page.Bytes);
-        using KernelLock locked = page.Lock;
-        body.Body.AsSpan(Unsafe.SizeOf<FuseNotifyStoreOut>()).CopyTo(page.Data.AsSpan((int)(offset % Page.Bytes)));
-        page.IsUpToDate |= offset % Page.Bytes == 0 && (store.Size == Page.Bytes || end == inode.Size);
     }
 }

@@ -187,7 +187,6 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
         {
             return error;
         }
-        long epoch = names.Epoch;
         FuseCreateIn create = new() { Flags = (uint)flags, Mode = ModeBits.Regular | FileMode };
         FuseReply reply = await connection.CallAsync(thread, FuseOpcode.Create, place.Directory.Node,
             [.. Bytes(create), .. Name(place.Name)]);
@@ -195,7 +194,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
         {
             return reply.Error;
         }
-        Dentry dentry = await names.AddAsync(thread, place, reply.As<FuseEntryOut>(), AttributeStamp.Always, epoch);
+        Dentry dentry = await names.AddAsync(thread, place, reply.As<FuseEntryOut>(), AttributeStamp.Always);
         place.Directory.Stale = Stale.All;
         return await FinishOpenAsync(dentry.Inode, flags, reply.As<FuseOpenOut>(Unsafe.SizeOf<FuseEntryOut>()));
     }
@@ -233,13 +232,12 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
         {
             return error != Errno.Ok ? error : Errno.ENOENT;
         }
-        long epoch = names.Epoch;
         FuseReply reply = await connection.CallAsync(thread, opcode, place.Directory.Node, body);
         if (reply.Failed)
         {
             return reply.Error;
         }
-        Dentry made = await names.AddAsync(thread, place, reply.As<FuseEntryOut>(), AttributeStamp.Always, epoch);
+        Dentry made = await names.AddAsync(thread, place, reply.As<FuseEntryOut>(), AttributeStamp.Always);
         place.Directory.Stale = Stale.All;
         return made.Inode.Node;
     }
@@ -313,7 +311,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
         while (true)
         {
             using KernelLock locked = await directory.Inode.Lock.LockAsync(shared: true);
-            (AttributeStamp asked, long epoch) = (inodes.Stamp, names.Epoch);
+            AttributeStamp asked = inodes.Stamp;
             FuseReply reply =
                 await connection.CallAsync(thread, FuseOpcode.ReadDirPlus, directory.Inode.Node, Bytes(read));
             if (reply.Failed || reply.Body.Length == 0)
@@ -331,7 +329,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
                 if (entry.NodeId != 0)
                 {
                     await directory.Inode.Changed.UntilAsync(() => !directory.Inode.InLookup.Contains(name));
-                    await names.AddAsync(thread, new Place(directory.Inode, name), entry, asked, epoch);
+                    await names.AddAsync(thread, new Place(directory.Inode, name), entry, asked);
                 }
             }
         }

@@ -35,7 +35,10 @@ internal sealed class Scheduler(EventQueue events, SimRandom random, int stallsP
     }
 
     /// <summary>A point at which other threads may get ahead of this one.</summary>
-    public Task PreemptAsync() => random.PerMille(200) ? SleepAsync(Latency()) : Task.CompletedTask;
+    public Task PreemptAsync() => random.PerMille(200) ? YieldAsync() : Task.CompletedTask;
+
+    /// <summary>Takes as long as it does to wake a thread.</summary>
+    public Task YieldAsync() => SleepAsync(Latency());
 
     /// <summary>A thread can run again, and will in a moment.</summary>
     public void Wake(Action thread) => After(Latency(), thread);
