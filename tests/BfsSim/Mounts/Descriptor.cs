@@ -135,7 +135,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         // flock(LOCK_UN) is a call that may wait.
         return _calls.LockAsync(Thread, file, LockOf(LockKind.None, 0, FileHistory.Records - 1),
             waits: File.Discipline == Discipline.Flock);
-    }, Errno.EINTR);
+    });
 
     private void NoteUnlocked()
     {

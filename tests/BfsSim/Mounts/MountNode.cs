@@ -29,7 +29,7 @@ internal sealed class MountNode : SimNode
         EventQueue events, KernelModel kernel, SimRandom random)
         : base(config.N + index, events, random, clockSkewMillis: 0)
     {
-        (Name, Options, Kernel) = ($"mount {index}", options, kernel);
+        (Index, Options, Kernel) = (index, options, kernel);
         _port = new NodePort(network, this, config.N);
         Invoker = new SimInvoker(handler =>
             new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
@@ -52,7 +52,9 @@ internal sealed class MountNode : SimNode
         kernel.Connection.Readable = WakeUpSoon;
     }
 
-    public string Name { get; }
+    public int Index { get; }
+
+    public string Name => $"mount {Index}";
 
     public MountOptions Options { get; }
 

@@ -1,4 +1,5 @@
 using BfsClient;
+using BfsSim.Mounts.Checks;
 
 namespace BfsSim.Mounts;
 
@@ -31,14 +32,17 @@ internal enum Step
 /// </summary>
 internal sealed record MountScenario
 {
+    private static readonly Step[] s_jobs = [Step.Replace, Step.Replace, Step.Create, Step.Visit, Step.SwapLink,
+        Step.SwapLinkedDirectory, Step.ExchangeDirectory];
+
     public required IReadOnlyList<MountOptions> Mounts { get; init; }
     public required int Processes { get; init; }
     public required int Phases { get; init; }
 
-    /// <summary>Those that programs draw from, the more likely ones several times.</summary>
-    public required Step[] Steps { get; init; }
+    /// <summary>For each mount, those that its programs draw from; the more likely ones several times.</summary>
+    public required Step[][] Steps { get; init; }
 
-    public required Checks.Discipline[] Disciplines { get; init; }
+    public required Discipline[] Disciplines { get; init; }
 
     /// <summary>The names that programs share.</summary>
     public required string[] Names { get; init; }
@@ -67,15 +71,18 @@ internal sealed record MountScenario
     {
         int mounts = random.Choose(2, 2, 3), recordBytes = random.Choose(64, 1024, 4096);
         int leftOutPerMille = random.Choose(200, 500, 800);
+        Step[] common = [Step.Visit, Step.Open, .. Enum.GetValues<Step>().Where(_ => !random.PerMille(leftOutPerMille))
+            .SelectMany(step => Enumerable.Repeat(step, random.Choose(1, 1, 4)))];
         return new MountScenario
         {
             Mounts = [.. Enumerable.Range(0, mounts).Select(_ => DrawOptions(random))],
             Processes = random.Between(2, 4),
             Phases = random.Between(3, 8),
-            Steps = [Step.Visit, Step.Open, .. Enum.GetValues<Step>().Where(_ => !random.PerMille(leftOutPerMille))
-                .SelectMany(step => Enumerable.Repeat(step, random.Choose(1, 1, 4)))],
+            // One mount may have a single job, as a machine that only publishes files.
+            Steps = [.. Enumerable.Range(0, mounts).Select(i => i == 0 && random.PerMille(250)
+                ? [random.Choose(s_jobs)] : common)],
             Disciplines = [.. Enumerable.Range(0, random.Between(1, 3)).Select(_ =>
-                random.Choose(Checks.Discipline.Unlocked, Checks.Discipline.Flock, Checks.Discipline.RecordLocks))],
+                random.Choose(Discipline.Unlocked, Discipline.Flock, Discipline.RecordLocks))],
             Names = random.Choose<string[]>(["a"], ["a", "b"], ["a", "b", "d/c"], ["a", "b", SharedTree.LogName],
                 ["a", "b", "d/c", "d/e", "d/g", "d/h"]),
             RecordBytes = recordBytes,
@@ -93,14 +100,15 @@ internal sealed record MountScenario
 
     public override string ToString() =>
         $"{Mounts.Count} mounts ({string.Join("; ", Mounts.Select(Describe))}) with {Processes} processes each, "
-        + $"{Phases} phases, steps {string.Join(' ', Steps)}, names {string.Join(' ', Names)}, files "
+        + $"{Phases} phases, steps {string.Join("; ", Steps.Distinct().Select(s => string.Join(' ', s)))}, names "
+        + $"{string.Join(' ', Names)}, files "
         + $"{string.Join(' ', Disciplines)}, records of {RecordBytes} bytes every {StrideBytes}, thinking for up to "
         + $"{LongestThinkMicros} us; per mille: maps {MapsPerMille}, truncations {TruncationsPerMille}, signals "
         + $"{SignalsPerMille}, stalls {StallsPerMille}, faults {FaultsPerMille}, idle {IdlePerMille}, loss "
         + $"{Cluster.LossPerMille}; delays of {Cluster.ShortestDelayMicros} + {Cluster.DelaySpreadMicros} us";
 
     private static string Describe(MountOptions options) =>
-        options.Strict ? "strict" : options.Synchronous ? "sync" : $"timeouts {options.AttributeMillis} ms";
+        options.Synchronous ? "sync" : $"timeouts {options.AttributeMillis} ms";
 
     private static MountOptions DrawOptions(SimRandom random) => random.Below(12) switch
     {

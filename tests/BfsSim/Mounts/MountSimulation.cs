@@ -122,8 +122,8 @@ internal sealed class MountSimulation : ISimulation, IReplicaObserver
         // The delegation is granted again ten seconds after a recall.
         await _scheduler.SleepAsync(_random.Choose(0, 6, 6) * Second);
         Phases phases = new(_mounts, _tree, _network, _scheduler, _random.Fork());
-        List<Task> running = [.. _mounts.SelectMany((mount, i) => Enumerable.Range(0, _tree.Scenario.Processes)
-            .Select(_ => NewProgram(mount, () => phases.TurnAsync(i)).RunAsync()))];
+        List<Task> running = [.. _mounts.SelectMany(mount => Enumerable.Range(0, _tree.Scenario.Processes)
+            .Select(_ => NewProgram(mount, () => phases.TurnAsync(mount.Index)).RunAsync()))];
         running.ForEach(_scheduler.Spawn);
         Task directing = phases.RunAsync();
         _scheduler.Spawn(ReclaimAsync(directing));

@@ -1,3 +1,4 @@
+using BfsClient.FileSystem;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 
@@ -64,11 +65,16 @@ internal sealed class NameChanges(UserProcess process, SimRandom random, Func<De
             return;
         }
         NameHistory link = new(TemporaryName());
-        ulong linked = await process.SucceedAsync("link", $"{from.Path} {link.Path}",
-            (calls, thread) => calls.LinkAsync(thread, from.Path, link.Path));
-        // The kernel may have gone by an old name.
-        link.BeginChange(_tree.Identify(linked, from.Since(0)) ?? file);
-        await RenameAsync(link, to);
+        Outcome<ulong> linked = await process.CallAsync("link", $"{from.Path} {link.Path}",
+            _ => process.Mount.Kernel.Paths.LinkAsync(process.Thread, from.Path, link.Path));
+        // The kernel goes by a cached name. It refuses by itself if it knows that file to be removed.
+        SimulationException.Require(!linked.Failed || linked.Error == PathCalls.SourceRemoved,
+            $"link gives {linked.Error} for a path that exists throughout: {from.Path}, {process}");
+        if (!linked.Failed)
+        {
+            link.BeginChange(_tree.Identify(linked.Value, from.Since(0)) ?? file);
+            await RenameAsync(link, to);
+        }
     });
 
     public Task MoveAsync(NameHistory from, NameHistory to) =>

@@ -47,13 +47,32 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     /// <summary>Ends when the steps are taken, or the time is up: programs may be waiting for one that pauses.</summary>
     private async Task WorkAsync(int? only)
     {
-        (_only, _stepsLeft) = (only, random.Choose(10, 30, 60));
+        _only = only;
+        if (only is not null && random.PerMille(tree.Scenario.IdlePerMille))
+        {
+            await WorkSlowlyAsync(mounts[only.Value]);
+            return;
+        }
+        _stepsLeft = random.Choose(10, 30, 60);
         long end = tree.NowMicros + (random.PerMille(tree.Scenario.IdlePerMille) ? 45 * Second : Second);
         tree.Trace?.Invoke($"phase: {_stepsLeft} steps of {(only is { } one ? mounts[one].Name : "all mounts")}");
         Array.ForEach(_paused, programs => programs.WakeAll());
         while (_stepsLeft > 0 && tree.NowMicros < end)
         {
             await scheduler.SleepAsync(Second / 50);
+        }
+        _stepsLeft = 0;
+    }
+
+    /// <summary>Often enough to keep the delegation, and for longer than the replicas keep removed files.</summary>
+    private async Task WorkSlowlyAsync(MountNode mount)
+    {
+        tree.Trace?.Invoke($"phase: slow steps of {mount.Name}");
+        for (int i = 0; i < 25; i++)
+        {
+            _stepsLeft = 3;
+            _paused[mount.Index].WakeAll();
+            await scheduler.SleepAsync(2 * Second);
         }
         _stepsLeft = 0;
     }

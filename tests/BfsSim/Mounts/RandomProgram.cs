@@ -11,7 +11,7 @@ namespace BfsSim.Mounts;
 /// <param name="turn">Waits until this mount's programs may take a step; false when the run is over.</param>
 internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom random, Func<Task<bool>> turn)
 {
-    private const int MostDescriptors = 3, LastRecord = FileHistory.Records - 1;
+    private const int MostDescriptors = 3, LastRecord = FileHistory.Records - 1, LongPauseMicros = 40_000_000;
 
     private readonly MountScenario _scenario = tree.Scenario;
 
@@ -37,10 +37,15 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         {
             try
             {
-                await StepAsync(random.Choose(_scenario.Steps));
+                await StepAsync(random.Choose(_scenario.Steps[mount.Index]));
+                if (Process.Descriptors.Find(file => file.Held is not null) is { } created)
+                {
+                    await UseLockAsync(created);
+                }
                 while (Process.Descriptors.Count > MostDescriptors)
                 {
-                    await AnyDescriptor()!.CloseAsync();
+                    // The first one tends to stay for the whole run.
+                    await Process.Descriptors[random.Between(random.PerMille(50) ? 0 : 1, MostDescriptors)].CloseAsync();
                 }
             }
             catch (KilledException)
@@ -49,6 +54,11 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
                 await Process.ExitAsync();
                 Process = new UserProcess(mount, tree, random);
             }
+        }
+        Process.MayBeKilled = false;
+        foreach (Descriptor file in Process.Descriptors.TakeWhile(_ => !Process.Thread.IsKilled))
+        {
+            await ReadAsync(file, 0, LastRecord);
         }
         await Process.ExitAsync();
     }
@@ -135,7 +145,7 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         }
     }
 
-    /// <summary>Writes to a new file, without pausing.</summary>
+    /// <summary>Writes to a new file. It may keep the lock, while the file gets its shared name.</summary>
     private async Task FillAsync(Descriptor file)
     {
         if (file.File.IsLocked && await file.LockAsync(isExclusive: true, 0, LastRecord, waits: false) != Errno.Ok)
@@ -146,7 +156,7 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         {
             await WriteAsync(file, 0, LastRecord);
         }
-        await UnlockAsync(file);
+        await (random.PerMille(500) ? UnlockAsync(file) : Task.CompletedTask);
     }
 
     /// <summary>grep -r: reads the shared files of a directory in the order in which they are listed.</summary>
@@ -166,7 +176,6 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         }
     }
 
-    /// <summary>Locks, reads, writes and unlocks. It may pause in between, for as long as its mount is idle.</summary>
     private async Task TransactAsync(Descriptor file)
     {
         bool hasRanges = file.File.Discipline == Discipline.RecordLocks && random.PerMille(500);
@@ -178,11 +187,21 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
             status = await file.LockAsync(file.IsWritable && random.PerMille(700), first, last, random.PerMille(800));
         }
         while (status == Errno.EINTR && random.PerMille(700));
-        if (status != Errno.Ok)
+        if (status == Errno.Ok)
         {
-            return;
+            await UseLockAsync(file);
         }
+    }
+
+    /// <summary>Reads, writes and unlocks. It may pause in between: while its mount is idle, or for a lease.</summary>
+    private async Task UseLockAsync(Descriptor file)
+    {
+        (int first, int last) = (file.Held!.First, file.Held.Last);
         await ReadAsync(file, first, last);
+        if (random.PerMille(_scenario.IdlePerMille / 40))
+        {
+            await mount.Kernel.Scheduler.SleepAsync(LongPauseMicros);
+        }
         for (int i = random.Below(4); i > 0 && (random.PerMille(600) || await turn()); i--)
         {
             MaybeSignal();

@@ -10,6 +10,9 @@ namespace BfsSim.Mounts.Kernel;
 /// <summary>System calls that take paths. After ESTALE each is repeated once, with all names looked up again.</summary>
 internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, InodeCache inodes, DentryCache names)
 {
+    /// <summary>Stands for the ENOENT of link(2) that the relay never hears of: the cached inode has no links.</summary>
+    public const Errno SourceRemoved = Errno.ENXIO;
+
     private const uint FileMode = 0x1a4, DirectoryMode = 0x1ed;
 
     private readonly KernelLock _renameLock = new(scheduler);
@@ -230,7 +233,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
         using KernelLock? source = linked is null ? null : await linked.Lock.LockAsync();
         if (error != Errno.Ok || linked?.Attributes.Nlink == 0)
         {
-            return error != Errno.Ok ? error : Errno.ENOENT;
+            return error != Errno.Ok ? error : SourceRemoved;
         }
         FuseReply reply = await connection.CallAsync(thread, opcode, place.Directory.Node, body);
         if (reply.Failed)
