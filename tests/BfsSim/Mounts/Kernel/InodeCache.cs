@@ -9,7 +9,7 @@ namespace BfsSim.Mounts.Kernel;
 internal readonly record struct AttributeStamp(long Version, long Evictions)
 {
     /// <summary>For replies whose attributes are taken whatever happened meanwhile.</summary>
-    public static readonly AttributeStamp Always = default;
+    public static AttributeStamp Always => default;
 }
 
 /// <summary>Inodes, their attributes and their lifetime (fs/fuse/inode.c).</summary>

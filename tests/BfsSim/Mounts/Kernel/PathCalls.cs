@@ -15,7 +15,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
 
     private const uint FileMode = 0x1a4, DirectoryMode = 0x1ed;
 
-    private readonly KernelLock _renameLock = new(scheduler);
+    private KernelLock RenameLock { get; } = new(scheduler);
 
     public Task<Outcome<KernelFile>> OpenAsync(KernelThread thread, string path, OpenFlags flags) =>
         InParentAsync(thread, path, (place, force) => OpenAsync(thread, place, flags, force));
@@ -81,7 +81,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
                 return target.Error;
             }
             using KernelLock? renaming =
-                source.Directory == target.Value.Directory ? null : await _renameLock.LockAsync();
+                source.Directory == target.Value.Directory ? null : await RenameLock.LockAsync();
             return await WithLocksAsync(source.Directory, target.Value.Directory,
                 () => RenameAsync(thread, source, target.Value, exchanges, force));
         });
