@@ -64,6 +64,12 @@ internal sealed partial class KnownDrive
         set => _delegation!.BeforeReturn = value;
     }
 
+    /// <inheritdoc cref="Delegation.Revoked"/>
+    public Action Revoked
+    {
+        set => _delegation!.Revoked = value;
+    }
+
     /// <summary>Everything is at the replicas, and others may use the drive.</summary>
     public ValueTask CloseAsync() => _delegation?.CloseAsync() ?? default;
 

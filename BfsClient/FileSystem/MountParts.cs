@@ -32,6 +32,7 @@ internal sealed class MountParts
             Drive.ChangeAhead(asker, nowMicros, after);
             Files.IsAlone = () => Drive.HasDelegation;
             Drive.BeforeSharing = Files.ShareLocksAsync;
+            Drive.Revoked = _losses.NoteRevocation;
             Drive.Lost = lost =>
             {
                 Files.LoseChange(lost?.File);

@@ -43,7 +43,7 @@ public sealed partial class RemoteFileSystem
             CtimeNanos = node.Known.Last.CtimeNanos,
         };
         locked.User = file;
-        // What the replicas have released cannot be undone, so such a request is not abandoned for a signal.
+        // Programs use alarms to end waits. A release cannot be undone, so no signal ends it.
         call?.EndsWithSignal = waits && !locked.Locks.IsWeakenedBy(wanted);
         if (wanted.Kind == LockKind.None)
         {

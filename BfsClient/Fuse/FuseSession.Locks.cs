@@ -17,8 +17,6 @@ internal sealed partial class FuseSession
         {
             return default;
         }
-        // Programs use alarms to end such waits.
-        request.EndsWithSignal = waits;
         return _handles.Find(wanted.FileHandle) is not { } file ? Refuse(request, Errno.EBADF)
             : !TryRead(wanted, out FileLock given) ? Refuse(request, Errno.EINVAL)
             : ReplyStatusAsync(request, SetLockAsync(request, file, given, waits));
@@ -34,7 +32,6 @@ internal sealed partial class FuseSession
         Errno status = await _files.SetLockAsync(file, wanted, waits, request);
         if (status == Errno.Ok && wanted.Kind != LockKind.None)
         {
-            request.EndsWithSignal = false;
             NoteOpenReturned(file);
             await _pages.RefreshAsync(file, await _files.RevalidateAsync(file, request));
         }

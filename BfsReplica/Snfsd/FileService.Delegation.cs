@@ -127,8 +127,10 @@ public sealed partial class FileService
             long recalled = _volume.Super.RecalledNanos, waited = caller.ElapsedNanos - recalled;
             long shared = caller.Rules > 0 ? Math.Max(SharedNanos, SharedPerWait * waited) : SharedNanos;
             EndDelegation(caller.ElapsedNanos, recalled != 0 ? caller.ElapsedNanos + shared : 0);
+            return Errno.Ok;
         }
-        return Errno.Ok;
+        // So that a mount learns that it was taken away.
+        return _volume.Version >= 8 ? Errno.ESTALE : Errno.Ok;
     }
 
     private Errno Recall(scoped in Caller caller)

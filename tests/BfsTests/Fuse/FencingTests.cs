@@ -212,6 +212,8 @@ public sealed class FencingTests : IDisposable
     {
         Start(delegates: true);
         _file = _mount.Create("new");
+        int revocations = 0;
+        _mount.Cache.Revoked = () => revocations++;
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Fsync(_file), _mount.Lock(_file)));
         _drive.CutOff(0);
         _mount.Write(_file, 0, "mine");
@@ -219,7 +221,7 @@ public sealed class FencingTests : IDisposable
         _drive.Reconnect(0);
         Assert.Equal((Errno.Ok, 0), (_mount.Fsync(_file), _losses));
         _drive.Idle(0.1);
-        Assert.Equal(("mine", Errno.EAGAIN), (ReadThere(), _other.Lock(_there)));
+        Assert.Equal(("mine", Errno.EAGAIN, 1), (ReadThere(), _other.Lock(_there), revocations));
     }
 
     [Fact]

@@ -93,11 +93,11 @@ public sealed class DelegationTests : IDisposable
     public void What_was_returned_unasked_is_there_for_the_next()
     {
         Assert.Equal(Errno.Ok, As(0).Delegate().Status);
-        Assert.Equal(Errno.Ok, As(1).Return().Status);
+        Assert.Equal(Errno.ESTALE, As(1).Return().Status);
         Assert.Equal(Errno.EDELEGATED, As(1).GetAttr(Root).Status);
         Assert.Equal(Errno.Ok, As(0).Return().Status);
         Assert.Contains(1u, _volume.Parts.Touched.ToArray());
-        Assert.Equal(Errno.Ok, As(0).Return().Status);
+        Assert.Equal(Errno.ESTALE, As(0).Return().Status);
         Assert.Equal(Errno.Ok, As(1).GetAttr(Root).Status);
         Assert.Equal(Errno.Ok, As(1).Delegate().Status);
     }
@@ -167,7 +167,7 @@ public sealed class DelegationTests : IDisposable
         Assert.Equal([1u], _volume.Parts.Touched.ToArray());
         Assert.Equal(Errno.Ok, As(1).Create(Root, "f").Status);
         Assert.Equal(Errno.Ok, As(0).Execute(TestVolume.ChangesOperation()).Status);
-        Assert.Equal(Errno.Ok, As(0).Return().Status);
+        Assert.Equal(Errno.ESTALE, As(0).Return().Status);
         ComesAfter(revoked + (600 * Second));
     }
 
