@@ -85,7 +85,7 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
 
     public bool Counts(in Asked asked) => validity.IsSure(Handle, asked) || IsRecent(asked);
 
-    /// <summary>A stamp since which no other mount has changed it; <see cref="Asked.NoStamp"/> without a lease.</summary>
+    /// <summary>No other mount has changed it since this stamp; <see cref="Asked.NoStamp"/> if unleased.</summary>
     public long LeaseStamp => Math.Max(_asked.Stamp, _namesAsked.Stamp) is var stamp && validity.Holds(Handle, stamp)
         ? stamp : Asked.NoStamp;
 

@@ -14,6 +14,9 @@ internal sealed partial class FuseSession
     private readonly RepeatedCalls _repeated = new();
     private bool _isTicking;
 
+    // Requests that were in progress at the last tick.
+    private ulong[] _activeAtTick = [];
+
     /// <summary>
     /// Not while a call may be repeated: its thread's next call must show by its lookups that it is another one.
     /// </summary>
@@ -141,7 +144,6 @@ internal sealed partial class FuseSession
         return Errno.ESTALE;
     }
 
-    /// <summary>Ages go by ticks, not by the clock: requests that waited for a suspended relay are not late.</summary>
     private void KeepTicking()
     {
         if (!_isTicking)
@@ -151,11 +153,19 @@ internal sealed partial class FuseSession
         }
     }
 
+    /// <summary>
+    /// A thread may be halfway through a path while the relay is suspended or a request waits for the replicas. That
+    /// time does not count, so ages go by ticks and not by the clock.
+    /// </summary>
     private void Tick()
     {
         _isTicking = false;
-        _names.Tick();
-        _repeated.Tick();
+        if (!_activeAtTick.Any(_active.ContainsKey))
+        {
+            _names.Tick();
+            _repeated.Tick();
+        }
+        _activeAtTick = [.. _active.Values.Where(r => r.Opcode != FuseOpcode.SetLockWait).Select(r => r.Unique)];
         if (!_names.IsEmpty || !_repeated.IsEmpty)
         {
             KeepTicking();

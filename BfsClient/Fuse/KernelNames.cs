@@ -53,7 +53,7 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
         Add(place with { Stamp = stamp }, node, isCached);
     }
 
-    /// <summary>The kernel moves its cached name along with a rename of its own, whether or not that was right.</summary>
+    /// <summary>The kernel moves its cached name along with a rename, also if that name was out of date.</summary>
     public void Renamed(Place from, Place to, bool exchanges)
     {
         (Entry? moved, Entry? other) = (Take(from), exchanges ? Take(to) : null);

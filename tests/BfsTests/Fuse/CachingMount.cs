@@ -84,8 +84,8 @@ internal sealed class CachingMount : IDisposable
 
     public (ulong Node, ulong Handle) Create(ulong directory, string name, uint flags = ReadWrite)
     {
-        (int error, byte[] body) =
-            Kernel.Ask(FuseOpcode.Create, directory, Bytes(new FuseCreateIn { Flags = flags, Mode = 0x81A4 }), Name(name));
+        (int error, byte[] body) = Kernel.Ask(FuseOpcode.Create, directory,
+            Bytes(new FuseCreateIn { Flags = flags, Mode = 0x81A4 }), Name(name));
         Assert.Equal(0, error);
         return (MemoryMarshal.Read<FuseEntryOut>(body).NodeId,
             MemoryMarshal.Read<FuseOpenOut>(body.AsSpan(Marshal.SizeOf<FuseEntryOut>())).FileHandle);

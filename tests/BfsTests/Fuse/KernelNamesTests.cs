@@ -153,6 +153,20 @@ public sealed class KernelNamesTests : IDisposable
         Assert.Equal(Errno.Ok, _mount.TryOpen(file));
     }
 
+    [Fact]
+    public void Names_do_not_expire_while_a_call_waits_for_the_replicas()
+    {
+        _mount.MakeElsewhere(Root, "f");
+        ulong file = _mount.LookUp(Root, "f");
+        _mount.RenameElsewhere(Root, "f", "g");
+        _mount.Service.Holds = true;
+        _mount.Kernel.Receive(Message(FuseOpcode.GetAttr, file, unique: 1, new byte[16]));
+        _mount.PassSeconds(40);
+        _mount.Kernel.Settle();
+        Assert.Equal(Errno.ESTALE, _mount.TryOpen(file));
+    }
+
     private void Rename(ulong from, string name, ulong to, string newName) => Assert.Equal(Errno.Ok,
-        _mount.Status(FuseOpcode.Rename, from, Bytes(new FuseRenameIn { NewDirectory = to }), Name(name), Name(newName)));
+        _mount.Status(FuseOpcode.Rename, from, Bytes(new FuseRenameIn { NewDirectory = to }), Name(name),
+            Name(newName)));
 }

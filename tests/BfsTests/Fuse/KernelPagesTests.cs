@@ -76,7 +76,8 @@ public sealed class KernelPagesTests : IDisposable
         mount.Write(file, handle, 0, "new");
         Assert.True(delegates ? !shared.IsCompleted : mount.Kernel.Session.ActiveRequests == 1);
         mount.Invalidating.Come();
-        Assert.Equal((true, 0, 0L), (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Files.UnwrittenBytes));
+        Assert.Equal((true, 0, 0L),
+            (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Files.UnwrittenBytes));
     }
 
     [Fact]
@@ -108,8 +109,8 @@ public sealed class KernelPagesTests : IDisposable
         ulong file = _mount.LookUp(Root, "f"), handle = _mount.Open(file, WriteOnly);
         _mount.Write(file, handle, 0, "new");
         // As a prefetch does.
-        Task fetched =
-            _mount.Files.Drive.OpenAsync(new Asker(0, 0, []), FileHandle.Unpack(file), withContent: true, null).AsTask();
+        Task fetched = _mount.Files.Drive
+            .OpenAsync(new Asker(0, 0, []), FileHandle.Unpack(file), withContent: true, null).AsTask();
         Assert.True(fetched.IsCompletedSuccessfully);
         _mount.Close(file, handle);
         Assert.Equal("new", _mount.Read(file, _mount.Open(file)));
