@@ -43,7 +43,10 @@ public sealed partial record ClusterConfig
         {
             ref ClientInfo client = ref clients[ClientIndex(new ClientId(change.Principal))];
             client = change.Revokes ? client with { IsRevoked = true }
-                : new ClientInfo(client.Id, change.Name, change.PublicKey, change.RootSquash, change.AllowedUids);
+                : new ClientInfo(client.Id, change.Name, change.PublicKey, change.RootSquash, change.AllowedUids)
+                {
+                    AllowedGids = change.AllowedGids,
+                };
         }
         return this with { Replicas = replicas, Clients = clients, Changes = [.. Changes, change] };
     }

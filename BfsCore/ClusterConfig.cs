@@ -27,6 +27,23 @@ public sealed record ReplicaInfo(ReplicaId Id, string Host, int Port, ReadOnlyMe
 public sealed record ClientInfo(ClientId Id, string Name, ReadOnlyMemory<byte> PublicKey, bool RootSquash,
     IReadOnlyList<uint> AllowedUids)
 {
+    /// <summary>
+    /// The groups of a client that <see cref="IsLimited"/>; the file service ignores others from version 8 on. Empty:
+    /// the groups that have the numbers of its users.
+    /// </summary>
+    public IReadOnlyList<uint> AllowedGids { get; init; } = [];
+
+    /// <summary>It may act as some users only, and not as root.</summary>
+    public bool IsLimited => AllowedUids.Count > 0 && !MayActAs(0);
+
+    /// <summary>Whether its operations can be executed as this user.</summary>
+    public bool MayActAs(uint uid) =>
+        !(RootSquash && uid == 0) && (AllowedUids.Count == 0 || AllowedUids.Contains(uid));
+
+    /// <summary>Whether its users count as members of this group when they name it.</summary>
+    public bool MayUseGroup(uint gid) => !IsLimited
+        || (AllowedGids.Count > 0 ? AllowedGids.Contains(gid) : MayActAs(gid));
+
     /// <summary>It was a client and may do nothing any more.</summary>
     public bool IsRevoked { get; init; }
 

@@ -35,6 +35,12 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
     public ClientInfo? Rights { get; init; }
 
     /// <summary>
+    /// All clients as of this state, the revoked ones too. Given with chores (<see cref="IService.HasChoresIn"/>); null
+    /// elsewhere.
+    /// </summary>
+    public IReadOnlyList<ClientInfo>? Clients { get; init; }
+
+    /// <summary>
     /// The version that the replicas agreed to use (<see cref="ProtocolVersion"/>): what a later build does otherwise
     /// than the one before it does from a certain version on.
     /// </summary>
@@ -94,6 +100,13 @@ public interface IService
     /// has no result.
     /// </summary>
     bool HasChores => false;
+
+    /// <summary>
+    /// The same for a service whose chores also follow from <see cref="ExecutionContext.Version"/> and
+    /// <see cref="ExecutionContext.Clients"/>, such as freeing what a revoked client held. Nothing else of the context
+    /// is set.
+    /// </summary>
+    bool HasChoresIn(in ExecutionContext context) => HasChores;
 
     /// <summary>
     /// Whether the operation cannot change the state (§5.1.3). It looks at the bytes alone and takes any bytes, since a

@@ -11,13 +11,15 @@ namespace BfsCore;
 ///
 ///      0 number i64   8 digest of the change before (32)   40 principal i32   44 port i32
 ///     48 flags u8 (1 revoked, 2 root squash), bytes of host u8, bytes of name u8, count of users u8
-///     52 public key (65, zeros if revoked), 3 zero bytes   120 host, name, users u32 each, signature (64)
+///     52 public key (65, zeros if revoked)   117 count of groups u8 (since version 8), 2 zero bytes
+///    120 host, name, users and groups u32 each, signature (64)
 /// </summary>
 public sealed record MemberChange
 {
     public const int MaxBytes = 640;
     public const int MaxNameBytes = 64;
     public const int MaxUsers = 32;
+    public const int MaxGroups = 32;
 
     private const int FixedBytes = 120;
     private const int SignatureBytes = 64;
@@ -43,6 +45,9 @@ public sealed record MemberChange
     public string Name { get; init; } = "";
     public bool RootSquash { get; init; }
     public IReadOnlyList<uint> AllowedUids { get; init; } = [];
+
+    /// <summary>Replicas accept a change that has any from version 8 on: earlier builds cannot read it.</summary>
+    public IReadOnlyList<uint> AllowedGids { get; init; } = [];
 
     public bool IsOfReplica => Principal < Limits.FirstClientId;
 
@@ -77,9 +82,9 @@ public sealed record MemberChange
         {
             return false;
         }
-        int host = bytes[49], name = bytes[50], users = bytes[51];
+        int host = bytes[49], name = bytes[50], users = bytes[51], groups = bytes[117];
         ReadOnlySpan<byte> content = bytes[..^SignatureBytes];
-        if (content.Length != FixedBytes + host + name + (4 * users)
+        if (content.Length != FixedBytes + host + name + (4 * (users + groups))
             || !PublicKeys.Verify(administrator, content, bytes[^SignatureBytes..]))
         {
             return false;
@@ -95,21 +100,22 @@ public sealed record MemberChange
             PublicKey = revokes ? default : bytes.Slice(52, PublicKeys.PointBytes).ToArray(),
             Host = Encoding.UTF8.GetString(bytes.Slice(FixedBytes, host)),
             Name = Encoding.UTF8.GetString(bytes.Slice(FixedBytes + host, name)),
-            AllowedUids = ReadUsers(content[^(4 * users)..], users),
+            AllowedUids = ReadIds(content[(FixedBytes + host + name)..], users),
+            AllowedGids = ReadIds(content[^(4 * groups)..], groups),
             Bytes = bytes.ToArray(),
         };
         // What an administrator signs is what it wrote: nothing else can be read from it.
         return change.Content().AsSpan().SequenceEqual(content);
     }
 
-    private static uint[] ReadUsers(ReadOnlySpan<byte> bytes, int count)
+    private static uint[] ReadIds(ReadOnlySpan<byte> bytes, int count)
     {
-        uint[] users = new uint[count];
+        uint[] ids = new uint[count];
         for (int i = 0; i < count; i++)
         {
-            users[i] = BinaryPrimitives.ReadUInt32LittleEndian(bytes[(4 * i)..]);
+            ids[i] = BinaryPrimitives.ReadUInt32LittleEndian(bytes[(4 * i)..]);
         }
-        return users;
+        return ids;
     }
 
     /// <summary>What is wrong with it in a cluster, or null.</summary>
@@ -123,6 +129,10 @@ public sealed record MemberChange
             || AllowedUids.Count > MaxUsers)
         {
             return $"a host has at most {MaxHostBytes} letters, a name {MaxNameBytes}, and a client {MaxUsers} users";
+        }
+        if (AllowedGids.Count > (AllowedUids.Count == 0 ? 0 : MaxGroups))
+        {
+            return $"only a client that is limited to some users has groups, and at most {MaxGroups}";
         }
         if (IsOfReplica)
         {
@@ -139,7 +149,8 @@ public sealed record MemberChange
     private byte[] Content()
     {
         byte[] host = Encoding.UTF8.GetBytes(Host), name = Encoding.UTF8.GetBytes(Name);
-        byte[] content = new byte[FixedBytes + host.Length + name.Length + (4 * AllowedUids.Count)];
+        uint[] ids = [.. AllowedUids, .. AllowedGids];
+        byte[] content = new byte[FixedBytes + host.Length + name.Length + (4 * ids.Length)];
         BinaryPrimitives.WriteInt64LittleEndian(content, Number);
         Previous.Write(content.AsSpan(8));
         BinaryPrimitives.WriteInt32LittleEndian(content.AsSpan(40), Principal);
@@ -147,12 +158,13 @@ public sealed record MemberChange
         content[48] = (byte)((Revokes ? 1 : 0) | (RootSquash ? 2 : 0));
         (content[49], content[50], content[51]) = ((byte)host.Length, (byte)name.Length, (byte)AllowedUids.Count);
         PublicKey.Span.CopyTo(content.AsSpan(52));
+        content[117] = (byte)AllowedGids.Count;
         host.CopyTo(content, FixedBytes);
         name.CopyTo(content, FixedBytes + host.Length);
-        for (int i = 0; i < AllowedUids.Count; i++)
+        for (int i = 0; i < ids.Length; i++)
         {
             BinaryPrimitives.WriteUInt32LittleEndian(content.AsSpan(FixedBytes + host.Length + name.Length + (4 * i)),
-                AllowedUids[i]);
+                ids[i]);
         }
         return content;
     }

@@ -244,14 +244,17 @@ internal sealed class Execution
     /// <summary>
     /// Whether the service has something to do that nobody asked for. Earlier builds know nothing of it.
     /// </summary>
-    public bool HasChores => Replies.Version >= 2 && _service.HasChores;
+    public bool HasChores => HasChoresUnder((int)Replies.Version);
+
+    private bool HasChoresUnder(int version) => version >= 2
+        && _service.HasChoresIn(new ExecutionContext { Version = version, Clients = _members.InForce.Clients });
 
     /// <summary>Has the service do some of that, if the present batch is executed by a version that knows it.</summary>
     /// <returns>Whether it did any.</returns>
     /// <exception cref="DamagedStateException">As for <see cref="Execute"/>.</exception>
     public bool DoChores()
     {
-        bool does = _version >= 2 && _service.HasChores;
+        bool does = HasChoresUnder(_version);
         if (does)
         {
             ExecuteOrdered(default, null, default);
@@ -267,6 +270,7 @@ internal sealed class Execution
             ElapsedNanos = _time.Elapsed,
             SpaceLimit = Replies.SpaceLimit,
             Rights = rights,
+            Clients = rights is null ? _members.InForce.Clients : null,
             Version = _version,
         }, operation, _result);
         if (_pages.IsDamaged)

@@ -267,7 +267,8 @@ public sealed partial class Replica
 
     private bool IsNextChange(MemberChange change) =>
         _execution.IsReady && _execution.Replies.Members is var state && change.Number == state.Number + 1
-        && change.Previous == state.Digest && change.FirstProblem(_members.InForce) is null;
+        && change.Previous == state.Digest && change.FirstProblem(_members.InForce) is null
+        && (change.AllowedGids.Count == 0 || _execution.Replies.Version >= 8);
 
     private void RunMembers()
     {

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using BfsCore;
 
 namespace BfsReplica.Snfsd;
 
@@ -65,7 +66,7 @@ internal readonly ref struct AccessList(ReadOnlySpan<byte> value)
         for (int at = HeadBytes; at < _value.Length; at += EntryBytes)
         {
             int tag = TagAt(_value, at);
-            uint id = BinaryPrimitives.ReadUInt32LittleEndian(_value[(at + 4)..]);
+            uint id = IdAt(at);
             bool grants = (PermissionsAt(_value, at) & most & wanted) == wanted;
             if (tag == User && id == caller.Uid)
             {
@@ -78,6 +79,44 @@ internal readonly ref struct AccessList(ReadOnlySpan<byte> value)
         }
         return isMember ? isGranted : (PermissionsOf(Others) & wanted) == wanted;
     }
+
+    /// <summary>
+    /// Whether it lets any user of a limited client search, with whichever of the client's groups that user names.
+    /// </summary>
+    public bool LetsSearch(ClientInfo client, uint owningGroup)
+    {
+        uint most = Find(Mask) < 0 ? 7 : PermissionsOf(Mask);
+        bool byGroup = (PermissionsOf(Others) & 1) != 0;
+        for (int at = HeadBytes; at < _value.Length && !byGroup; at += EntryBytes)
+        {
+            int tag = TagAt(_value, at);
+            byGroup = tag is OwningGroup or Group && (PermissionsAt(_value, at) & most & 1) != 0
+                && client.MayUseGroup(tag == Group ? IdAt(at) : owningGroup);
+        }
+        foreach (uint user in client.AllowedUids)
+        {
+            if (client.MayActAs(user)
+                && (FindUser(user) is >= 0 and var at ? (PermissionsAt(_value, at) & most & 1) != 0 : byGroup))
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    private int FindUser(uint user)
+    {
+        for (int at = HeadBytes; at < _value.Length; at += EntryBytes)
+        {
+            if (TagAt(_value, at) == User && IdAt(at) == user)
+            {
+                return at;
+            }
+        }
+        return -1;
+    }
+
+    private uint IdAt(int at) => BinaryPrimitives.ReadUInt32LittleEndian(_value[(at + 4)..]);
 
     /// <summary>Makes it grant what a mode says.</summary>
     public static void SetMode(Span<byte> value, uint mode)

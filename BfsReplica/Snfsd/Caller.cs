@@ -61,15 +61,34 @@ internal ref struct Caller
     /// Whether capabilities let it do to a user's files what root may. They reach only users whom its client may act
     /// as anyway.
     /// </summary>
-    public readonly bool Overrides(uint owner) => InGroup(FileLimits.CapableGroup) && Volume.Version >= 7
-        && !(_client.RootSquash && owner == 0) && IsAllowed(owner);
+    public readonly bool Overrides(uint owner) => Names(FileLimits.CapableGroup) && Volume.Version >= 7
+        && _client.MayActAs(owner);
 
-    private readonly bool IsAllowed(uint user) => _client.AllowedUids.Count == 0 || _client.AllowedUids.Contains(user);
+    /// <summary>
+    /// Its client, if that may act as some users only: from version 8 on it is confined to what those could do.
+    /// </summary>
+    public ClientInfo? LimitedClient { readonly get; private set; }
+
+    public readonly bool MayUseGroup(uint gid) => LimitedClient is null || LimitedClient.MayUseGroup(gid);
+
+    /// <summary>A link would keep another user's file, and its place in their quota, beyond their control.</summary>
+    public readonly bool MayLink(in Inode inode) => LimitedClient is null || LimitedClient.MayActAs(inode.Uid);
+
+    /// <summary>Whether a write may leave setuid and setgid: only if the client could set them again.</summary>
+    public readonly bool MayKeepSetIds(in Inode inode) => Volume.Version < 8
+        || (_client.MayActAs(inode.Uid) && ((inode.Mode & ModeBits.SetGid) == 0 || MayUseGroup(inode.Gid)));
+
+    /// <summary>The mode that the caller has given a file, without setgid for a group that is not its client's.
+    /// </summary>
+    public readonly uint ModeWithinRights(in Inode inode) =>
+        inode.IsDirectory || MayUseGroup(inode.Gid) ? inode.Mode : inode.Mode & ~ModeBits.SetGid;
 
     /// <summary>Who it counts as where files of these users are concerned: root, if it overrides both.</summary>
     public readonly uint UidFor(uint owner, uint newOwner) => Overrides(owner) && Overrides(newOwner) ? 0 : Uid;
 
-    public readonly bool InGroup(uint gid)
+    public readonly bool InGroup(uint gid) => Names(gid) && MayUseGroup(gid);
+
+    private readonly bool Names(uint gid)
     {
         if (gid == Gid)
         {
@@ -141,6 +160,7 @@ internal ref struct Caller
             caller.Uid = caller.Gid = FileLimits.Nobody;
             caller.Groups = default;
         }
-        return caller.IsAllowed(caller.Uid) ? Errno.Ok : Errno.EACCES;
+        caller.LimitedClient = context.Version >= 8 && caller._client.IsLimited ? caller._client : null;
+        return caller._client.MayActAs(caller.Uid) ? Errno.Ok : Errno.EACCES;
     }
 }

@@ -22,6 +22,7 @@ public static class ConsistencyCheck
         private readonly Dictionary<uint, uint> _lost = [];
         private readonly Dictionary<uint, uint> _names = [];
         private readonly Dictionary<uint, uint> _subdirectories = [];
+        private readonly Dictionary<(uint File, uint Directory), int> _namesIn = [];
 
         public IReadOnlyList<string> Run()
         {
@@ -30,6 +31,8 @@ public static class ConsistencyCheck
             CheckInodes();
             CheckLinks();
             CheckOrphans();
+            CheckParents();
+            CheckQueue();
             CheckQuotas();
             CheckBlocks();
             CheckDelegation();
@@ -165,6 +168,7 @@ public static class ConsistencyCheck
                 return;
             }
             _names[target] = _names.GetValueOrDefault(target) + 1;
+            _namesIn[(target, directory)] = _namesIn.GetValueOrDefault((target, directory)) + 1;
             CheckTree(directory, target);
             if (_volume.GetInode(target).IsDirectory)
             {
@@ -188,6 +192,47 @@ public static class ConsistencyCheck
                 if (inode.IsDirectory && number != 1)
                 {
                     Compare($"names of directory {number}", names, 1);
+                }
+            }
+        }
+
+        /// <summary>A file's parents hold names of it, and it has one unless a scan is due.</summary>
+        private void CheckParents()
+        {
+            bool isComplete = _volume.Super.Parents is { WasScanned: true, IsIncomplete: false, NextInode: 0 };
+            for (uint number = 1; number <= _volume.Super.InodeCount; number++)
+            {
+                ref readonly Inode file = ref _volume.GetInode(number);
+                if (file.Nlink == 0 || file.IsDirectory)
+                {
+                    continue;
+                }
+                (uint first, uint second) = (file.FirstParent, file.SecondParent);
+                if (first == 0 ? second != 0 || (isComplete && _volume.Version >= 8)
+                    : _namesIn.GetValueOrDefault((number, first)) < (first == second ? 2 : 1)
+                        || (second != 0 && !_namesIn.ContainsKey((number, second))))
+                {
+                    _problems.Add($"inode {number} has the wrong parents {first} and {second}");
+                }
+            }
+        }
+
+        private void CheckQueue()
+        {
+            var listed = new HashSet<uint>();
+            uint previous = 0;
+            for (uint at = _volume.Super.Uncounted.First; at != 0 && listed.Add(at);
+                at = _volume.GetInode(at).QueueNext)
+            {
+                Compare($"the queued directory before {at}", _volume.GetInode(at).QueuePrevious, previous);
+                previous = at;
+            }
+            Compare("the last queued directory", _volume.Super.Uncounted.Last, previous);
+            for (uint number = 1; number <= _volume.Super.InodeCount; number++)
+            {
+                if ((_volume.GetInode(number).Flags & InodeFlags.Queued) != 0 != listed.Contains(number))
+                {
+                    _problems.Add($"inode {number} and the queue of directories disagree");
                 }
             }
         }
@@ -261,7 +306,7 @@ public static class ConsistencyCheck
                     {
                         continue;
                     }
-                    (inodes, blocks) = (inodes + 1, blocks + inode.Blocks - (inode.IsRegular ? inode.Freed : 0));
+                    (inodes, blocks) = (inodes + 1, blocks + inode.QuotaBlocks);
                 }
                 Compare($"files of quota {at}", quota.Inodes, inodes);
                 Compare($"blocks of quota {at}", quota.Blocks, blocks);

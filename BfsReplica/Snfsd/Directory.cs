@@ -31,6 +31,9 @@ internal sealed class Directory(Volume volume)
     /// </summary>
     public const int MaxNewBlocks = MaxLevels + (Leaf.MaxEntryBytes / Leaf.MinEntryBytes) + 1;
 
+    /// <summary>Most names in a directory, so that their count cannot wrap.</summary>
+    public const uint MaxEntries = int.MaxValue;
+
     private const int Slots = Volume.BlockBytes / sizeof(uint);
     private const int SlotBits = 10;
     private const int MaxLevels = 6;
@@ -370,6 +373,27 @@ internal sealed class Directory(Volume volume)
             }
             key = KeyAt(key, level, start + size);
         }
+    }
+
+    /// <summary>The same for a background step, as far as its budget reaches.</summary>
+    /// <param name="visitor">Takes an entry's inode, and returns the cost of that.</param>
+    /// <returns>The key at which to continue; null if no entry is left.</returns>
+    public ulong? VisitSome(in Inode directory, ulong from, ref int budget, Func<uint, int> visitor)
+    {
+        var state = (Visitor: visitor, Left: budget, Next: (ulong?)null);
+        Visit(directory, from, ref state, static (ref (Func<uint, int> Visitor, int Left, ulong? Next) s, ulong key,
+            uint inode, scoped ReadOnlySpan<byte> _) =>
+        {
+            if (s.Left <= 0)
+            {
+                s.Next = key;
+                return false;
+            }
+            s.Left -= s.Visitor(inode);
+            return true;
+        });
+        budget = state.Left;
+        return state.Next;
     }
 
     /// <summary>How many slots at the beginning lead nowhere.</summary>

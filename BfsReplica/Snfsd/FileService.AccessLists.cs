@@ -1,4 +1,3 @@
-using BfsCore;
 using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
@@ -22,38 +21,49 @@ public sealed partial class FileService
         name.SequenceEqual(AccessName) || name.SequenceEqual(DefaultName);
 
     /// <param name="value">Nothing to remove it.</param>
-    /// <param name="forName">See <see cref="HasBlocks"/>.</param>
     private Errno SetAccessList(uint number, scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value,
-        scoped in Caller caller, bool forName = false)
+        scoped in Caller caller)
     {
         bool isDefault = name.SequenceEqual(DefaultName);
         if (value.Length > 0 && !AccessList.IsValid(value))
         {
             return Errno.EINVAL;
         }
+        bool isKept = IsStored(value, isDefault);
+        Errno status = isDefault && isKept && !_volume.GetInode(number).IsDirectory ? Errno.EACCES
+            : value.Length > MaxAccessListBytes ? Errno.ENOSPC
+            : SecureExtended(number, name, value, isKept, caller);
+        if (status == Errno.Ok)
+        {
+            StoreAccessList(number, name, value, caller);
+        }
+        return status;
+    }
+
+    private static bool IsStored(scoped ReadOnlySpan<byte> list, bool isDefault) =>
+        list.Length > 0 && !new AccessList(list).IsEmpty && (isDefault || !new AccessList(list).IsMinimal);
+
+    /// <summary>Cannot fail: the list is valid, and the caller has made sure of a block.</summary>
+    private void StoreAccessList(uint number, scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value,
+        scoped in Caller caller)
+    {
         var list = new AccessList(value);
-        bool isRemoved = value.Length == 0 || list.IsEmpty;
-        if (isDefault && !isRemoved && !_volume.GetInode(number).IsDirectory)
-        {
-            return Errno.EACCES;
-        }
-        bool isKept = !isRemoved && (isDefault || !list.IsMinimal);
-        Errno status = value.Length > MaxAccessListBytes ? Errno.ENOSPC
-            : PutExtended(number, name, value, isKept, caller, forName);
-        if (status != Errno.Ok)
-        {
-            return status;
-        }
+        bool isDefault = name.SequenceEqual(DefaultName), isKept = IsStored(value, isDefault);
+        StoreExtended(number, name, value, isKept);
         ref Inode inode = ref _volume.ChangeInode(number);
         InodeFlags flag = isDefault ? InodeFlags.DefaultList : InodeFlags.AccessList;
         inode.Flags = isKept ? inode.Flags | flag : inode.Flags & ~flag;
-        if (!isDefault && !isRemoved)
+        if (!isDefault && value.Length > 0 && !list.IsEmpty)
         {
             uint others = caller.IsRoot || caller.InGroup(inode.Gid) ? Rights : Rights | ModeBits.SetGid;
             inode.Mode = (inode.Mode & ~others) | list.Mode;
         }
-        return Errno.Ok;
     }
+
+    /// <summary>Blocks for the lists that a new file of a type inherits in a directory: 0 or 1.</summary>
+    private int InheritedBlocks(in Inode directory, uint mode) => directory.HasDefaultList
+        && (mode & ModeBits.TypeMask) is not ModeBits.Symlink and var type
+        && IsStored(ValueOf(_volume, directory, DefaultName), isDefault: type == ModeBits.Directory) ? 1 : 0;
 
     /// <summary>
     /// A new file takes its directory's default list, of which its mode leaves what the umask would not have.
@@ -70,14 +80,19 @@ public sealed partial class FileService
         Span<byte> value = stackalloc byte[MaxAccessListBytes];
         inherited.CopyTo(value);
         value = value[..inherited.Length];
+        if (_volume.Version < 8 && InheritedBlocks(directory, inode.Mode) > 0)
+        {
+            // Earlier builds asked for the block again, which frees waiting ones, and stopped if they were refused.
+            _ = HasBlocks(1, caller, forName: true);
+        }
         if (inode.IsDirectory)
         {
-            BfsAssert.That(SetAccessList(number, DefaultName, value, caller, forName: true) == Errno.Ok);
+            StoreAccessList(number, DefaultName, value, caller);
         }
         uint granted = new AccessList(value).Mode & (mode | (mode >> ModeBits.WithheldShift));
         AccessList.SetMode(value, granted);
         uint setIds = inode.Mode & ~Rights;
-        BfsAssert.That(SetAccessList(number, AccessName, value, caller, forName: true) == Errno.Ok);
+        StoreAccessList(number, AccessName, value, caller);
         inode.Mode = setIds | granted;
     }
 

@@ -62,7 +62,7 @@ public sealed partial class FileService
             ref Inode inode = ref _volume.ChangeInode(number);
             long now = ChangeTime(caller);
             bool keeps = (mask & SetAttrMask.KeepPrivileges) != 0 && _volume.Version >= 7 && inode.IsUnnamed
-                && caller.Owns(inode);
+                && caller.Owns(inode) && caller.MayKeepSetIds(inode);
             if ((mask & SetAttrMask.Size) != 0)
             {
                 uint before = inode.Blocks;
@@ -108,6 +108,11 @@ public sealed partial class FileService
         {
             return status;
         }
+        // Capabilities give a file to any group of the client, but to no other.
+        if ((mask & SetAttrMask.Gid) != 0 && gid != inode.Gid && !caller.MayUseGroup(gid))
+        {
+            return Errno.EPERM;
+        }
         return (mask & SetAttrMask.Size) != 0 ? CheckResize(inode, size, caller) : Errno.Ok;
     }
 
@@ -138,6 +143,7 @@ public sealed partial class FileService
         {
             inode.Mode = FileRules.ModeOnceSet(inode.Mode, mode, caller.Uid,
                 caller.InGroup(inode.Gid) || caller.Overrides(inode.Uid));
+            inode.Mode = caller.ModeWithinRights(inode);
         }
     }
 

@@ -1,5 +1,3 @@
-using BfsCore.FileProtocol;
-
 namespace BfsReplica.Snfsd;
 
 /// <summary>
@@ -18,14 +16,10 @@ public sealed partial class FileService
     {
         for (int left = MostCounted; left > 0 && MayCount; left--)
         {
-            uint number = (uint)(_volume.Super.Counted % _volume.Super.InodeCount) + 1;
-            uint free = _volume.InodesFreeFrom(number);
-            if (free == 0 && !TryCount(number, ref left))
+            if (!(_volume.Super.Uncounted.First != 0 ? TryMarkQueued(ref left) : TryCountNext(ref left)))
             {
                 return;
             }
-            ref Superblock super = ref _volume.ChangeSuper();
-            (super.Counted, super.CountedNames) = (super.Counted + Math.Max(free, 1), 0);
             if (!_quotas.IsCounting)
             {
                 // Whoever moved a file meanwhile does not know in which limited directory it is.
@@ -35,46 +29,72 @@ public sealed partial class FileService
     }
 
     /// <returns>False if there are more names in a directory than may be looked at now.</returns>
-    private bool TryCount(uint number, ref int left)
+    private bool TryCountNext(ref int left)
     {
-        ushort tree = TreeOf(number);
-        if (tree != 0 && _volume.GetInode(number).IsDirectory && !TryCountNames(number, tree, ref left))
+        uint number = (uint)(_volume.Super.Counted % _volume.Super.InodeCount) + 1;
+        uint free = _volume.InodesFreeFrom(number);
+        if (free == 0)
         {
-            return false;
+            // Since version 8 a directory learns its tree from its parent's entries, without a walk to the root.
+            ushort tree = _volume.Version < 8 ? TreeOf(number) : OwnTreeOf(number);
+            if (MarkEntries(number, tree, _volume.Super.CountedNames, ref left) is { } key)
+            {
+                _volume.ChangeSuper().CountedNames = key;
+                return false;
+            }
+            if (_volume.GetInode(number).Tree != tree)
+            {
+                _volume.ChangeInode(number).Tree = tree;
+            }
+            _usage.CountExisting(number);
         }
-        if (_volume.GetInode(number).Tree != tree)
-        {
-            _volume.ChangeInode(number).Tree = tree;
-        }
-        _usage.CountExisting(number);
+        ref Superblock super = ref _volume.ChangeSuper();
+        (super.Counted, super.CountedNames) = (super.Counted + Math.Max(free, 1), 0);
         return true;
     }
 
-    private bool TryCountNames(uint directory, ushort tree, ref int left)
+    /// <inheritdoc cref="TryCountNext"/>
+    private bool TryMarkQueued(ref int left)
     {
-        var state = (Service: this, Tree: tree, Left: left, GoesOnAt: (ulong?)null);
-        _directories.Visit(_volume.GetInode(directory), _volume.Super.CountedNames, ref state,
-            static (ref (FileService Service, ushort Tree, int Left, ulong? GoesOnAt) s, ulong key, uint target,
-                scoped ReadOnlySpan<byte> _) =>
-            {
-                if (s.Left == 0)
-                {
-                    s.GoesOnAt = key;
-                    return false;
-                }
-                s.Left--;
-                // One that has a name in another limited directory too stays with that.
-                if (!s.Service._quotas.IsTree(s.Service._volume.GetInode(target).Tree))
-                {
-                    s.Service._volume.ChangeInode(target).Tree = s.Tree;
-                }
-                return true;
-            });
-        left = state.Left;
-        if (state.GoesOnAt is { } key)
+        QueuedDirectories queue = _volume.Super.Uncounted;
+        if (MarkEntries(queue.First, OwnTreeOf(queue.First), queue.NextKey, ref left) is { } key)
         {
-            _volume.ChangeSuper().CountedNames = key;
+            _volume.ChangeSuper().Uncounted.NextKey = key;
+            return false;
         }
-        return state.GoesOnAt is null;
+        _uncounted.Remove(queue.First);
+        return true;
+    }
+
+    private ushort OwnTreeOf(uint number) =>
+        _volume.GetInode(number).Tree is var tree && _quotas.IsTree(tree) ? tree : (ushort)0;
+
+    /// <returns>The key at which to continue; null if no entry is left.</returns>
+    private ulong? MarkEntries(uint directory, ushort tree, ulong from, ref int left) =>
+        tree == 0 || !_volume.GetInode(directory).IsDirectory ? null
+            : _directories.VisitSome(_volume.GetInode(directory), from, ref left, target =>
+            {
+                // One that has a name in another limited directory too stays with that.
+                if (OwnTreeOf(target) == 0)
+                {
+                    JoinTree(target, tree);
+                }
+                return 1;
+            });
+
+    private void JoinTree(uint number, ushort tree)
+    {
+        ref Inode inode = ref _volume.ChangeInode(number);
+        inode.Tree = tree;
+        if (_volume.Version < 8 || tree == 0 || !inode.IsDirectory || inode.Entries == 0)
+        {
+            return;
+        }
+        // The count may also be in the midst of its entries, for a tree that it has left.
+        if (_quotas.HasCounted(_quotas.OfTree(tree), number)
+            || number == (_volume.Super.Counted % _volume.Super.InodeCount) + 1)
+        {
+            _uncounted.Add(number);
+        }
     }
 }

@@ -24,11 +24,17 @@ public sealed partial class FileService
     /// </summary>
     private const long SharedPerWait = 100;
 
-    /// <summary>The same when it had to be taken away.</summary>
+    /// <summary>The same when it had to be taken away; since version 8 no pause is longer.</summary>
     private const long RevokedNanos = 600 * NanosPerSecond;
 
     /// <summary>Free inodes that are never reserved, unless a quarter of all is less.</summary>
     private const uint UnreservedInodes = 1024;
+
+    /// <summary>
+    /// A client with so many orphans and reserved inodes gets no more. A mount keeps 128 ready, and may have made files
+    /// of 576 that the replicas do not know of yet.
+    /// </summary>
+    private const int MaxHeldInodes = 1024;
 
     /// <summary>Of Delegate's result: time, blocks, shift and handles.</summary>
     private const int MaxDelegateBytes = (3 * sizeof(long)) + (FileLimits.MaxReserved * FileHandle.SizeBytes);
@@ -48,16 +54,20 @@ public sealed partial class FileService
         int count = reader.U16();
         bool knowsQuotas = reader.Remaining > 0 && reader.U8() != 0;
         bool knowsShift = reader.Remaining > 0 && reader.U8() != 0;
+        bool knowsClientLimits = reader.Remaining > 0 && reader.U8() != 0;
         if (!reader.Ok || count > FileLimits.MaxReserved)
         {
             return Errno.EINVAL;
         }
         ref readonly Superblock super = ref _volume.Super;
+        long pause = super.UndelegatedUntilNanos - caller.ElapsedNanos;
+        // An earlier version may have left a pause of months.
         bool isShared = HasDelegation(caller) ? super.RecalledNanos != 0
-            : caller.ElapsedNanos < super.UndelegatedUntilNanos;
+            : pause > 0 && (_volume.Version < 8 || pause <= RevokedNanos);
         long shift = super.Clock.ShiftNanos;
-        // The holder must keep to quotas and predict dates, which earlier builds cannot.
-        if (isShared || _quotas.IsCounting || (_quotas.IsUsed && !knowsQuotas) || (shift != 0 && !knowsShift))
+        // The holder must keep to quotas and to its client's limits, and predict dates, which earlier builds cannot.
+        if (isShared || _quotas.IsCounting || (_quotas.IsUsed && !knowsQuotas) || (shift != 0 && !knowsShift)
+            || (caller.LimitedClient is not null && !knowsClientLimits))
         {
             return Errno.EAGAIN;
         }
@@ -78,11 +88,30 @@ public sealed partial class FileService
             body.I64(shift);
         }
         uint keep = Math.Min(super.InodeCount / 4, UnreservedInodes);
+        count = _volume.Version >= 8 && count > 0 ? Math.Min(count, Reservable(caller)) : count;
         for (int i = 0; i < count && super.InodesFree > keep; i++)
         {
             body.Handle(Reserve(caller));
         }
         return Errno.Ok;
+    }
+
+    /// <summary>
+    /// How many more inodes a client may reserve: with those that it has, no more than its user could make files of,
+    /// and none of the disks' reserve.
+    /// </summary>
+    private int Reservable(scoped in Caller caller)
+    {
+        int held = 0, reserved = 0;
+        for (uint at = _volume.OrphanHead(caller.Client); at != 0 && held < MaxHeldInodes; held++)
+        {
+            ref readonly Inode inode = ref _volume.PeekInode(at);
+            (reserved, at) = (reserved + (inode.IsReserved ? 1 : 0), inode.OrphanNext);
+        }
+        _usage.Settle();
+        ref readonly Quota quota = ref _quotas.Get(caller.Uid);
+        long byQuota = quota.MaxInodes > 0 ? quota.InodesLeft - reserved : MaxHeldInodes;
+        return (int)Math.Clamp(Math.Min(byQuota, _volume.SpaceLeft / Inode.SizeBytes), 0, MaxHeldInodes - held);
     }
 
     /// <summary>
@@ -108,8 +137,9 @@ public sealed partial class FileService
             return false;
         }
         ref readonly Inode inode = ref _volume.GetInode(number);
+        // Before version 8 any empty orphan passed, though others might have it open.
         return inode.OrphanOwner == client + 1 && inode.IsRegular && inode.Nlink == 0 && inode.Size == 0
-            && inode.Blocks == 0;
+            && inode.Blocks == 0 && (_volume.Version < 8 || inode.IsReserved);
     }
 
     /// <summary>A reserved inode becomes a file.</summary>
@@ -125,6 +155,7 @@ public sealed partial class FileService
         if (HasDelegation(caller))
         {
             long recalled = _volume.Super.RecalledNanos, waited = caller.ElapsedNanos - recalled;
+            waited = _volume.Version >= 8 ? Math.Min(waited, RevokedNanos / SharedPerWait) : waited;
             long shared = caller.Rules > 0 ? Math.Max(SharedNanos, SharedPerWait * waited) : SharedNanos;
             EndDelegation(caller.ElapsedNanos, recalled != 0 ? caller.ElapsedNanos + shared : 0);
             return Errno.Ok;

@@ -112,9 +112,14 @@ public sealed partial class FileService
         else
         {
             bool exists = ExtendedEntries.Find(ExtendedEntries.Of(_volume, _volume.GetInode(number)), name) >= 0;
+            bool isKept = change != ExtendedChange.Remove;
             status = !exists && change is ExtendedChange.Replace or ExtendedChange.Remove ? Errno.ENODATA
                 : exists && change == ExtendedChange.Create ? Errno.EEXIST
-                : PutExtended(number, name, value, isKept: change != ExtendedChange.Remove, caller);
+                : SecureExtended(number, name, value, isKept, caller);
+            if (status == Errno.Ok)
+            {
+                StoreExtended(number, name, value, isKept);
+            }
         }
         if (status != Errno.Ok)
         {
@@ -125,22 +130,30 @@ public sealed partial class FileService
         return Errno.Ok;
     }
 
-    /// <summary>Sets one of a file's attributes, or removes it if it is not to be kept.</summary>
-    /// <param name="forName">See <see cref="HasBlocks"/>.</param>
-    private Errno PutExtended(uint number, scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value, bool isKept,
-        scoped in Caller caller, bool forName = false)
+    /// <summary>Makes sure that there is room for <see cref="StoreExtended"/>.</summary>
+    private Errno SecureExtended(uint number, scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value,
+        bool isKept, scoped in Caller caller)
     {
-        ref readonly Inode old = ref _volume.GetInode(number);
-        ReadOnlySpan<byte> all = ExtendedEntries.Of(_volume, old);
+        ref readonly Inode inode = ref _volume.GetInode(number);
+        ReadOnlySpan<byte> all = ExtendedEntries.Of(_volume, inode);
+        int replaced = ExtendedEntries.Find(all, name) is >= 0 and var at ? ExtendedEntries.BytesAt(all, at) : 0;
+        return !isKept ? Errno.Ok
+            : all.Length - replaced + ExtendedEntries.BytesOf(name, value) > FileLimits.MaxExtendedBytes ? Errno.ENOSPC
+            : inode.HasExtended ? Errno.Ok
+            : !HasBlocks(1, caller) ? Errno.ENOSPC
+            : _volume.Version >= 8 && !IsWithinQuotas(inode.Uid, inode.Tree, 0, 1, caller) ? Errno.EDQUOT
+            : Errno.Ok;
+    }
+
+    /// <summary>Sets one of a file's attributes, or removes it if it is not to be kept.</summary>
+    private void StoreExtended(uint number, scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value,
+        bool isKept)
+    {
+        ReadOnlySpan<byte> all = ExtendedEntries.Of(_volume, _volume.GetInode(number));
         int at = ExtendedEntries.Find(all, name);
         int replaced = at < 0 ? 0 : ExtendedEntries.BytesAt(all, at);
         int added = isKept ? ExtendedEntries.BytesOf(name, value) : 0;
         int length = all.Length - replaced + added;
-        if (length > FileLimits.MaxExtendedBytes
-            || (isKept && !old.HasExtended && !HasBlocks(1, caller, forName)))
-        {
-            return Errno.ENOSPC;
-        }
         Span<byte> entries = stackalloc byte[Volume.BlockBytes];
         int kept = at < 0 ? all.Length : at;
         all[..kept].CopyTo(entries);
@@ -155,17 +168,21 @@ public sealed partial class FileService
             ref InodeFlags flags = ref _volume.ChangeInode(number).Flags;
             flags = isKept ? flags | InodeFlags.Capabilities : flags & ~InodeFlags.Capabilities;
         }
-        return Errno.Ok;
     }
 
     /// <summary>
     /// A file's content or owner changes, whoever does that. The kernel that sent this may not know that it has any.
+    /// Setuid and setgid go too if the client could not set them, whatever it asks to keep.
     /// </summary>
     private void LoseCapabilities(uint number, in Inode inode, scoped in Caller caller)
     {
+        if (!caller.MayKeepSetIds(inode))
+        {
+            _volume.ChangeInode(number).Mode = caller.ModeOnceWritten(inode);
+        }
         if (inode is { HasCapabilities: true, IsDirectory: false })
         {
-            _ = PutExtended(number, CapabilitiesName, default, isKept: false, caller);
+            StoreExtended(number, CapabilitiesName, default, isKept: false);
         }
     }
 
@@ -200,7 +217,7 @@ public sealed partial class FileService
             uint block = _volume.AllocateBlock();
             // What the inode says is only changed here.
             inode = ref _volume.ChangeInode(number);
-            inode.Flags |= InodeFlags.Extended;
+            inode.Flags |= InodeFlags.Extended | (_volume.Version >= 8 ? InodeFlags.ExtendedCounts : 0);
             inode.ExtendedBlock = block;
         }
         Span<byte> content = _volume.ChangeBlock(inode.ExtendedBlock);
@@ -213,7 +230,7 @@ public sealed partial class FileService
         if (inode.HasExtended)
         {
             _volume.FreeBlock(inode.ExtendedBlock);
-            inode.Flags &= ~InodeFlags.Extended;
+            inode.Flags &= ~(InodeFlags.Extended | InodeFlags.ExtendedCounts);
             inode.ExtendedBlock = 0;
         }
     }

@@ -25,6 +25,15 @@ public sealed partial class FileService
     /// </summary>
     private const int MostFreedAtOnce = 128;
 
+    /// <summary>The same for each of the 64 operations of a Changes: enough for such a file.</summary>
+    private const int MostFreedInBatch = 68;
+
+    /// <summary>
+    /// From here on <see cref="Superblock.NextGeneration"/> starts again before any file gets a block. Until then each
+    /// of 2^30 inodes takes at most two numbers.
+    /// </summary>
+    private const uint LastShortened = int.MaxValue;
+
     /// <summary>More than any operation needs; on a large drive names may have taken far more of the room.</summary>
     private const int MostFreedForRoom = 4096;
 
@@ -41,14 +50,26 @@ public sealed partial class FileService
     /// </summary>
     public bool HasChores => _volume.Super.FirstRemains != 0 || MayCount;
 
+    /// <summary>Or a revoked client may hold something, or limited clients need the parents of files.</summary>
+    public bool HasChoresIn(in ExecutionContext context) =>
+        HasChores || NextRevoked(context) >= 0 || MayScan(context);
+
+    private bool MayScan(in ExecutionContext context) => context.Version >= 8 && _parents.NeedsScan
+        && context.Clients is { } clients && clients.Any(c => c.IsLimited && !c.IsRevoked);
+
     private int DoChores(in ExecutionContext context)
     {
         _volume.Touched = context.Parts;
         _volume.ChangeSuper().LastFreedNanos = context.ElapsedNanos;
         BeginChange();
         FreeRemains(MostFreedAtOnce);
+        ReclaimRevoked(context);
         _usage.Settle();
         CountExisting();
+        if (MayScan(context))
+        {
+            _parents.Scan();
+        }
         EndChange();
         _volume.Touched = null;
         return 0;
@@ -68,7 +89,7 @@ public sealed partial class FileService
             _volume.ChangeSuper().LastFreedNanos = caller.ElapsedNanos;
             FreeRemains((int)due);
         }
-        _mayFree = MostFreedAtOnce;
+        _mayFree = IsBatched(caller) ? MostFreedInBatch : MostFreedAtOnce;
     }
 
     /// <summary>
@@ -87,17 +108,43 @@ public sealed partial class FileService
         }
         long inReach = needed + Volume.ReservedBlocks, inAll = inReach + (forName ? 0 : _volume.BlocksForNames);
         long Lacking() => Math.Max(inReach - _volume.Zones.FreeIn(reach), inAll - _volume.Zones.FreeIn(Reach.Wide));
-        FreeRemains((int)Math.Clamp(Lacking(), 0, MostFreedForRoom));
+        FreeRemains(_budget.TakeForDrive((int)Math.Clamp(Lacking(), 0, MostFreedForRoom)));
         return Lacking() <= 0;
     }
+
+    /// <summary>The same for all that an operation on names takes, which may include an inode.</summary>
+    private bool HasRoomForNames(long blocks, bool takesInode, scoped in Caller caller) =>
+        HasBlocks(blocks, caller, forName: true) && (!takesInode || HostsTakeInode(blocks, caller));
+
+    /// <summary>Whether the disks take an inode with these blocks. Before version 8 each was checked alone.</summary>
+    private bool HostsTakeInode(long blocks, scoped in Caller caller) =>
+        HostsTake(Inode.SizeBytes + (_volume.Version >= 8 ? blocks * Volume.BlockBytes : 0), caller, forName: true);
 
     /// <summary>
     /// The same for a file's content. One that is made shorter and longer again faster than its blocks are freed gets
     /// no more than it can count.
     /// </summary>
     private bool HasBlocksFor(in Inode inode, long needed, scoped in Caller caller) =>
-        HasBlocks(needed, caller, reach: MapOf(inode).Reach)
+        (needed == 0 || (_budget.MayTakeBlocks(_volume.Zones.Taken) && HasShortenedNumbers()))
+            && HasBlocks(needed, caller, reach: MapOf(inode).Reach)
             && inode.Blocks - inode.Freed + needed + Volume.ReservedBlocks <= uint.MaxValue;
+
+    /// <summary>
+    /// The numbers that tie waiting blocks to their files must not repeat, so they start again only when nothing waits.
+    /// </summary>
+    private bool HasShortenedNumbers()
+    {
+        if (_volume.Version < 8 || _volume.Super.NextGeneration < LastShortened)
+        {
+            return true;
+        }
+        FreeRemains(_budget.TakeForDrive(MostFreedForRoom));
+        if (_volume.Super.FirstRemains == 0)
+        {
+            _volume.ChangeSuper().NextGeneration = 1;
+        }
+        return _volume.Super.FirstRemains == 0;
+    }
 
     /// <summary>
     /// Whether the replicas' disks can take so many bytes more. If they are full, as much is freed first of what waits,
@@ -111,7 +158,7 @@ public sealed partial class FileService
         }
         if (_volume.SpaceUsed + bytes > limit)
         {
-            FreeRemains(MostFreedAtOnce);
+            FreeRemains(_budget.TakeForDisks(MostFreedAtOnce));
         }
         return bytes <= _volume.SpaceLeft + (forName ? SpareForNames : 0) + (caller.WasAnswered ? SpareForAnswered : 0);
     }
@@ -149,7 +196,12 @@ public sealed partial class FileService
         long block = _volume.Zones.Take(Reach.Wide);
         _volume.ChangeBlock(block).Clear();
         ref Remains remains = ref _volume.ChangeRemains(block);
-        inode.Shortened = inode.Shortened != 0 ? inode.Shortened : super.NextGeneration++;
+        // One from before the numbers started again would come round a second time.
+        if (inode.Shortened == 0 || (_volume.Version >= 8 && inode.Shortened >= super.NextGeneration))
+        {
+            super.NextGeneration += _volume.Version >= 8 && super.NextGeneration == 0 ? 1u : 0;
+            inode.Shortened = super.NextGeneration++;
+        }
         (remains.Owner, remains.Shortened, remains.Flags) = (number, inode.Shortened, inode.Flags & InodeFlags.Wide);
         inode.Blocks += 1 + MapOf(inode).Cut(ref inode.Map, first, ref remains.Map);
         (remains.Next, super.FirstRemains) = (super.FirstRemains, block);

@@ -146,7 +146,8 @@ public sealed partial class FileService
     /// What every new name in a directory needs: it is free, the caller may write there, there is room, and the inode
     /// that the client reserved.
     /// </summary>
-    private Errno CheckNewName(uint parent, scoped ReadOnlySpan<byte> name, scoped in Caller caller, long moreBlocks)
+    private Errno CheckNewName(uint parent, scoped ReadOnlySpan<byte> name, scoped in Caller caller, long moreBlocks,
+        bool takesInode)
     {
         Errno status = CheckName(name);
         if (status != Errno.Ok)
@@ -158,32 +159,36 @@ public sealed partial class FileService
             : directory.Nlink == 0 ? Errno.ENOENT
             : !caller.May(directory, 3) ? Errno.EACCES
             : directory.IsImmutable ? Errno.EPERM
-            : !HasBlocks(moreBlocks + (directory.HasDefaultList ? 1 : 0)
-                + (caller.Rules > 1 && _directories.HasRoom(directory, name) ? 0 : Directory.MaxNewBlocks), caller,
-                forName: true) ? Errno.ENOSPC
+            : IsFull(directory) || !HasRoomForNames(moreBlocks + (directory.HasDefaultList ? 1 : 0)
+                + (caller.Rules > 1 && _directories.HasRoom(directory, name) ? 0 : Directory.MaxNewBlocks),
+                takesInode, caller) ? Errno.ENOSPC
             : caller.Made != default && !IsReserved(caller.Made, caller.Client) ? Errno.ESTALE
             : Errno.Ok;
     }
+
+    private bool IsFull(in Inode directory) => _volume.Version >= 8 && directory.Entries >= Directory.MaxEntries;
 
     private Errno MakeNode(uint parent, scoped ReadOnlySpan<byte> name, uint mode, uint rdev, scoped in Caller caller,
         ref WireWriter body, scoped ReadOnlySpan<byte> target = default)
     {
         bool isShort = caller.Rules > 1 && target.Length <= Inode.InlineBytes;
-        Errno status = CheckNewName(parent, name, caller, moreBlocks: isShort ? 0 : 1);
+        Errno status = CheckNewName(parent, name, caller, moreBlocks: isShort ? 0 : 1,
+            takesInode: caller.Made == default);
         if (status != Errno.Ok)
         {
             return status;
         }
-        if (caller.Made == default && !HostsTake(Inode.SizeBytes, caller, forName: true))
-        {
-            return Errno.ENOSPC;
-        }
+        int blocks = target.Length > Inode.InlineBytes ? 1
+            : _volume.Version >= 8 ? InheritedBlocks(_volume.GetInode(parent), mode) : 0;
+        return MayAddName(parent, name, caller) && IsWithinQuotas(caller.Uid, TreeOf(parent), 1, blocks, caller)
+            ? AddNode(parent, name, mode, rdev, caller, ref body, target) : Errno.EDQUOT;
+    }
+
+    /// <summary>Rights, blocks and quotas have been checked, and are not checked again.</summary>
+    private Errno AddNode(uint parent, scoped ReadOnlySpan<byte> name, uint mode, uint rdev, scoped in Caller caller,
+        ref WireWriter body, scoped ReadOnlySpan<byte> target = default)
+    {
         ushort tree = TreeOf(parent);
-        if (!MayAddName(parent, name, caller)
-            || !IsWithinQuotas(caller.Uid, tree, 1, target.Length > Inode.InlineBytes ? 1 : 0, caller))
-        {
-            return Errno.EDQUOT;
-        }
         uint number = caller.Made == default ? _volume.AllocateInode() : caller.Made.Inode;
         if (number == 0)
         {
@@ -202,6 +207,7 @@ public sealed partial class FileService
         ref Inode inode = ref _volume.ChangeInode(number);
         Initialize(ref inode, directory, mode, caller);
         (inode.Rdev, inode.Tree) = (rdev, tree);
+        _parents.Add(ref inode, parent);
         InheritAccessList(number, directory, mode, caller);
         inode.AtimeNanos = inode.MtimeNanos = inode.BtimeNanos = directory.MtimeNanos = DateOf(now);
         inode.Change(now, caller);
@@ -228,6 +234,7 @@ public sealed partial class FileService
         inode.Generation = generation;
         (inode.Mode, inode.Gid) = FileRules.OfNew(mode & ~ModeBits.Withheld, caller.Uid, caller.Gid, directory.Mode,
             directory.Gid, caller.InGroup(directory.Gid));
+        inode.Mode = caller.ModeWithinRights(inode);
         inode.Nlink = 1;
         inode.Uid = caller.Uid;
         inode.Flags = InodeFlags.Inline;
@@ -245,13 +252,13 @@ public sealed partial class FileService
         Errno status = Resolve(handle, out uint number);
         status = status == Errno.Ok
             ? ResolveDirectory(parentHandle, caller, 1, out uint parent) : Fail(status, out parent);
-        status = status == Errno.Ok ? CheckNewName(parent, name, caller, 0) : status;
+        status = status == Errno.Ok ? CheckNewName(parent, name, caller, moreBlocks: 0, takesInode: false) : status;
         if (status != Errno.Ok)
         {
             return status;
         }
         ref readonly Inode old = ref _volume.GetInode(number);
-        if (old.IsDirectory || old.IsProtected)
+        if (old.IsDirectory || old.IsProtected || !caller.MayLink(old))
         {
             return Errno.EPERM;
         }
@@ -282,7 +289,8 @@ public sealed partial class FileService
             BeNamed(ref inode);
         }
         inode.Nlink++;
-        BelongWith(ref inode, parent);
+        _parents.Add(ref inode, parent);
+        BelongWith(number, parent);
         long now = ChangeTime(caller);
         directory.MtimeNanos = DateOf(now);
         inode.Change(now, caller);

@@ -8,10 +8,17 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 public sealed partial class FileService
 {
+    /// <summary>How far a directory that is not counted yet looks up for its tree.</summary>
+    private const int MaxTreeLevels = 32;
+
+    /// <summary>Parents that SetQuota visits to find a limited directory below the new one: 8 for each.</summary>
+    private const int MaxTreeAncestors = 8 * ushort.MaxValue;
+
     /// <summary>From here on it is counted what changes, if there are limits.</summary>
     private void BeginChange()
     {
         _volume.FollowVersion();
+        _parents.FollowVersion();
         _volume.Usage = _quotas.IsUsed ? _usage : null;
     }
 
@@ -92,12 +99,13 @@ public sealed partial class FileService
             subject = FileLimits.FirstTree + around;
             return _quotas.OfTree(around).Directory == directory ? Errno.Ok : Errno.EBUSY;
         }
+        int steps = MaxTreeAncestors;
         for (ulong at = _quotas.Next(subject); at != ulong.MaxValue; at = _quotas.Next(at + 1))
         {
             ref readonly Quota other = ref _quotas.Get(at);
-            if (other.IsLimited && IsInside(other.Directory, directory))
+            if (other.IsLimited && IsInside(other.Directory, directory, ref steps) is not false and var inside)
             {
-                return Errno.EBUSY;
+                return inside is null ? Errno.ELOOP : Errno.EBUSY;
             }
             // The number of a former one is free when no inode has it any more.
             subject += at == subject && (other.IsLimited || !_quotas.HasCountedAll(other)) ? 1u : 0;
@@ -119,7 +127,7 @@ public sealed partial class FileService
         if (isTree)
         {
             ref Inode inode = ref _volume.ChangeInode(number);
-            inode.Tree = (ushort)(subject - FileLimits.FirstTree);
+            JoinTree(number, (ushort)(subject - FileLimits.FirstTree));
             inode.Change(ChangeTime(caller), caller);
         }
     }
@@ -173,12 +181,13 @@ public sealed partial class FileService
         FileHandle directory = quota.Directory == 0 ? default
             : new FileHandle(quota.Directory, _volume.GetInode(quota.Directory).Generation);
         return new QuotaEntry(subject, directory, (ulong)quota.MaxBlocks * Volume.BlockBytes, quota.MaxInodes,
-            (ulong)quota.Blocks * Volume.BlockBytes, quota.Inodes, _quotas.HasCountedAll(quota));
+            (ulong)quota.Blocks * Volume.BlockBytes, quota.Inodes,
+            _quotas.HasCountedAll(quota) && (quota.Directory == 0 || _volume.Super.Uncounted.First == 0));
     }
 
     /// <summary>
-    /// The number of the limited directory to which an inode belongs; 0: none. Directories belong to it from the start,
-    /// other files once they are counted.
+    /// The number of the limited directory to which an inode belongs; 0: none. Directories near its top belong to it
+    /// from the start, others and files once they are counted.
     /// </summary>
     private ushort TreeOf(uint number)
     {
@@ -186,7 +195,8 @@ public sealed partial class FileService
         for (uint steps = 0; _quotas.IsCounting && !_quotas.IsTree(inode.Tree); steps++)
         {
             BfsCore.BfsAssert.That(steps <= _volume.Super.InodeCount);
-            if (!inode.IsDirectory || inode.Nlink == 0 || number == FileHandle.Root.Inode)
+            if (!inode.IsDirectory || inode.Nlink == 0 || number == FileHandle.Root.Inode
+                || (_volume.Version >= 8 && steps == MaxTreeLevels))
             {
                 return 0;
             }
@@ -231,11 +241,11 @@ public sealed partial class FileService
     /// <summary>
     /// A file has a name in this directory now. It may be older than the limit and not counted: it is then from now on.
     /// </summary>
-    private void BelongWith(ref Inode inode, uint directory)
+    private void BelongWith(uint number, uint directory)
     {
-        if (_quotas.IsCounting && !_quotas.IsTree(inode.Tree))
+        if (_quotas.IsCounting && OwnTreeOf(number) == 0)
         {
-            inode.Tree = TreeOf(directory);
+            JoinTree(number, TreeOf(directory));
         }
     }
 }

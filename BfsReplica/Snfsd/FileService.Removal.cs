@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using BfsCore.FileProtocol;
+using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsReplica.Snfsd;
 
@@ -86,6 +87,7 @@ public sealed partial class FileService
         {
             _volume.ChangeInode(parent).Nlink--;
             inode.Nlink = 0;
+            _uncounted.Remove(number);
             LoseQuota(number, inode);
             // It may be held open for longer than there is the directory in which it was.
             inode.Parent = FileHandle.Root.Inode;
@@ -93,11 +95,13 @@ public sealed partial class FileService
         else
         {
             inode.Nlink--;
+            _parents.Remove(ref inode, parent);
         }
         if (inode.Nlink > 0)
         {
             return false;
         }
+        inode.Flags |= _volume.Version >= 8 ? _reachability.HiddenBy(parent, inode.Gid) : 0;
         if (keepAny || IsHeld(held, new FileHandle(number, inode.Generation)))
         {
             AddOrphan(number, ref inode, caller.Client);
@@ -194,16 +198,60 @@ public sealed partial class FileService
         FollowRules(ref reader);
         ReclaimLocks(caller);
         NoteUser((uint)caller.Client + 1, caller.ElapsedNanos);
+        return !TryFreeOrphans(caller) ? Errno.EAGAIN : reader.Ok ? Errno.Ok : Errno.EINVAL;
+    }
+
+    /// <returns>False if some may be left.</returns>
+    private bool TryFreeOrphans(scoped in Caller caller)
+    {
         for (int i = 0; i < MaxReclaimed; i++)
         {
             uint number = _volume.OrphanHead(caller.Client);
-            if (number == 0)
+            if (number == 0 || !_budget.TryFreeFile())
             {
-                return reader.Ok ? Errno.Ok : Errno.EINVAL;
+                return number == 0;
             }
             FreeOrphan(number, caller);
         }
-        return Errno.EAGAIN;
+        return false;
+    }
+
+    /// <summary>A revoked client that may still hold something; -1 if there is none.</summary>
+    private int NextRevoked(in ExecutionContext context)
+    {
+        for (int i = 0; context.Version >= 8 && i < context.Clients?.Count; i++)
+        {
+            if (context.Clients[i].IsRevoked && !_volume.Super.Reclaimed.Contains(i))
+            {
+                return i;
+            }
+        }
+        return -1;
+    }
+
+    /// <summary>A revoked client never mounts again, so a chore does what its ReclaimOrphans would.</summary>
+    private void ReclaimRevoked(in ExecutionContext context)
+    {
+        if (NextRevoked(context) is not (>= 0 and var client))
+        {
+            return;
+        }
+        var caller = new Caller
+        {
+            Client = client,
+            ElapsedNanos = context.ElapsedNanos,
+            ClockNanos = context.ClockNanos,
+            RestsOnNanos = long.MaxValue,
+            Rules = _volume.Super.Rules,
+            Volume = _volume,
+        };
+        _mayFree = MostFreedAtOnce;
+        Return(caller);
+        ReclaimLocks(caller);
+        if (TryFreeOrphans(caller))
+        {
+            _volume.ChangeSuper().Reclaimed.Add(client);
+        }
     }
 
     /// <summary>A client that mounts says which rules it knows; earlier ones said nothing.</summary>

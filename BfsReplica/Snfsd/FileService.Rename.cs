@@ -64,7 +64,10 @@ public sealed partial class FileService
             if (status == Errno.Ok && (a.Flags & RenameFlags.Whiteout) != 0)
             {
                 var unused = new WireWriter(stackalloc byte[2 * FileAttributes.WireBytes]);
-                status = MakeNode(a.From, a.Name, ModeBits.CharDevice, rdev: 0, caller, ref unused);
+                // Before version 8 the whiteout could be refused after the move.
+                status = _volume.Version >= 8
+                    ? AddNode(a.From, a.Name, ModeBits.CharDevice, rdev: 0, caller, ref unused)
+                    : MakeNode(a.From, a.Name, ModeBits.CharDevice, rdev: 0, caller, ref unused);
             }
         }
         WriteAttributes(a.From, ref body);
@@ -114,7 +117,8 @@ public sealed partial class FileService
             return Errno.EDQUOT;
         }
         if ((a.Flags & RenameFlags.Whiteout) != 0 && (_volume.Super.InodesFree == 0
-            || !HasBlocks((2 * Directory.MaxNewBlocks) + (from.HasDefaultList ? 1 : 0), caller, forName: true)))
+            || !HasRoomForNames((2 * Directory.MaxNewBlocks) + (from.HasDefaultList ? 1 : 0),
+                takesInode: _volume.Version >= 8, caller)))
         {
             return Errno.ENOSPC;
         }
@@ -131,9 +135,9 @@ public sealed partial class FileService
         {
             return Errno.EPERM;
         }
-        if (IsInside(a.To, a.Source) || (exchange && IsInside(a.From, a.Target)))
+        if (MakesCycle(a, exchange) is not false and var makesCycle)
         {
-            return Errno.EINVAL;
+            return makesCycle is null ? Errno.ELOOP : Errno.EINVAL;
         }
         if (a.Target != 0 && !exchange && a.Source != a.Target)
         {
@@ -176,33 +180,42 @@ public sealed partial class FileService
         ref readonly Inode to = ref _volume.GetInode(a.To);
         return to.Nlink == 0 ? Errno.ENOENT
             : a.From != a.To && TreeOf(a.From) != TreeOf(a.To) ? Errno.EXDEV
+            : a.Target == 0 && IsFull(to) ? Errno.ENOSPC
             : a.Target == 0 && !MayAddName(a.To, a.NewName, caller) ? Errno.EDQUOT
             : a.Target == 0 && !(caller.Rules > 0 && _directories.HasRoom(to, a.NewName))
                 && !HasBlocks(Directory.MaxNewBlocks, caller, forName: true) ? Errno.ENOSPC
             : Errno.Ok;
     }
 
-    /// <summary>Whether a directory is another one or lies below it.</summary>
-    private bool IsInside(uint directory, uint ancestor)
+    /// <summary>Whether a directory would move below itself; null if the tree is too deep to tell.</summary>
+    private bool? MakesCycle(in RenameArguments a, bool exchange) => a.From == a.To ? false
+        : IsInside(a.To, a.Source, ref _budget.Ancestors) is not false and var inside ? inside
+        : exchange ? IsInside(a.From, a.Target, ref _budget.Ancestors) : false;
+
+    /// <summary>Whether a directory is another one or lies below it; null if the steps do not suffice.</summary>
+    private bool? IsInside(uint directory, uint ancestor, ref int stepsLeft)
     {
-        if (!_volume.GetInode(ancestor).IsDirectory)
+        ref readonly Inode top = ref _volume.GetInode(ancestor);
+        // Two links: it has no subdirectories.
+        if (!top.IsDirectory || top.Nlink == 2)
         {
-            return false;
+            return directory == ancestor;
         }
         uint steps = 0;
-        for (uint at = directory; ; at = _volume.GetInode(at).Parent)
+        for (uint at = directory; at != ancestor; at = _volume.GetInode(at).Parent)
         {
             // Not in a state that an attacker left, in which directories may lie in each other.
             BfsCore.BfsAssert.That(steps++ <= _volume.Super.InodeCount);
-            if (at == ancestor)
-            {
-                return true;
-            }
-            if (at == FileHandle.Root.Inode)
+            if (at == FileHandle.Root.Inode || at == top.Parent)
             {
                 return false;
             }
+            if (_volume.Version >= 8 && --stepsLeft < 0)
+            {
+                return null;
+            }
         }
+        return true;
     }
 
     private Errno Move(in RenameArguments a, scoped in Caller caller, ref WireWriter body)
@@ -225,7 +238,8 @@ public sealed partial class FileService
         from.Change(now, caller);
         to.Change(now, caller);
         SetParent(ref source, ref from, ref to, a.To);
-        BelongWith(ref source, a.To);
+        _parents.Move(ref source, a.From, a.To);
+        BelongWith(a.Source, a.To);
         if (a.Target == 0)
         {
             WriteNothingLost(ref body);
@@ -253,8 +267,10 @@ public sealed partial class FileService
         to.Change(now, caller);
         SetParent(ref source, ref from, ref to, a.To);
         SetParent(ref target, ref to, ref from, a.From);
-        BelongWith(ref source, a.To);
-        BelongWith(ref target, a.From);
+        _parents.Move(ref source, a.From, a.To);
+        _parents.Move(ref target, a.To, a.From);
+        BelongWith(a.Source, a.To);
+        BelongWith(a.Target, a.From);
         WriteNothingLost(ref body);
         return Errno.Ok;
     }

@@ -30,16 +30,18 @@ public sealed partial class FileService
         {
             return Errno.EPERM;
         }
-        if (directory.HasDefaultList && !HasBlocks(1, caller, forName: true))
+        int blocks = directory.HasDefaultList ? 1 : 0;
+        if (blocks > 0 && !HasBlocks(blocks, caller, forName: true))
         {
             return Errno.ENOSPC;
         }
         ushort tree = TreeOf(parent);
-        if (!IsWithinQuotas(caller.Uid, tree, 1, 0, caller))
+        if (!IsWithinQuotas(caller.Uid, tree, 1, _volume.Version >= 8 ? InheritedBlocks(directory, ModeBits.Regular) : 0,
+            caller))
         {
             return Errno.EDQUOT;
         }
-        uint number = HostsTake(Inode.SizeBytes, caller, forName: true) ? _volume.AllocateInode() : 0;
+        uint number = HostsTakeInode(blocks, caller) ? _volume.AllocateInode() : 0;
         if (number == 0)
         {
             return Errno.ENOSPC;
@@ -48,7 +50,7 @@ public sealed partial class FileService
         Initialize(ref inode, directory, ModeBits.Regular | (mode & ModeBits.Permissions), caller);
         InheritAccessList(number, directory, mode, caller);
         (inode.Nlink, inode.Tree) = (0, tree);
-        inode.Flags |= InodeFlags.Unnamed;
+        inode.Flags |= InodeFlags.Unnamed | (_volume.Version >= 8 ? InodeFlags.Hidden : 0);
         inode.Change(ChangeTime(caller), caller);
         inode.AtimeNanos = inode.MtimeNanos = inode.BtimeNanos = DateOf(inode.CtimeNanos);
         AddOrphan(number, ref inode, caller.Client);
@@ -62,6 +64,6 @@ public sealed partial class FileService
     {
         RemoveOrphan(inode);
         (inode.OrphanOwner, inode.OrphanNext, inode.OrphanPrevious) = (0, 0, 0);
-        inode.Flags &= ~InodeFlags.Unnamed;
+        inode.Flags &= ~(InodeFlags.Unnamed | InodeFlags.Hidden);
     }
 }

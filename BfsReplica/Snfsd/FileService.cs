@@ -20,6 +20,13 @@ public sealed partial class FileService(ClusterConfig config) : IService
     private LockTable _locks = null!;
     private QuotaTable _quotas = null!;
     private QuotaUsage _usage = null!;
+    private DirectoryQueue _uncounted = null!;
+    private Reachability _reachability = null!;
+    private FileParents _parents = null!;
+    private readonly WorkBudget _budget = new();
+
+    /// <summary>The client of the present request, if it may not use every handle.</summary>
+    private (ClientInfo? Rights, int Index) _limited;
 
     internal Volume Volume => _volume;
     internal Directory Directories => _directories;
@@ -37,6 +44,9 @@ public sealed partial class FileService(ClusterConfig config) : IService
         _locks = new LockTable(_volume);
         _quotas = new QuotaTable(_volume, _volume.MapOf(InodeFlags.None));
         _usage = new QuotaUsage(_volume, _quotas);
+        _uncounted = new DirectoryQueue(_volume);
+        _reachability = new Reachability(_volume);
+        _parents = new FileParents(_volume, _directories, _reachability);
     }
 
     public long? SpaceUsed => _volume.SpaceUsed;
@@ -60,6 +70,8 @@ public sealed partial class FileService(ClusterConfig config) : IService
     {
         (_volume.SpaceLimit, _volume.Version) = (context.SpaceLimit, context.Version);
         _usage.Begin();
+        _budget.BeginRequest(context.Version);
+        _limited = default;
         if (operation.IsEmpty && context.Client == default)
         {
             return DoChores(context);
@@ -70,7 +82,7 @@ public sealed partial class FileService(ClusterConfig config) : IService
         (caller.Rules, caller.Volume) = (_volume.Super.Rules, _volume);
         if (status == Errno.Ok)
         {
-            _volume.Touched = context.Parts;
+            (_volume.Touched, _limited) = (context.Parts, (caller.LimitedClient, caller.Client));
             status = !MayUseDrive(op, caller) ? Errno.EDELEGATED
                 : context.ReadOnly && !IsReadOnly(op) ? Errno.EROFS
                 : Execute(op, ref reader, caller, context, ref body);
@@ -98,14 +110,20 @@ public sealed partial class FileService(ClusterConfig config) : IService
         BeginChange();
         FollowClock(caller);
         FreeForOthers(caller);
+        _budget.BeginOperation(_volume.Zones.Taken, IsBatched(caller) ? reader.Remaining : null);
         Errno status = Dispatch(op, ref reader, caller, context, ref body);
         EndChange();
-        return status;
+        // The mount has not predicted such a write, and sends it again on its own.
+        return status == Errno.ENOSPC && _budget.IsTooScattered ? Errno.EOUTDATED : status;
     }
+
+    /// <summary>Whether an operation is part of a Changes, and must be cheap enough to be one of 64.</summary>
+    private bool IsBatched(scoped in Caller caller) => caller.WasAnswered && _volume.Version >= 8;
 
     private Errno Dispatch(FileOp op, ref WireReader reader, scoped in Caller caller,
         scoped in ExecutionContext context, ref WireWriter body) => op switch
         {
+            FileOp.Copy or FileOp.Allocate or FileOp.SetQuota when IsBatched(caller) => Errno.ENOSYS,
             FileOp.Lookup => Lookup(ref reader, caller, ref body),
             FileOp.GetAttr => GetAttr(ref reader, ref body),
             FileOp.SetAttr => SetAttr(ref reader, caller, ref body),
@@ -171,7 +189,9 @@ public sealed partial class FileService(ClusterConfig config) : IService
             return Errno.ESTALE;
         }
         ref readonly Inode inode = ref _volume.GetInode(number);
-        return inode.Mode != 0 && inode.Generation == handle.Generation ? Errno.Ok : Errno.ESTALE;
+        return inode.Mode == 0 || inode.Generation != handle.Generation ? Errno.ESTALE
+            : _limited.Rights is { } rights && !_reachability.Reaches(rights, _limited.Index, number) ? Errno.EACCES
+            : Errno.Ok;
     }
 
     /// <summary>The same to change the file, which a late change may not if others have.</summary>

@@ -41,6 +41,17 @@ internal enum InodeFlags : uint
 
     /// <summary>As <see cref="AttributeFlags.HasCapabilities"/>.</summary>
     Capabilities = 1024,
+
+    /// <summary>The block of its extended attributes counts for quotas; not one from before version 8.</summary>
+    ExtendedCounts = 2048,
+
+    /// <summary>The directory is in the <see cref="DirectoryQueue"/>.</summary>
+    Queued = 4096,
+
+    /// <summary>Of a file without a name: see <see cref="Reachability.HiddenBy"/>.</summary>
+    HiddenFromOthers = 8192,
+    HiddenFromGroup = 16_384,
+    Hidden = HiddenFromOthers | HiddenFromGroup,
 }
 
 /// <summary>The pointers with which a <see cref="BlockMap"/> begins; a directory's root is the first word.</summary>
@@ -117,6 +128,14 @@ internal struct Inode
     [FieldOffset(84)] public uint OrphanNext;
     [FieldOffset(88)] public uint OrphanPrevious;
 
+    /// <summary>Of a file that has a name, see <see cref="FileParents"/>; 0: none is known.</summary>
+    [FieldOffset(84)] public uint FirstParent;
+    [FieldOffset(88)] public uint SecondParent;
+
+    /// <summary>Of a directory in the <see cref="DirectoryQueue"/>.</summary>
+    [FieldOffset(84)] public uint QueueNext;
+    [FieldOffset(88)] public uint QueuePrevious;
+
     /// <summary>
     /// Who changed it last: one more than the client's index; <see cref="Several"/>: not one alone; 0: that was not
     /// noted then.
@@ -182,6 +201,10 @@ internal struct Inode
         CtimeNanos = nowNanos;
     }
 
+    /// <summary>What it counts for quotas. Blocks that a file has lost do not count once they are free.</summary>
+    public readonly uint QuotaBlocks =>
+        Blocks - (IsRegular ? Freed : 0) + ((Flags & InodeFlags.ExtendedCounts) != 0 ? 1u : 0);
+
     /// <summary>A file changes, and no longer counts what is free.</summary>
     public void ForgetFreed() => (Blocks, Freed) = (Blocks - Freed, 0);
 
@@ -191,7 +214,8 @@ internal struct Inode
             or ModeBits.Regular or ModeBits.Symlink or ModeBits.Socket
         && (Flags & ~(InodeFlags.Inline | InodeFlags.Indexed | InodeFlags.Claimed
             | InodeFlags.Extended | InodeFlags.Unnamed | InodeFlags.AccessList | InodeFlags.DefaultList
-            | InodeFlags.Immutable | InodeFlags.AppendOnly | InodeFlags.Wide | InodeFlags.Capabilities)) == 0
+            | InodeFlags.Immutable | InodeFlags.AppendOnly | InodeFlags.Wide | InodeFlags.Capabilities
+            | InodeFlags.ExtendedCounts | InodeFlags.Queued | InodeFlags.Hidden)) == 0
         && (IsDirectory || !IsInline || Size <= InlineBytes)
         && (OrphanOwner == 0 || Nlink == 0);
 }

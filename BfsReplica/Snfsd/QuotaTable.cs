@@ -23,7 +23,7 @@ internal sealed class QuotaTable(Volume volume, BlockMap map)
     /// <summary>
     /// What is older than some limit is not all counted yet; or inodes still have the number of a former one.
     /// </summary>
-    public bool IsCounting => volume.Super.Counted < volume.Super.ToCount;
+    public bool IsCounting => volume.Super.Counted < volume.Super.ToCount || volume.Super.Uncounted.First != 0;
 
     /// <summary>Zeros if there is none.</summary>
     public ref readonly Quota Get(ulong subject)

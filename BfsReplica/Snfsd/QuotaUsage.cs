@@ -14,12 +14,11 @@ internal sealed class QuotaUsage(Volume volume, QuotaTable table)
     private readonly record struct Share(uint Uid, ushort Tree, uint Inodes, uint Blocks)
     {
         /// <summary>
-        /// Blocks that a file has lost do not count once they are free. Nor does a file without a name that is kept for
-        /// other clients: they say that they have it open at any time, also while somebody has the delegation, who has
-        /// to know what limits leave.
+        /// A file without a name that is kept for other clients does not count: they say that they have it open at any
+        /// time, also while somebody has the delegation, who has to know what limits leave.
         /// </summary>
         public static Share Of(in Inode inode) => inode.Mode == 0 || inode.IsKept ? default
-            : new Share(inode.Uid, inode.Tree, 1, inode.Blocks - (inode.IsRegular ? inode.Freed : 0));
+            : new Share(inode.Uid, inode.Tree, 1, inode.QuotaBlocks);
     }
 
     /// <summary>An operation begins; the one before may have been given up.</summary>

@@ -113,6 +113,11 @@ internal struct Superblock
     /// it counts like a change when the clock steps back.
     /// </summary>
     public long DelegatedNanos;
+    public QueuedDirectories Uncounted;
+    public ParentScan Parents;
+
+    /// <summary>Revoked clients that hold nothing any more.</summary>
+    public ClientSet Reclaimed;
 
     /// <summary>Whether it has what version 5 adds.</summary>
     public readonly bool HasZones => InodesEnd != 0;
@@ -163,6 +168,17 @@ internal struct Superblock
     {
         private Zone _first;
     }
+}
+
+/// <summary>One bit for each place in the cluster file.</summary>
+[InlineArray(Volume.MaxClients / 64)]
+internal struct ClientSet
+{
+    private ulong _first;
+
+    public readonly bool Contains(int client) => ((this[client / 64] >> (client % 64)) & 1) != 0;
+
+    public void Add(int client) => this[client / 64] |= 1UL << (client % 64);
 }
 
 /// <summary>A number whose halves are stored apart.</summary>

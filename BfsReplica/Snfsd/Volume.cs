@@ -115,8 +115,24 @@ internal sealed class Volume
     public ref readonly Inode GetInode(uint number)
     {
         Touched?.Read(number);
+        return ref PeekInode(number);
+    }
+
+    /// <summary>The same without a lease: what clients cache does not depend on it.</summary>
+    public ref readonly Inode PeekInode(uint number)
+    {
+        InodeReads++;
         return ref _region.Get<Inode>(InodeAt(number));
     }
+
+    /// <summary>An inode, to change fields that neither clients nor quotas see.</summary>
+    public ref Inode ChangeBookkeeping(uint number) => ref _region.Modify<Inode>(InodeAt(number));
+
+    /// <summary>How often an inode was read. Not part of the state: only differences mean anything.</summary>
+    public long InodeReads { get; private set; }
+
+    /// <summary>The same for data blocks.</summary>
+    public long BlockReads { get; private set; }
 
     /// <summary>
     /// An inode, to change. What belongs to it, a file's blocks or a directory's names, is never changed without.
@@ -135,7 +151,11 @@ internal sealed class Volume
     public ReadOnlySpan<byte> Page(uint number) => _region.Read((long)number * BlockBytes, BlockBytes);
 
     /// <summary>A data block, to read. Blocks are numbered from 1; 0 is a hole.</summary>
-    public ReadOnlySpan<byte> Block(long number) => _region.Read(OffsetOf(number), BlockBytes);
+    public ReadOnlySpan<byte> Block(long number)
+    {
+        BlockReads++;
+        return _region.Read(OffsetOf(number), BlockBytes);
+    }
 
     /// <summary>Part of a data block, to change.</summary>
     public Span<byte> ChangeBlock(long number, int offset, int length) =>
@@ -279,5 +299,5 @@ internal sealed class Volume
         _region.Modify<uint>((VolumeLayout.OrphanPage * BlockBytes) + (client * sizeof(uint))) = inode;
 
     /// <summary>Clients whose orphans the volume can list.</summary>
-    public static int MaxClients => BlockBytes / sizeof(uint);
+    public const int MaxClients = BlockBytes / sizeof(uint);
 }

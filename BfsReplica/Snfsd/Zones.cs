@@ -40,6 +40,9 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
     /// <summary>Of all zones.</summary>
     public long Blocks => Count > 1 ? layout.BlockCount : layout.NarrowBlockCount;
 
+    /// <summary>How many blocks were taken. Not part of the state: only differences mean anything.</summary>
+    public long Taken { get; private set; }
+
     public bool IsUsed(long block) => bitmap.IsUsed(block - 1);
 
     /// <summary>The zone that a block is in.</summary>
@@ -78,6 +81,7 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
             hint = freed = bit + 1 == end ? 0 : (uint)(bit + 1 - first);
         }
         bitmap.Set(bit, used: true);
+        Taken++;
         volume.ChangeSuper().SetZone(index, new Zone(free - 1, hint, freed));
         return bit + 1;
     }

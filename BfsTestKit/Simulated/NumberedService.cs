@@ -20,6 +20,8 @@ internal sealed class NumberedService(IService inner) : IService
 
     public bool HasChores => inner.HasChores;
 
+    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
+
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(WithoutNumber(operation));
 
     public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result) =>

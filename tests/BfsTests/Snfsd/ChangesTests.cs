@@ -242,7 +242,8 @@ public sealed class ChangesTests : IDisposable
     [Fact]
     public void The_largest_results_fit()
     {
-        using var volume = new TestVolume(64 << 20);
+        // Later versions reserve fewer inodes.
+        using var volume = new TestVolume(64 << 20, version: 7);
         volume.Delegate();
         byte[] most = TestVolume.Operation(FileOp.Delegate, (ref WireWriter w) => w.U16(FileLimits.MaxReserved));
         Reply reply =

@@ -197,7 +197,7 @@ public sealed class DelegationTests : IDisposable
     public void Others_do_not_wait_until_all_orphans_of_a_dead_session_are_freed()
     {
         using var volume = new TestVolume(64 << 20);
-        for (int i = 0; i < 20; i++)
+        for (int i = 0; i <= WorkBudget.MaxFreedFiles / FileLimits.MaxReserved; i++)
         {
             volume.Delegate(FileLimits.MaxReserved);
         }

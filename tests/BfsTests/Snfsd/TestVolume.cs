@@ -36,6 +36,7 @@ internal sealed class TestVolume : IDisposable
         stored.CopyTo(Pages.Window(0, sizeBytes).Modify(0, stored.Length));
         var clients = Enumerable.Range(0, 2).Select(i => new ClientInfo(new ClientId(Limits.FirstClientId + i), $"c{i}",
             new byte[65], rootSquash, []));
+        Clients = [.. clients];
         Service = new FileService(new ClusterConfig
         {
             Replicas = [],
@@ -145,11 +146,119 @@ internal sealed class TestVolume : IDisposable
         var context = new ExecutionContext(default, ++_time, ReadOnly: false, Parts: Parts)
         {
             SpaceLimit = SpaceLimit,
-            Rights = Rights,
+            Clients = Clients,
             Version = Version,
         };
         Service.Execute(context, default, _result);
     }
+
+    /// <summary>The members that chores are told of.</summary>
+    public ClientInfo[] Clients { get; }
+
+    public bool HasChores => Service.HasChoresIn(new ExecutionContext { Version = Version, Clients = Clients });
+
+    /// <returns>How many there were.</returns>
+    public int FinishChores()
+    {
+        int count = 0;
+        for (; HasChores; count++)
+        {
+            Assert.True(count < 100_000, "the chores do not end");
+            DoChores();
+        }
+        return count;
+    }
+
+    /// <summary>The next operations come from root on client 0, which may do everything.</summary>
+    public TestVolume AsRoot()
+    {
+        (Client, Uid, Gid, Groups, Rights) = (0, 0, 0, [], null);
+        return this;
+    }
+
+    /// <summary>They come from user 1000 on client 1, which may act as nobody else.</summary>
+    public TestVolume AsLimited(params uint[] allowedGroups)
+    {
+        Clients[1] = Clients[1] with { RootSquash = true, AllowedUids = [1000], AllowedGids = allowedGroups };
+        (Client, Uid, Gid, Groups, Rights) = (1, 1000, 1000, [], Clients[1]);
+        return this;
+    }
+
+    /// <summary>The operation that a call would send.</summary>
+    public byte[] Encode(Action call)
+    {
+        byte[] operation = [];
+        Instead = bytes =>
+        {
+            operation = bytes;
+            return default;
+        };
+        call();
+        Instead = null;
+        return operation;
+    }
+
+    /// <summary>Sends these changes as the present user.</summary>
+    public Errno[] Batch(params Change[] changes)
+    {
+        byte[] operation = ChangesOperation(changes);
+        BitConverter.TryWriteBytes(operation.AsSpan(4), Uid);
+        Reply reply = Execute(operation);
+        Assert.Equal(Errno.Ok, reply.Status);
+        var reader = new WireReader(reply.Body.AsSpan(sizeof(long)));
+        var results = new Errno[changes.Length];
+        for (int i = 0; i < results.Length; i++)
+        {
+            results[i] = (Errno)reader.I32();
+            reader.Name();
+        }
+        return results;
+    }
+
+    /// <summary>An ACL that gives the owner everything.</summary>
+    /// <param name="named">Tag (2: user, 8: group), id and permissions of one more entry.</param>
+    public static byte[] Acl((ushort Tag, uint Id, ushort Rights) named, ushort others)
+    {
+        (ushort Tag, uint Id, ushort Rights)[] entries = [(1, 0, 7), (4, 0, 0), (16, 0, 7), (32, 0, others), named];
+        return [2, 0, 0, 0, .. entries.OrderBy(e => e.Tag).SelectMany(e =>
+            (byte[])[(byte)e.Tag, 0, (byte)e.Rights, 0, .. BitConverter.GetBytes(e.Id)])];
+    }
+
+    public Reply SetExtended(FileHandle file, string name, byte[] value, ExtendedChange change = ExtendedChange.Set) =>
+        Call(FileOp.SetExtended, (ref WireWriter w) =>
+        {
+            w.Handle(file);
+            w.Name(Bytes(name));
+            w.U8((byte)change);
+            w.Bytes(value);
+        });
+
+    public Reply CreateUnnamed(FileHandle directory) => Call(FileOp.CreateUnnamed, (ref WireWriter w) =>
+    {
+        w.Handle(directory);
+        w.U32(0x1b6);
+    });
+
+    /// <summary>Exclusive locks on the first so many bytes, one each.</summary>
+    public Reply LockBytes(FileHandle file, int count) => Call(FileOp.SetLocks, (ref WireWriter w) =>
+    {
+        w.Handle(file);
+        w.U16((ushort)count);
+        for (ulong at = 0; at < (ulong)count; at++)
+        {
+            w.U8((byte)LockKind.Exclusive);
+            w.U8(0);
+            w.U64(at);
+            w.U64(at);
+        }
+    });
+
+    /// <summary>Delegate as a mount of this build sends it.</summary>
+    public Reply DelegateKnowingAll(int count) => Call(FileOp.Delegate, (ref WireWriter w) =>
+    {
+        w.U16((ushort)count);
+        w.Bytes([1, 1, 1]);
+    });
 
     public delegate void WriteArguments(ref WireWriter writer);
 

@@ -1,0 +1,31 @@
+using BfsCore;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.FileSystem;
+
+/// <summary>
+/// Which changes a client's limits may decide (docs/file-protocol.md, "Limited clients"). These are not predicted, as
+/// their result also depends on the version that the replicas use.
+/// </summary>
+internal static class ClientLimits
+{
+    /// <param name="file">One that the change names.</param>
+    public static bool MayDecide(ClientInfo client, Change change, in FileAttributes file)
+    {
+        bool isDirectory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory;
+        if (!isDirectory && (file.Mode & (ModeBits.SetUid | ModeBits.SetGid)) != 0)
+        {
+            return client.IsLimited || !client.MayActAs(file.Uid);
+        }
+        bool needsForeignGroup = file.Uid != change.By.Uid && change.By.IsIn(file.Gid) && !client.MayUseGroup(file.Gid);
+        return needsForeignGroup || (client.IsLimited && change switch
+        {
+            NewFile made => (made.Mode & ModeBits.SetGid) != 0,
+            Linking => !isDirectory && !client.MayActAs(file.Uid),
+            AttributeSetting { What: var what } =>
+                ((what.Mask & SetAttrMask.Gid) != 0 && !client.MayUseGroup(what.Gid))
+                    || ((what.Mask & SetAttrMask.Mode) != 0 && (what.Mode & ModeBits.SetGid) != 0),
+            _ => false,
+        });
+    }
+}

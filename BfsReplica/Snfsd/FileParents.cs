@@ -1,0 +1,156 @@
+using System.Runtime.InteropServices;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>
+/// Keeps in each file up to two directories that hold a name of it, for <see cref="Reachability"/>. A background scan
+/// of all directories finds them for files of earlier versions, and for files that have lost the names that they knew.
+/// From version 8 on.
+/// </summary>
+internal sealed class FileParents(Volume volume, Directory directories, Reachability reachability)
+{
+    /// <summary>Inodes and names that one step of the scan reads.</summary>
+    private const int MaxScanned = 1024;
+
+    public bool NeedsScan => volume.Super.Parents is not { WasScanned: true, IsIncomplete: false, NextInode: 0 };
+
+    /// <summary>Before each change: a drive that enters version 8 empty needs no scan.</summary>
+    public void FollowVersion()
+    {
+        ref readonly Superblock super = ref volume.Super;
+        if (volume.Version >= 8 && !super.Parents.WasScanned && super.InodesFree == super.InodeCount - 1)
+        {
+            volume.ChangeSuper().Parents.WasScanned = true;
+        }
+    }
+
+    /// <summary>A file has got a name in a directory.</summary>
+    public void Add(ref Inode file, uint directory)
+    {
+        if (volume.Version < 8 || file.IsDirectory)
+        {
+            return;
+        }
+        if (file.FirstParent == 0)
+        {
+            file.FirstParent = directory;
+        }
+        else if (TakesSecondPlace(file, directory))
+        {
+            file.SecondParent = directory;
+        }
+    }
+
+    /// <summary>A name has moved from one directory to another, or within one.</summary>
+    public void Move(ref Inode file, uint from, uint to)
+    {
+        if (volume.Version >= 8 && !file.IsDirectory)
+        {
+            Forget(ref file, from);
+            Add(ref file, to);
+        }
+    }
+
+    /// <summary>A file has lost a name, and its link count says so already.</summary>
+    public void Remove(ref Inode file, uint directory)
+    {
+        if (volume.Version < 8 || file.IsDirectory)
+        {
+            return;
+        }
+        Forget(ref file, directory);
+        if ((file.Nlink > 0 && file.FirstParent == 0) || (file.Nlink > 1 && file.SecondParent == 0))
+        {
+            volume.ChangeSuper().Parents.IsIncomplete = true;
+        }
+    }
+
+    private static void Forget(ref Inode file, uint directory)
+    {
+        if (file.SecondParent == directory)
+        {
+            file.SecondParent = 0;
+        }
+        else if (file.FirstParent == directory)
+        {
+            (file.FirstParent, file.SecondParent) = (file.SecondParent, 0);
+        }
+    }
+
+    /// <summary>Of more than two directories, one that everybody reaches is worth most.</summary>
+    private bool TakesSecondPlace(in Inode file, uint directory) => file.SecondParent == 0
+        || (directory != file.FirstParent && directory != file.SecondParent && (file.SecondParent == file.FirstParent
+            || (IsPublic(directory) && !IsPublic(file.FirstParent) && !IsPublic(file.SecondParent))));
+
+    private bool IsPublic(uint directory) => reachability.HiddenBy(directory, group: 0) == InodeFlags.None;
+
+    /// <summary>One step of the scan.</summary>
+    public void Scan()
+    {
+        ref ParentScan scan = ref volume.ChangeSuper().Parents;
+        if (scan.NextInode == 0)
+        {
+            (scan.NextInode, scan.IsIncomplete) = (1, false);
+        }
+        for (int left = MaxScanned; left > 0 && scan.NextInode <= volume.Super.InodeCount; left--)
+        {
+            uint free = volume.InodesFreeFrom(scan.NextInode);
+            if (free == 0 && volume.PeekInode(scan.NextInode).IsDirectory
+                && ScanNames(scan.NextInode, scan.NextKey, ref left) is { } key)
+            {
+                scan.NextKey = key;
+                return;
+            }
+            (scan.NextInode, scan.NextKey) = (scan.NextInode + Math.Max(free, 1), 0);
+        }
+        if (scan.NextInode > volume.Super.InodeCount)
+        {
+            (scan.NextInode, scan.WasScanned) = (0, true);
+        }
+    }
+
+    /// <returns>The key at which to continue; null at the end of the directory.</returns>
+    private ulong? ScanNames(uint directory, ulong from, ref int left) =>
+        directories.VisitSome(volume.PeekInode(directory), from, ref left, number =>
+        {
+            ref readonly Inode file = ref volume.PeekInode(number);
+            if (file.IsDirectory || file.FirstParent == directory || file.SecondParent == directory)
+            {
+                return 1;
+            }
+            // Choosing among more than two parents walks up from each.
+            long before = volume.InodeReads;
+            if (TakesSecondPlace(file, directory))
+            {
+                Add(ref volume.ChangeBookkeeping(number), directory);
+            }
+            return 1 + (int)(volume.InodeReads - before);
+        });
+}
+
+/// <summary>The state of the scan of <see cref="FileParents"/>; part of the superblock.</summary>
+[StructLayout(LayoutKind.Sequential)]
+internal struct ParentScan
+{
+    /// <summary>Where it continues among the entries of <see cref="NextInode"/>.</summary>
+    public ulong NextKey;
+
+    /// <summary>0 while no scan runs.</summary>
+    public uint NextInode;
+    private ushort _wasScanned;
+    private ushort _isIncomplete;
+
+    /// <summary>Every file of an earlier version has been seen.</summary>
+    public bool WasScanned
+    {
+        readonly get => _wasScanned != 0;
+        set => _wasScanned = value ? (ushort)1 : (ushort)0;
+    }
+
+    /// <summary>Since the last scan began, a file has lost a parent that another of its names could replace.</summary>
+    public bool IsIncomplete
+    {
+        readonly get => _isIncomplete != 0;
+        set => _isIncomplete = value ? (ushort)1 : (ushort)0;
+    }
+}

@@ -1,0 +1,88 @@
+using BfsCore;
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>
+/// Whether a client that is limited to some users could have got a handle by looking up a path. Handles can be guessed,
+/// and many files are protected by nothing but a closed directory above them. From version 8 on.
+/// </summary>
+internal sealed class Reachability(Volume volume)
+{
+    /// <summary>Parents that a check visits. Deeper down a client reaches only what its own users own.</summary>
+    public const int MaxLevels = 256;
+
+    private const uint OthersSearch = 1;
+
+    /// <param name="index">The client's place in the cluster file.</param>
+    public bool Reaches(ClientInfo client, int index, uint number)
+    {
+        ref readonly Inode inode = ref volume.PeekInode(number);
+        bool owns = client.MayActAs(inode.Uid);
+        if (inode.Nlink == 0)
+        {
+            return owns || inode.OrphanOwner == index + 1 || (inode.Flags & InodeFlags.HiddenFromOthers) == 0
+                || ((inode.Flags & InodeFlags.HiddenFromGroup) == 0 && client.MayUseGroup(inode.Gid));
+        }
+        if (inode.IsDirectory)
+        {
+            return number == FileHandle.Root.Inode || MayEnter(client, inode.Parent, owns);
+        }
+        // Files of earlier versions know no parent until the first scan has found one.
+        return inode.FirstParent == 0 ? owns || !volume.Super.Parents.WasScanned
+            : MayEnter(client, inode.FirstParent, owns)
+                || (inode.SecondParent != 0 && MayEnter(client, inode.SecondParent, owns));
+    }
+
+    /// <summary>Whether the client may search a directory and all above it.</summary>
+    private bool MayEnter(ClientInfo client, uint number, bool ifTooDeep)
+    {
+        for (int level = 0; level < MaxLevels; level++)
+        {
+            ref readonly Inode directory = ref volume.PeekInode(number);
+            if (!MaySearch(client, directory))
+            {
+                return false;
+            }
+            if (number == FileHandle.Root.Inode)
+            {
+                return true;
+            }
+            number = directory.Parent;
+        }
+        return ifTooDeep;
+    }
+
+    /// <summary>By any of its users, since descriptors pass between them. An owner can always change the mode.</summary>
+    private bool MaySearch(ClientInfo client, in Inode directory) => client.MayActAs(directory.Uid)
+        || (directory.HasAccessList ? FileService.AccessListOf(volume, directory).LetsSearch(client, directory.Gid)
+            : (directory.Mode & OthersSearch) != 0
+                || ((directory.Mode & ModeBits.GroupExecute) != 0 && client.MayUseGroup(directory.Gid)));
+
+    /// <summary>
+    /// From whom the modes of a directory and those above it hide a file of a group. A file without a name has no
+    /// parent, and keeps these flags instead.
+    /// </summary>
+    public InodeFlags HiddenBy(uint number, uint group)
+    {
+        InodeFlags hidden = InodeFlags.None;
+        for (int level = 0; level < MaxLevels; level++)
+        {
+            ref readonly Inode directory = ref volume.PeekInode(number);
+            if ((directory.Mode & OthersSearch) == 0)
+            {
+                if (directory.Gid != group || (directory.Mode & ModeBits.GroupExecute) == 0)
+                {
+                    break;
+                }
+                hidden = InodeFlags.HiddenFromOthers;
+            }
+            if (number == FileHandle.Root.Inode)
+            {
+                return hidden;
+            }
+            number = directory.Parent;
+        }
+        return InodeFlags.Hidden;
+    }
+}

@@ -1,0 +1,62 @@
+namespace BfsReplica.Snfsd;
+
+/// <summary>
+/// What one request may still do. A Changes holds 64 operations, and a WriteParts 32 writes: limits for each of those
+/// would multiply. The numbers are part of version 8; earlier versions have no budget.
+/// </summary>
+internal sealed class WorkBudget
+{
+    /// <summary>Orphans and kept files that a request frees besides those that it names.</summary>
+    public const int MaxFreedFiles = 256;
+
+    /// <summary>Waiting blocks that a request frees because the drive is full.</summary>
+    private const int MaxFreedForDrive = 4096;
+
+    /// <summary>The same because the replicas' disks are.</summary>
+    private const int MaxFreedForDisks = 1024;
+
+    /// <summary>Parents that the renames of a request visit to rule out a cycle.</summary>
+    public const int MaxAncestors = 16_384;
+
+    /// <summary>New blocks of one change beyond its data. A write that a mount predicts takes at most 3.</summary>
+    private const int MaxBlocksBesideData = 8;
+
+    private int _files;
+    private int _forDrive;
+    private int _forDisks;
+    private int _ancestors;
+    private long _lastBlock;
+
+    /// <summary>How many more parents may be visited.</summary>
+    public ref int Ancestors => ref _ancestors;
+
+    /// <summary>The present change was stopped by <see cref="MayTakeBlocks"/>.</summary>
+    public bool IsTooScattered { get; private set; }
+
+    public void BeginRequest(int version) => (_files, _forDrive, _forDisks, _ancestors) = version >= 8
+        ? (MaxFreedFiles, MaxFreedForDrive, MaxFreedForDisks, MaxAncestors)
+        : (int.MaxValue, int.MaxValue, int.MaxValue, int.MaxValue);
+
+    /// <param name="taken"><see cref="Zones.Taken"/>.</param>
+    /// <param name="changeBytes">The length of an operation that is part of a Changes; null for no limit.</param>
+    public void BeginOperation(long taken, int? changeBytes) => (_lastBlock, IsTooScattered) =
+        (changeBytes is { } bytes ? taken + (bytes / Volume.BlockBytes) + MaxBlocksBesideData : long.MaxValue, false);
+
+    /// <summary>Whether the next part of a write may take new blocks.</summary>
+    public bool MayTakeBlocks(long taken) => !(IsTooScattered = taken > _lastBlock);
+
+    public bool TryFreeFile() => Take(ref _files, 1) == 1;
+
+    /// <returns>How many of them may be freed.</returns>
+    public int TakeForDrive(int blocks) => Take(ref _forDrive, blocks);
+
+    /// <inheritdoc cref="TakeForDrive"/>
+    public int TakeForDisks(int blocks) => Take(ref _forDisks, blocks);
+
+    private static int Take(ref int left, int wanted)
+    {
+        int granted = Math.Min(left, wanted);
+        left -= granted;
+        return granted;
+    }
+}

@@ -1,0 +1,279 @@
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsCore.State;
+using BfsReplica.Snfsd;
+using BfsSim;
+using ExecutionContext = BfsCore.ExecutionContext;
+
+namespace BfsTests.Snfsd;
+
+/// <summary>
+/// Runs <see cref="RandomOperations"/> of a trusted and a limited client on a small drive with full disks and quotas.
+/// After each step: nothing threw, the drive is consistent, the work was bounded, a refused operation changed no file,
+/// no limit was passed, the limited client reaches exactly what paths lead it to, and a twin that is reopened each time
+/// has the same result and state. At the end all space comes back. Results are not compared with a model: that is
+/// <see cref="ModelTests"/>.
+/// </summary>
+internal sealed class FileServiceFuzzer : IDisposable
+{
+    private const int SpareBytes = 8 << 20;
+    private const uint ClientGroup = 50;
+
+    private readonly SimRandom _random;
+    private readonly RandomOperations _operations;
+    private readonly TestVolume _calls = new(1 << 20);
+    private readonly ClientInfo[] _clients;
+    private readonly long _sizeBytes;
+    private readonly PagedState _pages;
+    private readonly PagedState _twinPages;
+    private readonly FileService _service;
+    private readonly IService _twin;
+    private readonly byte[] _result = new byte[Limits.MaxResultBytes];
+    private long _nowNanos = 1_700_000_000_000_000_000;
+    private long? _spaceLimit;
+    private int _version;
+
+    public FileServiceFuzzer(ulong seed)
+    {
+        _random = new SimRandom(seed);
+        _operations = new RandomOperations(_random, _calls);
+        _clients = _calls.AsLimited(ClientGroup).Clients;
+        _sizeBytes = _operations.Pick(1L, 1, 3, 3, 24) << 20;
+        _version = _operations.Pick(7, 8, 8);
+        long zone = _operations.Pick(Zone.UsualBlocks, Zone.UsualBlocks, _sizeBytes / Volume.BlockBytes / 5);
+        var config = new ClusterConfig { Replicas = [], Clients = _clients };
+        (_pages, _twinPages) = (new PagedState(_sizeBytes), new PagedState(_sizeBytes));
+        _service = new FileService(config) { ZoneBlocks = zone };
+        _twin = new FileService(config) { ZoneBlocks = zone };
+        _service.Open(_pages.Window(0, _sizeBytes));
+    }
+
+    /// <summary>How often each status came, so that a test can tell that the limits were reached.</summary>
+    public Dictionary<Errno, int> Statuses { get; } = [];
+
+    private Volume Volume => _service.Volume;
+
+    private bool HasChores => _service.HasChoresIn(new ExecutionContext { Version = _version, Clients = _clients });
+
+    public void Dispose()
+    {
+        _calls.Dispose();
+        _pages.Dispose();
+        _twinPages.Dispose();
+    }
+
+    public void Run(int steps)
+    {
+        _calls.AsRoot().Instead = Execute;
+        _calls.ReclaimOrphans();
+        _calls.SetAttr(FileHandle.Root, SetAttrMask.Mode, 0x1ff);
+        for (int step = 0; step < steps; step++)
+        {
+            _version = step == steps / 2 ? 8 : _version;
+            ChangeCircumstances();
+            if (HasChores && _random.PerMille(60))
+            {
+                Step([]);
+                continue;
+            }
+            byte[] operation = _operations.Next(anyInode: _version >= 8);
+            Reply reply = Step(operation);
+            Statuses[reply.Status] = Statuses.GetValueOrDefault(reply.Status) + 1;
+            if (reply.Status == Errno.Ok)
+            {
+                _operations.Learn(OpOf(operation), reply);
+            }
+            CheckReach(_operations.Pick(_operations.AnyFile(), _operations.AnyDirectory()));
+        }
+        CheckThatAllSpaceComesBack();
+    }
+
+    private static FileOp OpOf(byte[] operation) => (FileOp)new WireReader(operation).U16();
+
+    private void ChangeCircumstances()
+    {
+        _nowNanos += _operations.Pick(0, 0, 100_000, 1_000_000, _random.PerMille(100) ? 9_000_000_000 : 0);
+        if (_random.PerMille(20))
+        {
+            // Full for content, for names, or for changes that a mount has answered.
+            long near = Volume.SpaceUsed + (_random.Below(_operations.Pick(3, 40)) * Volume.BlockBytes)
+                + _operations.Pick(0, 0, Inode.SizeBytes);
+            _spaceLimit = _operations.Pick<long?>(null, null, near, near - SpareBytes, near - (2 * SpareBytes));
+        }
+        _ = _random.PerMille(400) ? _calls.AsLimited(ClientGroup) : _calls.AsRoot();
+        _calls.Uid = _calls.Gid = _calls.Client == 1 ? 1000 : _operations.Pick(0u, 0u, 1001u);
+        _calls.Groups = _operations.Pick<uint[]>([], [ClientGroup], [0, 60], [FileLimits.CapableGroup]);
+    }
+
+    /// <param name="operation">Empty for a chore.</param>
+    private Reply Step(byte[] operation)
+    {
+        FileOp op = OpOf(operation);
+        (long lastChange, long used, var quotas) = (Volume.Super.LastChangeNanos, Volume.SpaceUsed, Quotas());
+        Reply reply = default;
+        Work.Of(_pages, Volume, () => reply = Execute(operation))
+            .AssertAtMost(reads: op == FileOp.Changes ? 80_000 : 30_000, dirtied: op == FileOp.Changes ? 2500 : 700);
+        Assert.Equal(Work.Checkpoint(_pages), Work.Checkpoint(_twinPages));
+        Assert.Empty(ConsistencyCheck.Run(_service));
+        if (_version < 8)
+        {
+            return reply;
+        }
+        Assert.True(reply.Status == Errno.Ok || op == FileOp.WriteParts || lastChange == Volume.Super.LastChangeNanos,
+            $"{op} changed a file and gave {reply.Status}");
+        Assert.True(Volume.SpaceUsed <= used || op is FileOp.SetAttr or FileOp.Changes
+            || Volume.SpaceLeft >= -SpareBytes, $"{op} took more than the disks have");
+        if (_calls.Client == 1 && op is not (0 or FileOp.Changes or FileOp.SetAttr))
+        {
+            CheckQuotas(op, quotas);
+        }
+        return reply;
+    }
+
+    private Reply Execute(byte[] operation)
+    {
+        bool isChore = operation.Length == 0, readOnly = !isChore && _service.IsReadOnly(operation);
+        var context = new ExecutionContext(isChore ? default : _clients[_calls.Client].Id, ++_nowNanos, readOnly)
+        {
+            SpaceLimit = _spaceLimit,
+            Version = _version,
+            Clients = isChore ? _clients : null,
+        };
+        _twin.Open(_twinPages.Window(0, _sizeBytes));
+        _pages.ReadOnlyGuard = readOnly;
+        byte[] result = _result[.._service.Execute(context, operation, _result)];
+        _pages.ReadOnlyGuard = false;
+        Assert.True(_result.AsSpan(0, _twin.Execute(context, operation, _result)).SequenceEqual(result));
+        return isChore ? default : new Reply((Errno)BitConverter.ToInt32(result), result[sizeof(int)..]);
+    }
+
+    private Dictionary<ulong, Quota> Quotas()
+    {
+        var all = new Dictionary<ulong, Quota>();
+        for (ulong at = _service.Quotas.Next(0); at != ulong.MaxValue; at = _service.Quotas.Next(at + 1))
+        {
+            all[at] = _service.Quotas.Get(at);
+        }
+        return all;
+    }
+
+    private void CheckQuotas(FileOp op, Dictionary<ulong, Quota> before)
+    {
+        // A new name may split several blocks of its directory, and brings along what was not counted yet.
+        bool isExact = op is FileOp.Write or FileOp.WriteParts or FileOp.Allocate or FileOp.Copy or FileOp.SetExtended
+            or FileOp.CreateUnnamed;
+        foreach ((ulong subject, Quota now) in Quotas())
+        {
+            Quota old = before.GetValueOrDefault(subject);
+            Assert.True((op is FileOp.Link or FileOp.Rename || now.Inodes <= old.Inodes
+                    || old.Allows(now.Inodes - old.Inodes, 0))
+                && (!isExact || now.Blocks <= old.Blocks || old.Allows(0, now.Blocks - old.Blocks)),
+                $"{op} passed the quota of {subject}");
+        }
+    }
+
+    private void CheckReach(FileHandle handle)
+    {
+        Inode inode = Volume.InodeExists(handle.Inode) ? Volume.GetInode(handle.Inode) : default;
+        if (_version < 8 || inode.Nlink == 0 || inode.Generation != handle.Generation
+            || Volume.Super.DelegatedTo == 1 || !Volume.Super.Parents.WasScanned)
+        {
+            return;
+        }
+        _calls.AsLimited(ClientGroup).Instead = Execute;
+        bool isReached = _calls.GetAttr(handle).Status == Errno.Ok;
+        bool hasPath = handle == FileHandle.Root || HasPath(FileHandle.Root, handle);
+        bool knowsAllParents = inode.IsDirectory || (inode.Nlink <= 2 && !HasChores);
+        // Its own files that know no parent yet are not kept from it.
+        Assert.True(isReached == hasPath || (!knowsAllParents && (hasPath || inode.Uid == 1000)),
+            $"inode {handle.Inode} is reached: {isReached}, has a path: {hasPath}");
+    }
+
+    /// <summary>From the top down, by the service's ordinary permission checks.</summary>
+    private bool HasPath(FileHandle directory, FileHandle wanted)
+    {
+        bool Searches(params uint[] groups)
+        {
+            _calls.Groups = groups;
+            return _calls.Access(directory, 1).Status == Errno.Ok;
+        }
+        return (Volume.GetInode(directory.Inode).Uid == 1000 || Searches() || Searches(ClientGroup))
+            && EntriesOf(directory).Any(e => e.Handle == wanted || (e.IsDirectory && HasPath(e.Handle, wanted)));
+    }
+
+    private List<(byte[] Name, FileHandle Handle, bool IsDirectory)> EntriesOf(FileHandle directory)
+    {
+        var entries = new List<(byte[] Name, uint Inode)>();
+        _service.Directories.Visit(Volume.GetInode(directory.Inode), 0, ref entries,
+            static (ref List<(byte[], uint)> all, ulong _, uint inode, scoped ReadOnlySpan<byte> name) =>
+            {
+                all.Add((name.ToArray(), inode));
+                return true;
+            });
+        return [.. entries.Select(e => (e.Name, new FileHandle(e.Inode, Volume.GetInode(e.Inode).Generation),
+            Volume.GetInode(e.Inode).IsDirectory))];
+    }
+
+    /// <summary>The limited client is revoked, and root removes every name and quota.</summary>
+    private void CheckThatAllSpaceComesBack()
+    {
+        _clients[1] = _clients[1] with { IsRevoked = true };
+        _calls.AsRoot().Instead = Step;
+        _calls.Return();
+        FinishChores();
+        Empty(FileHandle.Root);
+        _calls.SetQuota(FileHandle.Root, null, 0, 0);
+        foreach (ulong user in Quotas().Keys.Where(subject => subject < FileLimits.FirstTree))
+        {
+            Assert.Equal(Errno.Ok, _calls.SetQuota(FileHandle.Root, (uint)user, 0, 0).Status);
+        }
+        for (int i = 0; i == 0 || Volume.Super.InodesFree < Volume.Super.InodeCount - 1; i++)
+        {
+            Assert.True(i < Volume.Super.InodeCount, "inodes stay in use");
+            _nowNanos += 40_000_000_000;
+            _calls.ReclaimOrphans();
+        }
+        FinishChores();
+        Assert.Equal(Inode.SizeBytes + (Volume.GetInode(1).HasExtended ? Volume.BlockBytes : 0), Volume.SpaceUsed);
+    }
+
+    private void FinishChores()
+    {
+        for (int i = 0; HasChores; i++)
+        {
+            Assert.True(i < 1000, "the chores do not end");
+            Step([]);
+        }
+    }
+
+    private void Empty(FileHandle directory)
+    {
+        Unprotect(directory);
+        foreach ((byte[] name, FileHandle handle, bool isDirectory) in EntriesOf(directory))
+        {
+            Unprotect(handle);
+            if (isDirectory)
+            {
+                Empty(handle);
+            }
+            Assert.Equal(Errno.Ok, _calls.Call(isDirectory ? FileOp.Rmdir : FileOp.Unlink, (ref WireWriter w) =>
+            {
+                w.Handle(directory);
+                w.Name(name);
+                w.U16(0);
+            }).Status);
+        }
+    }
+
+    private void Unprotect(FileHandle file)
+    {
+        if (Volume.GetInode(file.Inode).IsProtected)
+        {
+            _calls.Call(FileOp.Protect, (ref WireWriter w) =>
+            {
+                w.Handle(file);
+                w.U32(0);
+            });
+        }
+    }
+}
