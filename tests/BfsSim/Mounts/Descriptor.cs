@@ -147,7 +147,8 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
     }
 
     private FileLock LockOf(LockKind kind, int first, int last) => new(kind, File.Discipline == Discipline.Flock,
-        Owner: 0, (ulong)OffsetOf(first), last == FileHistory.Records - 1 ? long.MaxValue : (ulong)OffsetOf(last + 1) - 1);
+        Owner: 0, (ulong)OffsetOf(first),
+        last == FileHistory.Records - 1 ? long.MaxValue : (ulong)OffsetOf(last + 1) - 1);
 
     private long OffsetOf(int record) => (long)record * _scenario.StrideBytes;
 

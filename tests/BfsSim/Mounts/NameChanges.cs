@@ -77,8 +77,8 @@ internal sealed class NameChanges(UserProcess process, SimRandom random, Func<De
         }
     });
 
-    public Task MoveAsync(NameHistory from, NameHistory to) =>
-        ReservingAsync([from, to], () => from.Current is null || from == to ? Task.CompletedTask : RenameAsync(from, to));
+    public Task MoveAsync(NameHistory from, NameHistory to) => ReservingAsync([from, to], () =>
+        from.Current is null || from == to ? Task.CompletedTask : RenameAsync(from, to));
 
     public Task UnlinkAsync(NameHistory name) =>
         ReservingAsync([name], () => name.Current is null ? Task.CompletedTask : RemoveAsync(name));

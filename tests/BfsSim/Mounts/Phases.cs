@@ -44,7 +44,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         Array.ForEach(_paused, programs => programs.WakeAll());
     }
 
-    /// <summary>Ends when the steps are taken, or the time is up: programs may be waiting for one that pauses.</summary>
+    /// <summary>Ends when the steps are taken or the time is up: programs may wait for one that pauses.</summary>
     private async Task WorkAsync(int? only)
     {
         _only = only;

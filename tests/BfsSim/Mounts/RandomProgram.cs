@@ -45,7 +45,8 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
                 while (Process.Descriptors.Count > MostDescriptors)
                 {
                     // The first one tends to stay for the whole run.
-                    await Process.Descriptors[random.Between(random.PerMille(50) ? 0 : 1, MostDescriptors)].CloseAsync();
+                    int first = random.PerMille(50) ? 0 : 1;
+                    await Process.Descriptors[random.Between(first, MostDescriptors)].CloseAsync();
                 }
             }
             catch (KilledException)
@@ -228,7 +229,7 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         : random.PerMille(_scenario.MapsPerMille) ? file.LoadAsync(random.Between(first, last))
         : file.ReadAsync(random.PerMille(700) ? first : random.Between(first, last), last);
 
-    /// <summary>Maps are written back in whole pages: programs write through them only with the whole file locked.</summary>
+    /// <summary>Maps are written back in whole pages: programs store only with the whole file locked.</summary>
     private Task WriteAsync(Descriptor file, int first, int last)
     {
         int record = random.Between(first, last);

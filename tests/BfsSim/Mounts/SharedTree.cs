@@ -52,7 +52,7 @@ internal sealed class SharedTree(MountScenario scenario, EventQueue events, SimR
             Tally),
     };
 
-    /// <summary>The file that a call has reached, if it is among those expected. A new one is identified thus.</summary>
+    /// <summary>The file that a call has reached, if it is among those expected. A new one gets its id here.</summary>
     public DriveNode? Identify(ulong id, IEnumerable<DriveNode?> expected)
     {
         if (_files.TryGetValue(id, out DriveNode? known))

@@ -10,7 +10,7 @@ namespace BfsSim.Mounts.Kernel;
 /// <summary>System calls that take paths. After ESTALE each is repeated once, with all names looked up again.</summary>
 internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, InodeCache inodes, DentryCache names)
 {
-    /// <summary>Stands for the ENOENT of link(2) that the relay never hears of: the cached inode has no links.</summary>
+    /// <summary>Stands for the kernel's own ENOENT in link(2): the cached inode has no links.</summary>
     public const Errno SourceRemoved = Errno.ENXIO;
 
     private const uint FileMode = 0x1a4, DirectoryMode = 0x1ed;
@@ -86,7 +86,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
                 () => RenameAsync(thread, source, target.Value, exchanges, force));
         });
 
-    /// <summary>Opens a directory, reads it to the end and closes it. The names and their attributes are cached.</summary>
+    /// <summary>Opens a directory, reads it to the end and closes it. Its names and attributes are cached.</summary>
     public Task<Outcome<List<string>>> ListAsync(KernelThread thread, string path) =>
         RetryAsync<List<string>>(thread, async force =>
         {

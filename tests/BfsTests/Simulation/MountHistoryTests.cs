@@ -1,0 +1,90 @@
+using BfsSim;
+using BfsSim.Mounts.Checks;
+
+namespace BfsTests.Simulator;
+
+/// <summary>The checks of the mount simulation refuse what the manual rules out, and no more.</summary>
+public sealed class MountHistoryTests
+{
+    private readonly FileHistory _file = new(1, Discipline.Flock, new Tally());
+    private readonly Absences _here = new(), _there = new();
+    private long _now;
+
+    [Fact]
+    public void A_closed_write_must_show_only_to_those_who_open_later()
+    {
+        (Opening writer, Opening early) = (Open(_there), Open(_here));
+        Write(writer, 7);
+        _file.EndSync(writer, succeeded: true, ++_now);
+        Read(early, 0);
+        Read(early, 7);
+        AssertRefused("after close and open", () => Read(Open(_here), 0));
+        AssertRefused("nobody wrote", () => Read(early, 8));
+    }
+
+    [Fact]
+    public void A_write_shows_on_its_own_mount_at_once()
+    {
+        Opening reader = Open(_here);
+        Write(Open(_here), 7);
+        Read(Open(_there), 0);
+        AssertRefused("on the writer's mount", () => Read(reader, 0));
+    }
+
+    [Fact]
+    public void Locks_exclude_each_other_and_pass_on_what_was_written()
+    {
+        (Opening writer, Opening reader) = (Open(_there), Open(_here));
+        HeldLock first = Lock(writer);
+        Write(writer, 7, first);
+        AssertRefused("two hold a lock", () => Lock(reader));
+        _file.Locks.Release(first);
+        HeldLock second = Lock(reader);
+        Read(reader, 7, second);
+        AssertRefused("under a lock", () => Read(reader, 0, second));
+    }
+
+    [Fact]
+    public void A_mount_that_was_absent_may_lose_its_lock_and_is_fenced_then()
+    {
+        (Opening sleeper, Opening other) = (Open(_there), Open(_here));
+        HeldLock lost = Lock(sleeper);
+        _there.Begin();
+        Lock(other);
+        _there.End(++_now);
+        Write(sleeper, 7, lost);
+        AssertRefused("under a lost lock", () => Read(other, 7));
+        AssertRefused("no error after a lost lock", () => _file.EndSync(sleeper, succeeded: true, ++_now));
+    }
+
+    [Fact]
+    public void A_name_may_lead_to_either_file_only_while_it_changes()
+    {
+        (DriveNode old, DriveNode fresh, NameHistory name) = (new(), new(), new("a"));
+        name.BeginChange(old);
+        name.EndChange(10);
+        name.BeginChange(fresh);
+        Assert.Equal([old, fresh], name.Since(20));
+        name.EndChange(30);
+        Assert.Equal([null, old, fresh], name.Since(5));
+        Assert.Equal([fresh], name.Since(31));
+    }
+
+    private static void AssertRefused(string reason, Action action) =>
+        Assert.Contains(reason, Assert.Throws<SimulationException>(action).Message, StringComparison.Ordinal);
+
+    private Opening Open(Absences mount) => new("a process", mount, _file, ++_now);
+
+    private void Write(Opening by, long value, HeldLock? under = null) =>
+        _file.BeginWrite(by, 0, value, under, ++_now).EndedMicros = ++_now;
+
+    private void Read(Opening by, long value, HeldLock? under = null) =>
+        _file.CheckRead(new FileRead(by, under, ++_now, "read"), 0, value);
+
+    private HeldLock Lock(Opening by)
+    {
+        HeldLock held = new(by, isExclusive: true, 0, FileHistory.Records - 1, ++_now);
+        _file.Locks.Grant(held);
+        return held;
+    }
+}

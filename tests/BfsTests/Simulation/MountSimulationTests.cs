@@ -1,0 +1,42 @@
+using BfsSim;
+using BfsSim.Mounts;
+
+namespace BfsTests.Simulator;
+
+/// <summary>Several mounts in virtual time, behind a model of the kernel (docs/mount-simulation.md).</summary>
+public sealed class MountSimulationTests
+{
+    private const int FixedSeeds = 12;
+
+    [Fact]
+    public void The_same_seed_gives_the_same_trace() => Assert.Equal(Run(1).TraceHash, Run(1).TraceHash);
+
+    [Fact]
+    public void Fixed_seeds_keep_the_guarantees_while_caches_and_locks_are_in_use()
+    {
+        Tally total = new();
+        for (long seed = 1; seed <= FixedSeeds; seed++)
+        {
+            total.Add(Run(seed).Tally);
+        }
+        Assert.All((string[])
+        [
+            "records read and checked", "names found in the kernel's cache", "pages found in the kernel's cache",
+            "attribute replies that the kernel discarded", "calls repeated after ESTALE", "invalidations of pages",
+            "call load", "call lock", "FUSE Interrupt", "operation Changes", "operation Recall", "operation KeepOpen",
+        ], name => Assert.True(total[name] > 0, $"no seed had {name}"));
+    }
+
+    private static SimResult Run(long seed)
+    {
+        using MountSimulation simulation = new(seed);
+        try
+        {
+            return simulation.Run();
+        }
+        catch (SimulationException e)
+        {
+            throw new SimulationException($"seed {seed} --profile {SimProfiles.MountsName}: {e.Message}", e);
+        }
+    }
+}
