@@ -124,7 +124,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         if (status == Errno.Ok)
         {
             NoteUnlocked();
-            File.Locks.Grant(Held = wanted);
+            File.Locks.Grant(Held = wanted, process.Tree.NowMicros);
         }
         return status;
     }

@@ -116,7 +116,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         await UntilAsync(() => mount.IsDrained);
         bool sleeps = mount.Invoker.MayHaveDelegation || random.PerMille(500);
         Note(sleeps ? "mounts suspended" : "mounts cut off for long", mount.Name);
-        mount.Absences.Begin();
+        mount.Absences.Begin(tree.NowMicros);
         network.CutOff(mount.Address);
         if (sleeps)
         {

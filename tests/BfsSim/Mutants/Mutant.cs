@@ -24,6 +24,13 @@ public sealed record Mutant(string Name, string Protection, string Source, strin
     /// <summary>Why no seed is expected to find it; null for those that must be found.</summary>
     public string? Survives { get; init; }
 
+    /// <summary>Where a protection is in two places, the other one; in the same library.</summary>
+    public (string File, string Fragment, string Replacement)? Also { get; init; }
+
+    /// <summary>One for each place that is changed.</summary>
+    public IEnumerable<Mutant> Edits => Also is var (file, fragment, replacement)
+        ? [this, this with { File = file, Fragment = fragment, Replacement = replacement }] : [this];
+
     /// <summary>The file without the protection. Where the sources break a line does not matter.</summary>
     /// <exception cref="InvalidDataException">The fragment is not there exactly once: the list has to follow the
     /// sources.</exception>

@@ -21,6 +21,7 @@ public static partial class MutantList
         .. _blackouts.Select(m => m with { Profile = SimProfiles.BlackoutName }),
         .. _combined.Select(m => m with { Profile = SimProfiles.CombinedName }),
         .. _restarts.Select(m => m with { Profile = SimProfiles.RestartsName }),
+        .. _mounts.Select(m => m with { Profile = SimProfiles.MountsName, Stops = true }),
         .. _liveness.Select(m => m with { Profile = null, Stops = true, Seeds = 300 }),
     ];
 }

@@ -46,8 +46,11 @@ internal sealed class MutantWorkspace : IDisposable
     /// <summary>Builds the library without the protection, for the simulator to use.</summary>
     public void Build(Mutant mutant)
     {
-        string source = File.ReadAllText(Path.Combine(_sources, mutant.File));
-        File.WriteAllText(Path.Combine(_root, mutant.File), mutant.Apply(source));
+        foreach (Mutant edit in mutant.Edits)
+        {
+            string copy = Path.Combine(_root, edit.File);
+            File.WriteAllText(copy, edit.Apply(File.ReadAllText(copy)));
+        }
         Build(mutant.Name, LibraryOf(mutant), "--no-restore", "--no-dependencies");
         File.Copy(InSimulator(mutant), InSimulator(mutant) + Whole, overwrite: true);
         File.Copy(Path.Combine(_root, LibraryOf(mutant), Output, AssemblyOf(mutant)), InSimulator(mutant),
@@ -78,10 +81,13 @@ internal sealed class MutantWorkspace : IDisposable
     /// <summary>Puts the protection back.</summary>
     public void Restore(Mutant mutant)
     {
-        string copy = Path.Combine(_root, mutant.File);
-        File.Copy(Path.Combine(_sources, mutant.File), copy, overwrite: true);
-        // A copy keeps the time of its original, which is older than what was built.
-        File.SetLastWriteTimeUtc(copy, DateTime.UtcNow);
+        foreach (Mutant edit in mutant.Edits)
+        {
+            string copy = Path.Combine(_root, edit.File);
+            File.Copy(Path.Combine(_sources, edit.File), copy, overwrite: true);
+            // A copy keeps the time of its original, which is older than what was built.
+            File.SetLastWriteTimeUtc(copy, DateTime.UtcNow);
+        }
         File.Move(InSimulator(mutant) + Whole, InSimulator(mutant), overwrite: true);
     }
 

@@ -49,7 +49,9 @@ public sealed class MountHistoryTests
     {
         (Opening sleeper, Opening other) = (Open(_there), Open(_here));
         HeldLock lost = Lock(sleeper);
-        _there.Begin();
+        _there.Begin(_now += 5_000_000);
+        AssertRefused("two hold a lock", () => Lock(other));
+        _now += 30_000_000;
         Lock(other);
         _there.End(++_now);
         Write(sleeper, 7, lost);
@@ -84,7 +86,7 @@ public sealed class MountHistoryTests
     private HeldLock Lock(Opening by)
     {
         HeldLock held = new(by, isExclusive: true, 0, FileHistory.Records - 1, ++_now);
-        _file.Locks.Grant(held);
+        _file.Locks.Grant(held, ++_now);
         return held;
     }
 }

@@ -10,7 +10,7 @@ public class MutantTests
     {
         string root = MutantWorkspace.FindSources();
         List<string> misfits = [];
-        foreach (Mutant mutant in MutantList.All)
+        foreach (Mutant mutant in MutantList.All.SelectMany(m => m.Edits))
         {
             string text = File.ReadAllText(Path.Combine(root, mutant.File));
             try

@@ -14,6 +14,8 @@ internal sealed class HeldLock(Opening by, bool isExclusive, int first, int last
     /// <summary>Its place among the file's locks; null if the mount was absent during the call.</summary>
     public long? Order { get; set; }
 
+    public long GrantedMicros { get; set; }
+
     public bool MayBeLost => by.Mount.AnySince(requestedMicros);
 
     /// <summary>Another program has got a lock that excludes it.</summary>
@@ -31,12 +33,13 @@ internal sealed class LockHistory(Tally tally)
     private readonly List<HeldLock> _held = [];
     private long _granted;
 
-    public void Grant(HeldLock granted)
+    public void Grant(HeldLock granted, long nowMicros)
     {
-        granted.Order = granted.MayBeLost ? null : ++_granted;
+        (granted.Order, granted.GrantedMicros) = (granted.MayBeLost ? null : ++_granted, nowMicros);
         foreach (HeldLock other in _held.Where(granted.Excludes))
         {
-            SimulationException.Require(other.MayBeLost || granted.MayBeLost,
+            SimulationException.Require(granted.MayBeLost || other.Order is null
+                || other.By.Mount.MayCostLock(other.GrantedMicros, nowMicros),
                 $"two hold a lock: {granted.By.Owner} got what {other.By.Owner} has on {granted.By.File}");
             other.IsLost |= !granted.MayBeLost;
             granted.IsLost |= !other.MayBeLost;
