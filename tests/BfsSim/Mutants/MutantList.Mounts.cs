@@ -1,0 +1,77 @@
+namespace BfsSim.Mutants;
+
+/// <summary>What keeps the caches and locks of several mounts coherent.</summary>
+public static partial class MutantList
+{
+    private const string CacheFiles = "BfsClient/FileSystem/", FuseFiles = "BfsClient/Fuse/",
+        ServiceFiles = "BfsReplica/Snfsd/";
+
+    private const string LockGuarantee = "using.md, Several machines", OpenGuarantee = "using.md, close-to-open";
+
+    private static readonly Mutant[] _mounts =
+    [
+        new("lock-keeps-pages", "a lock invalidates the kernel's pages, not only attributes", LockGuarantee,
+            $"{FuseFiles}FuseSession.Locks.cs",
+            "await _pages.RefreshAsync(file, await _files.RevalidateAsync(file, request));",
+            "InvalidateAttributes(file.Handle);"),
+        new("lock-does-not-wait", "a lock returns when the kernel has dropped the pages", LockGuarantee,
+            $"{FuseFiles}KernelPages.cs", "await invalidate(file, leastSize);",
+            "_ = invalidate(file, leastSize).AsTask(); await Task.CompletedTask;"),
+        new("size-not-extended", "locks and opens raise the size that the kernel has cached", LockGuarantee,
+            $"{FuseFiles}KernelPages.cs", "await invalidate(file, leastSize);", "await invalidate(file, 0);"),
+        new("unlock-keeps-dirty-pages", "an unlock writes mapped pages back", LockGuarantee,
+            $"{FuseFiles}FuseSession.Locks.cs", "await _files.BeforeUnlockAsync(file, wanted.Owner);", ""),
+        new("old-content", "after an open or a lock, content counts only if it is confirmed", OpenGuarantee,
+            $"{CacheFiles}KnownFile.cs", "_revalidatedSerial = validity.Serial;", "_revalidatedSerial = 0;"),
+        new("open-trusts-names", "an open checks the cached names that led to the file", OpenGuarantee,
+            $"{FuseFiles}KernelNames.cs", "_now < entry.CachedUntil && !IsLeased(entry)", "_now < 0"),
+        new("repeat-not-recognized", "a call that is repeated after ESTALE succeeds", OpenGuarantee,
+            $"{FuseFiles}FuseSession.Paths.cs", "_repeated.Fails(request.Caller.Pid, request.Node.Packed);", ""),
+        new("link-target-not-kept", "a repeated call can follow a link that was swapped again", OpenGuarantee,
+            $"{FuseFiles}FuseSession.Paths.cs", "_repeated.Finds(caller.Pid, found.Value, target);",
+            "_repeated.Finds(caller.Pid, found.Value, null);"),
+        new("prefetch-twice", "a file with two names is prefetched once", "client-cache.md, Reads under a lease",
+            $"{CacheFiles}KnownDrive.Ahead.cs", "if (_coming.TryAdd(next.Packed, coming))",
+            "_coming.Add(next.Packed, coming);"),
+        new("create-no-heartbeat", "a mount that only creates files renews them and their locks", LockGuarantee,
+            $"{CacheFiles}RemoteFileSystem.Open.cs", "await WhenCountedOnAsync(); long? alone", "long? alone")
+        {
+            Also = ($"{CacheFiles}RemoteFileSystem.Open.cs", "StartHeartbeat();", ""),
+        },
+        new("locks-not-renewed", "locks are renewed", LockGuarantee, $"{CacheFiles}RemoteFileSystem.Sharing.cs",
+            "_work.Start(RenewLocksAsync());", ""),
+        new("no-heartbeat-with-delegation", "the holder of the delegation keeps its removed files open",
+            "using.md, Errors", $"{CacheFiles}RemoteFileSystem.Sharing.cs",
+            "if (_nodes.Values.Any(n => n.OpenCount > 0))",
+            "if (IsAlone()) { StartHeartbeat(); } else if (_nodes.Values.Any(n => n.OpenCount > 0))"),
+        new("undo-overtakes-restart", "an interrupted lock is undone before the call is restarted", LockGuarantee,
+            $"{FuseFiles}FuseSession.Signals.cs", "AbandonSignalled(isOverdue: false);",
+            "AbandonSignalled(isOverdue: true);")
+        {
+            Also = ($"{CacheFiles}RemoteFileSystem.Locks.cs", "await _leases.ReleaseAsync(node, before);",
+                "_work.Start(new ValueTask(ReleaseAsync(node, wanted with { Kind = LockKind.None }).AsTask()));"),
+        },
+        new("signal-ends-unlock", "a signal does not end an unlock", "using.md, Errors",
+            $"{FuseFiles}FuseSession.Signals.cs", "AbandonSignalled(isOverdue: false);",
+            "AbandonSignalled(isOverdue: true);")
+        {
+            Also = ($"{CacheFiles}RemoteFileSystem.Locks.cs", "waits && !locked.Locks.IsWeakenedBy(wanted)", "waits"),
+        },
+        new("writes-carry-no-token", "writes under a lock carry its fencing token", LockGuarantee,
+            $"{CacheFiles}LockLeases.cs", "change.Fence = _replicasFence ? locked.WriteFence : default;",
+            "change.Fence = default;"),
+        new("lost-lock-not-fenced", "replicas refuse the token of a lost lock", LockGuarantee,
+            $"{ServiceFiles}FileService.Locks.cs", "fence.Serial == 0", "fence.Serial >= 0"),
+        new("loss-only-logged", "a file stays fenced until its lost locks are released", LockGuarantee,
+            $"{CacheFiles}LockLeases.cs", "(locked.Locks.Held.Count > 0, false, false)", "(false, false, false)"),
+        new("late-change-ignores-locks", "replicas refuse late changes of a file that another mount has locked",
+            LockGuarantee, $"{ServiceFiles}FileService.Changes.cs",
+            "!HasDelegation(caller) && ChangesLockedContent(op, reader, caller)",
+            "HasDelegation(caller) && ChangesLockedContent(op, reader, caller)"),
+        new("unlock-keeps-queued-writes", "an unlock waits for the file's writes", LockGuarantee,
+            $"{CacheFiles}RemoteFileSystem.Locks.cs", "await _writes.DrainAsync(node); bool wasLost", "bool wasLost"),
+        new("old-lock-stays-local", "a lock that was granted under the delegation reaches the replicas in a second",
+            LockGuarantee, $"{CacheFiles}RemoteFileSystem.Locks.cs", "_after(s_longestAhead, SendLocksAhead);",
+            "_after(s_longestAhead * 1000, SendLocksAhead);"),
+    ];
+}
