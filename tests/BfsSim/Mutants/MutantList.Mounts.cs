@@ -25,6 +25,8 @@ public static partial class MutantList
             $"{CacheFiles}KnownFile.cs", "_revalidatedSerial = validity.Serial;", "_revalidatedSerial = 0;"),
         new("open-trusts-names", "an open checks the cached names that led to the file", OpenGuarantee,
             $"{FuseFiles}KernelNames.cs", "_now < entry.CachedUntil && !IsLeased(entry)", "_now < 0"),
+        new("names-expire-in-a-stall", "cached names are checked however long a call has waited", OpenGuarantee,
+            $"{FuseFiles}FuseSession.Paths.cs", "!_activeAtTick.Any(_active.ContainsKey)", "_activeAtTick.Length >= 0"),
         new("repeat-not-recognized", "a call that is repeated after ESTALE succeeds", OpenGuarantee,
             $"{FuseFiles}FuseSession.Paths.cs", "_repeated.Fails(request.Caller.Pid, request.Node.Packed);", ""),
         new("link-target-not-kept", "a repeated call can follow a link that was swapped again", OpenGuarantee,

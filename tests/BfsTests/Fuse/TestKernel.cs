@@ -1,8 +1,7 @@
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using System.Text;
 using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsSim.Mounts.Kernel;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
@@ -84,26 +83,11 @@ internal sealed class TestKernel : IFuseReplies
 
     public static bool IsNotification(byte[] message) => MemoryMarshal.Read<FuseOutHeader>(message).Unique == 0;
 
-    public static byte[] Message(FuseOpcode opcode, ulong node, ulong unique, byte[] body, uint pid = 0)
-    {
-        FuseInHeader header = new()
-        {
-            Length = (uint)(40 + body.Length),
-            Opcode = opcode,
-            Unique = unique,
-            NodeId = node,
-            Pid = pid,
-        };
-        return [.. Bytes(header), .. body];
-    }
+    public static byte[] Message(FuseOpcode opcode, ulong node, ulong unique, byte[] body, uint pid = 0) =>
+        FuseMessage.Message(opcode, node, unique, body, pid);
 
     public static byte[] Bytes<T>(T value)
-        where T : unmanaged
-    {
-        byte[] bytes = new byte[Unsafe.SizeOf<T>()];
-        MemoryMarshal.Write(bytes, in value);
-        return bytes;
-    }
+        where T : unmanaged => FuseMessage.Bytes(value);
 
-    public static byte[] Name(string name) => [.. Encoding.UTF8.GetBytes(name), 0];
+    public static byte[] Name(string name) => FuseMessage.Name(name);
 }
