@@ -102,7 +102,7 @@ internal sealed class ClaimChecker(ClusterConfig config, Machine[] machines)
         for (SeqNum seq = message.StableCheckpoint.Next; seq <= own.Claimed; seq = seq.Next)
         {
             SimulationException.Require(named.Contains(seq),
-                $"replica {machine.Address} has claimed {seq} for its disk and leaves for {own.Left} without naming it");
+                $"replica {machine.Address} has claimed {seq} and leaves for {own.Left} without naming it");
         }
     }
 
