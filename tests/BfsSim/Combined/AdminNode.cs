@@ -85,8 +85,10 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
         }
     }
 
+    /// <summary>A replica that missed a cold restart may still have the change in a batch that was undone.</summary>
     private void CheckDisks(MemberChange change)
     {
+        List<(SeqNum, Digest)> batches = [];
         foreach (Machine machine in world.Machines.Where(m => m.IsUp && m.IsTrusted && m.Replica.StateIsWhole))
         {
             ReplyTable.MemberState state =
@@ -94,9 +96,12 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
             var seq = new SeqNum(state.Seq);
             if (state.Digest == change.Digest && seq <= machine.Replica.LastCommitted)
             {
-                world.Disks.Acknowledged($"member change {change.Number}", [(seq, world.Executions.CommittedAt(seq))]);
-                return;
+                batches.Add((seq, world.Executions.CommittedAt(seq)));
             }
+        }
+        if (batches.Count > 0)
+        {
+            world.Disks.Acknowledged($"member change {change.Number}", batches);
         }
     }
 

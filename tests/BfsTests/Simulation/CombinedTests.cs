@@ -23,6 +23,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
     }
 
     [Theory]
+    [InlineData(2603)] // A member change is ordered again while a cut-off replica still has it in an undone batch.
     [InlineData(4968)] // Key refreshes kept the others from following a replica that had left its view.
     [InlineData(4989)] // Replicas agree after a reboot of all, before they have run their logged batches again.
     [InlineData(6167)] // The power fails before a successor's log says that it votes.
