@@ -82,8 +82,7 @@ public static partial class MutantList
         new("mark-lowered", "a durability mark does not outlive its batches", "protocol.md, What is on the disks",
             "BfsCore/Replication/Replica.Disk.cs", "_assuredInLog > seq", "false")
         {
-            Stops = true,
-            Seeds = 5000,
+            Seeds = 10_000,
         },
         new("image-safe", "a request in an image is not safe by that alone", "protocol.md, What is on the disks",
             StateExecutionFile, "_inherited = pages.LastCheckpoint", "pages.LastCheckpoint"),
