@@ -172,6 +172,11 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
     {
         LockedFile locked = node.Locked!;
         Errno status = (await SendAsync(node, locked.Locks, fence, isNew: locked.IsAhead)).Status;
+        if (status == Errno.ELOCKLOST && locked.Rollbacks == _rollbacks && drive.Unsynced is not null)
+        {
+            // Only a durable reply is sure to come after the report of a rollback.
+            await drive.SyncInBackgroundAsync(locked.User!.Opener);
+        }
         if (status == Errno.ELOCKLOST && locked.Rollbacks != _rollbacks)
         {
             // The replicas have forgotten them, which did no harm unless another mount has used the file since.

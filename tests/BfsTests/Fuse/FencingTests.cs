@@ -256,9 +256,12 @@ public sealed class FencingTests : IDisposable
         Assert.Equal(Errno.Ok, Set(_other, _there, s_record with { Kind = LockKind.Exclusive }));
     }
 
-    [Fact]
-    public void The_same_write_succeeds_if_nobody_else_came()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_same_write_succeeds_if_nobody_else_came(bool isReportedLate)
     {
+        _drive.ReportsLossLate = isReportedLate;
         Start();
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
         _drive.LosePower();

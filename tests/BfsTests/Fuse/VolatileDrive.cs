@@ -35,6 +35,9 @@ internal sealed class VolatileDrive : IDisposable
     /// <summary>What the replicas have agreed on.</summary>
     public int Version { get; set; } = ProtocolVersion.Latest;
 
+    /// <summary>A mount learns of its loss only from a durable reply, which is all that a client guarantees.</summary>
+    public bool ReportsLossLate { get; set; }
+
     public long ClockNanos => _elapsedNanos + _clockOffsetNanos;
 
     public void Dispose() => _state.Dispose();
@@ -188,7 +191,7 @@ internal sealed class VolatileDrive : IDisposable
             var arrived = Signal.Rent();
             drive._timers.After(TimeSpan.Zero, arrived.Set);
             await arrived.Task;
-            if (HasLost && !readOnly)
+            if (HasLost && (drive.ReportsLossLate ? durable : !readOnly))
             {
                 HasLost = false;
                 OperationsLost!();
