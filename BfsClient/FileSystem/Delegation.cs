@@ -191,8 +191,9 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     {
         // Those of an earlier delegation are still reserved.
         int inodes = Math.Min(FileLimits.MaxReserved, WantedInodes - _inodes.Count);
-        const byte knowsQuotas = 1, knowsShift = 1;
-        byte[] operation = [.. caller.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas, knowsShift];
+        const byte knowsQuotas = 1, knowsShift = 1, knowsClientLimits = 1;
+        byte[] operation =
+            [.. caller.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas, knowsShift, knowsClientLimits];
         byte[] body = new byte[Limits.MaxResultBytes];
         (long stamp, int rollbacks) = (lease.TakeStamp(), _rollbacks);
         // Times predicted under an earlier delegation may be from a clock that has been set back since.

@@ -180,7 +180,7 @@ public sealed partial class FileService
             uint over = IsOver(super.Unclaimed.First, isShort, caller) ? super.Unclaimed.First
                 : IsOver(super.Claimed.First, isShort && takesTooMuch, caller) ? super.Claimed.First
                 : 0;
-            if (over == 0 || i == (isShort ? MostFreedWhenShort : MostFreed))
+            if (over == 0 || i == (isShort ? MostFreedWhenShort : MostFreed) || !_budget.TryFreeFile())
             {
                 return;
             }
