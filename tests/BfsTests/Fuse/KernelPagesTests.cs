@@ -80,6 +80,20 @@ public sealed class KernelPagesTests : IDisposable
             (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Files.UnwrittenBytes));
     }
 
+    [Theory]
+    [InlineData(false, 0ul)]
+    [InlineData(true, 1ul)]
+    public void Attributes_that_the_kernel_may_take_late_are_cached_only_under_the_delegation(bool delegates,
+        ulong seconds)
+    {
+        using CachingMount mount = new(delegates);
+        ulong file = mount.Create(Root, "f").Node;
+        Assert.Equal(seconds, mount.Reply<FuseAttrOut>(FuseOpcode.SetAttr, file,
+            Bytes(new FuseSetAttrIn { Valid = FuseAttrValid.Mode, Mode = 0x180 })).AttrValid);
+        Assert.Equal(seconds, mount.Reply<FuseEntryOut>(FuseOpcode.Link, Root,
+            Bytes(new FuseLinkIn { OldNodeId = file }), Name("g")).AttrValid);
+    }
+
     [Fact]
     public void An_open_shows_what_another_mount_wrote_between_two_writes_of_this_one()
     {
@@ -105,15 +119,18 @@ public sealed class KernelPagesTests : IDisposable
     [Fact]
     public void Content_that_is_fetched_while_a_write_is_queued_is_not_cached()
     {
-        _mount.MakeElsewhere(Root, "f", "old");
+        // A write that ends with a page waits for the next.
+        string page = new('n', 4096);
+        _mount.MakeElsewhere(Root, "f", new string('o', page.Length));
         ulong file = _mount.LookUp(Root, "f"), handle = _mount.Open(file, WriteOnly);
-        _mount.Write(file, handle, 0, "new");
+        _mount.Write(file, handle, 0, page);
+        Assert.Equal(page.Length, _mount.Files.UnwrittenBytes);
         // As a prefetch does.
         Task fetched = _mount.Files.Drive
             .OpenAsync(new Asker(0, 0, []), FileHandle.Unpack(file), withContent: true, null).AsTask();
         Assert.True(fetched.IsCompletedSuccessfully);
         _mount.Close(file, handle);
-        Assert.Equal("new", _mount.Read(file, _mount.Open(file)));
+        Assert.Equal(page, _mount.Read(file, _mount.Open(file)));
     }
 
     [Fact]
