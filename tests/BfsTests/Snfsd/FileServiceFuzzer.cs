@@ -88,7 +88,14 @@ internal sealed class FileServiceFuzzer : IDisposable
         CheckThatAllSpaceComesBack();
     }
 
-    private static FileOp OpOf(byte[] operation) => (FileOp)new WireReader(operation).U16();
+    /// <summary>Of a Fenced, the operation in it.</summary>
+    private static FileOp OpOf(byte[] operation)
+    {
+        var reader = new WireReader(operation);
+        var op = (FileOp)reader.U16();
+        reader.Bytes(((reader.U16() + 2) * sizeof(uint)) + LockFence.WireBytes);
+        return op == FileOp.Fenced ? (FileOp)reader.U16() : op;
+    }
 
     private void ChangeCircumstances()
     {

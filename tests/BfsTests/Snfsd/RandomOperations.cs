@@ -24,7 +24,7 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
     /// <param name="anyInode">Changes may name any file as their reserved inode.</param>
     public byte[] Next(bool anyInode)
     {
-        byte[] operation = random.PerMille(900) ? Single() : Batch(anyInode);
+        byte[] operation = random.PerMille(900) ? Encode(Kind()) : Batch(anyInode);
         if (random.PerMille(20))
         {
             operation[random.Below(Math.Min(operation.Length, 80))] = (byte)random.Below(256);
@@ -67,7 +67,7 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
         int kind = Kind();
         for (int left = Pick(1, 3, FileLimits.MaxChanges), bytes = 0; left > 0; left--)
         {
-            byte[] operation = calls.Encode(() => Call(repeats ? kind : Kind()));
+            byte[] operation = Encode(repeats ? kind : Kind());
             if ((bytes += operation.Length + 20) <= FileLimits.MaxTransferBytes)
             {
                 changes.Add(new Change(0, random.PerMille(700) ? default
@@ -79,7 +79,25 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
         return all;
     }
 
-    private byte[] Single() => calls.Encode(() => Call(Kind()));
+    /// <summary>Some locks, and some changes of content, carry a fencing token.</summary>
+    private byte[] Encode(int kind)
+    {
+        byte[] plain = calls.Encode(() => Call(kind));
+        var op = (FileOp)BitConverter.ToUInt16(plain);
+        var fence = new LockFence(Pick(0u, 0u, 1u, 2u), Pick(0, 0, 1));
+        int head = 12 + (sizeof(uint) * calls.Groups.Length);
+        bool isLock = op == FileOp.SetLocks;
+        if (!random.PerMille(isLock ? 500 : kind is >= 14 and <= 23 ? 100 : 0))
+        {
+            return plain;
+        }
+        return calls.Encode(() => calls.Call(isLock ? op : FileOp.Fenced, (ref WireWriter w) =>
+        {
+            w.Bytes(isLock ? [.. plain[head..], Pick<byte>(1, 2), 0, 0, 0] : []);
+            fence.Write(ref w);
+            w.Bytes(isLock ? [] : [.. plain[..sizeof(ushort)], .. plain[head..]]);
+        }));
+    }
 
     private int Kind() => random.Below(34);
 
