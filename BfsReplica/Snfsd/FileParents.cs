@@ -48,6 +48,7 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
         {
             Forget(ref file, from);
             Add(ref file, to);
+            NoteIfIncomplete(file);
         }
     }
 
@@ -59,6 +60,11 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
             return;
         }
         Forget(ref file, directory);
+        NoteIfIncomplete(file);
+    }
+
+    private void NoteIfIncomplete(in Inode file)
+    {
         if ((file.Nlink > 0 && file.FirstParent == 0) || (file.Nlink > 1 && file.SecondParent == 0))
         {
             volume.ChangeSuper().Parents.IsIncomplete = true;

@@ -128,6 +128,19 @@ public sealed class LimitedClientTests : IDisposable
         Assert.Equal(Errno.EACCES, Reach(file));
     }
 
+    [Fact]
+    public void A_file_stays_reachable_when_one_of_two_names_leaves_its_directory()
+    {
+        _volume.Version = 7;
+        FileHandle closed = _volume.NewDirectory(Root, "closed", Closed), file = _volume.NewFile(Root, "a");
+        _volume.Link(file, Root, "b");
+        _volume.Version = 8;
+        _volume.AsLimited().FinishChores();
+        _volume.AsRoot().Rename(Root, "a", closed, "a");
+        _volume.FinishChores();
+        Assert.Equal(Errno.Ok, Reach(file));
+    }
+
     [Theory]
     [InlineData(Open, Errno.Ok, Errno.Ok)]
     [InlineData(0x1f8, Errno.EACCES, Errno.Ok)]
