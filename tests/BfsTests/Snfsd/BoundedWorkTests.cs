@@ -114,6 +114,22 @@ public sealed class BoundedWorkTests : IDisposable
         Assert.InRange(waiting - _volume.Service.Volume.Super.RemainsBlocks, 64, 1100);
     }
 
+    [Fact]
+    public void A_batch_on_full_disks_frees_a_bounded_number_of_kept_files()
+    {
+        _volume.Client = 1;
+        _volume.KeepOpen();
+        _volume.Client = 0;
+        for (int i = 0; i < 2000; i++)
+        {
+            _volume.NewFile(Root, "file");
+            _volume.Unlink(Root, "file");
+        }
+        _volume.SpaceLimit = 0;
+        Batch(_ => _volume.Unlink(Root, "none"), reads: 5000, dirtied: 100);
+        Assert.Equal(2000u - WorkBudget.MaxFreedFiles, _volume.Service.Volume.Super.Unclaimed.Inodes);
+    }
+
     [Theory]
     [InlineData(7)]
     [InlineData(8)]
