@@ -22,6 +22,7 @@ internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines)
     private readonly Dictionary<SeqNum, Digest> _committed = [];
     private readonly Dictionary<SeqNum, Digest> _stable = [];
     private SeqNum _undoableThrough;
+    private View _latestView;
 
     public Action<string>? Trace { get; set; }
 
@@ -57,8 +58,11 @@ internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines)
             SimulationException.Require(_results.TryAdd(inputs, results) || _results[inputs] == results,
                 $"{replica} executes batch {seq} differently than it was executed before in the same state");
         }
-        if (machines[replica.Value] is { IsTrusted: true, Replica: { ViewActive: true } own } && own.View == view)
+        // A replica that has not heard of a cold restart yet may mix its old view's batches with the new history.
+        if (machines[replica.Value] is { IsTrusted: true, Replica: { ViewActive: true } own } && own.View == view
+            && view >= _latestView)
         {
+            _latestView = view;
             SimulationException.Require(
                 _resultsInView.TryAdd((view, seq, batch), results) || _resultsInView[(view, seq, batch)] == results,
                 $"{replica} executes batch {seq} of {view} after another history than other correct replicas");

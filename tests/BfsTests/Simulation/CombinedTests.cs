@@ -27,6 +27,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
     [InlineData(4968)] // Key refreshes kept the others from following a replica that had left its view.
     [InlineData(4989)] // Replicas agree after a reboot of all, before they have run their logged batches again.
     [InlineData(6167)] // The power fails before a successor's log says that it votes.
+    [InlineData(7998)] // A replica that missed a cold restart fetches the new state, and is still in its old view.
     public void A_seed_that_once_failed_passes(long seed) => Assert.True(Run(seed).Operations > 0);
 
     [Fact]
