@@ -78,7 +78,9 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
         // The primary is restarted at once, and nobody knows beforehand which replica it is.
         return fault == Fault.Primary ? before.All(b => b.Fault is Fault.Add or Fault.Revoke or Fault.Relay)
             : fault == Fault.Restore ? before.All(b => b.Targets.Length == 0)
-            : (!fault.NeedsQuorum() || before.SelectMany(b => b.Targets).Distinct().Count() <= Cluster.F)
+            // A replica that is being replaced may end before it has confirmed that, so it counts among the f.
+            : (!fault.NeedsQuorum()
+                || before.Append(step.Item).SelectMany(b => b.Targets).Distinct().Count() <= Cluster.F)
                 // A replica's first start needs its name, and the right time for its signing counter.
                 && !(fault == Fault.Wipe && before.Any(b => b.Fault == Fault.Names))
                 && !(fault.ErasesVotes() && before.Any(b => b.Fault == Fault.Clock));
