@@ -1,6 +1,7 @@
 using BfsSoak.Checking;
 using BfsSoak.Faults;
 using BfsSoak.Machines;
+using BfsSoak.Programs;
 using BfsSoak.Workload;
 
 namespace BfsSoak;
@@ -11,6 +12,7 @@ namespace BfsSoak;
 internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
 {
     private const int ReadIntervalMillis = 250;
+    private const int RoundIntervalMillis = 1000;
 
     /// <summary>The real programs rest this many times as long as their last round took, up to half a minute.</summary>
     private const int RestFactor = 2;
@@ -59,7 +61,8 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             cluster.Start(scheduledRecoveries: faults.Contains(Fault.Watchdog));
             _clients.Start();
             _clients.AwaitProgress("at the start");
-            Thread[] background = [InBackground(AssignReads), InBackground(() => RunPrograms(programs))];
+            Thread[] background =
+                [InBackground(AssignReads), InBackground(() => RunPrograms(programs)), InBackground(PlayRounds)];
             var schedule = new Schedule(run.Options.Seed, faults);
             for (double began = run.History.Seconds; !IsEnough(nemesis, run.History.Seconds - began);)
             {
@@ -117,6 +120,20 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
                 run.Sleep(ReadIntervalMillis);
             }
             run.ThrowIfOver();
+        }
+    }
+
+    /// <summary>Other kinds of round need the drive to themselves, or stop processes as the nemesis does.</summary>
+    private void PlayRounds()
+    {
+        RoundPlan plan = (run.Options with { Rounds = [RoundKind.Busy, RoundKind.Idle] }).PlanRounds();
+        var conductor = new Conductor(run, cluster);
+        for (; !_finishing; run.Sleep(RoundIntervalMillis))
+        {
+            if (_clients.Working is [_, ..] mounts)
+            {
+                conductor.Play(plan.Next(), mounts);
+            }
         }
     }
 

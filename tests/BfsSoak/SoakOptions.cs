@@ -11,9 +11,9 @@ internal sealed record SoakOptions
         Usage: scripts/soak.sh [--minutes N | --episodes N | --kills N] [--seed N] [--faults LIST] [OPTIONS]
                scripts/soak.sh --concurrency [--minutes N | --episodes N] [--seed N] [--rounds LIST] [OPTIONS]
 
-        Tests a drive of four replicas with real processes. Writers, readers and programs (tar, git, make, sqlite3,
-        rsync) work on several mounts while a seeded nemesis combines faults and operators' mistakes. The history of
-        all calls is checked against the manual. Everything is removed at the end. See docs/soak.md.
+        Tests a drive of four replicas with real processes. Writers, readers, random programs and real ones (tar, git,
+        make, sqlite3, rsync) work on several mounts while a seeded nemesis combines faults and operators' mistakes.
+        The history of all calls is checked against the manual. Everything is removed at the end. See docs/soak.md.
 
           --minutes N     duration; default 5
           --episodes N    stop after this many episodes of faults instead

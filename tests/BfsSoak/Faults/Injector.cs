@@ -102,6 +102,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             1 => ("from {1} to {0}", incoming),
             _ => ("between {0} and {1}", [.. outgoing, .. incoming]),
         };
+        Array.ForEach([.. outside.Intersect(mounts)], m => run.History.Add("soak", Step.CutOff, m.Name));
         Array.ForEach(links, link => cluster.Network!.Cut(link.From, link.To));
         return new ActiveFault("cut the links " + how.Replace("{0}", Names(targets)).Replace("{1}", whom),
             () => Array.ForEach(links, link => cluster.Network!.Mend(link.From, link.To)));
@@ -112,7 +113,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
         if (deferSyncs)
         {
             // Any fsync makes everything before it durable, which would leave little to lose.
-            clients.Tell(Worker.DeferSyncs);
+            clients.DeferSyncs(true);
             run.Sleep(1500);
         }
         // Stopped first, so that no process sees its disk fail.
@@ -127,7 +128,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             replica.Machine.NewBoot();
             replica.CollectLog();
         });
-        clients.Tell(Worker.ResumeSyncs);
+        clients.DeferSyncs(false);
         return Blocking(targets, $"cut the power of {Names(targets)}");
     }
 

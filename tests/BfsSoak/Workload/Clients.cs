@@ -112,6 +112,14 @@ internal sealed partial class Clients(Run run, Cluster cluster)
 
     public void Tell(string command) => Array.ForEach(All, m => m.Tell(command));
 
+    /// <summary>While syncs are deferred, no writer and no random program begins one.</summary>
+    public void DeferSyncs(bool deferred)
+    {
+        string command = deferred ? Worker.DeferSyncs : Worker.ResumeSyncs;
+        Tell(command);
+        Array.ForEach([.. All.SelectMany(m => m.Programs)], program => program.Tell(command));
+    }
+
     /// <summary>Waits until every writer of every working mount has written and synced something.</summary>
     public void AwaitProgress(string when)
     {
@@ -175,6 +183,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     private void Employ(Mount mount)
     {
         mount.Tell(Worker.Start);
+        mount.StartPrograms();
         lock (_lock)
         {
             _mounts.Add(mount);

@@ -13,12 +13,6 @@ internal sealed class Worker(History history, string name, string mountPoint)
     /// <summary>Commands on standard input. Any other line is a file to read.</summary>
     public const string Start = "start", DeferSyncs = "defer-syncs", ResumeSyncs = "resume-syncs", Finish = "finish";
 
-    private const int ReadAttempts = 5;
-
-    /// <summary>Longer than entry_timeout.</summary>
-    private const double NameExpirySeconds = 1.2;
-
-    private readonly Dictionary<string, double> _lastRead = [];
     private volatile bool _defersSyncs;
     private volatile bool _finishing;
 
@@ -72,35 +66,19 @@ internal sealed class Worker(History history, string name, string mountPoint)
 
     private void Read(string path)
     {
-        // The kernel may use a cached name for entry_timeout, and an open that crosses a rename may fail.
-        bool replaced = FileModel.KindOf(path) == FileKind.Replace;
-        if (replaced)
-        {
-            double age = history.Seconds - _lastRead.GetValueOrDefault(path);
-            Thread.Sleep(TimeSpan.FromSeconds(Math.Max(0, NameExpirySeconds - age)));
-        }
         string actor = $"{name}/read";
         history.Add(actor, Step.Open, path);
-        for (int attempt = 1; ; attempt++)
+        try
         {
-            try
-            {
-                history.Add(actor, Step.Read, path, Describe(path));
-            }
-            catch (PosixException e) when (replaced && e.Errno == PosixException.Stale && attempt < ReadAttempts)
-            {
-                continue;
-            }
-            catch (PosixException e) when (e.Errno == PosixException.NoEntry)
-            {
-                history.Add(actor, Step.Read, path, "missing");
-            }
-            catch (PosixException e)
-            {
-                history.Add(actor, Step.Error, path, e.Message);
-            }
-            _lastRead[path] = history.Seconds;
-            return;
+            history.Add(actor, Step.Read, path, Describe(path));
+        }
+        catch (PosixException e) when (e.Errno == PosixException.NoEntry)
+        {
+            history.Add(actor, Step.Read, path, "missing");
+        }
+        catch (PosixException e)
+        {
+            history.Add(actor, Step.Error, path, e.Message);
         }
     }
 

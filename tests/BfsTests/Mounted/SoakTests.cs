@@ -25,6 +25,16 @@ public sealed class SoakTests : IDisposable
             + "synced; [1-9][0-9]+ files read$", RegexOptions.Multiline), File.ReadAllText(report));
     }
 
+    [Fact]
+    public void Programs_that_share_files_and_locks_on_three_mounts_see_what_the_manual_promises()
+    {
+        string report = _cluster.PathOf("report");
+        _cluster.Script("scripts/soak.sh", "--concurrency", "--seed", "7", "--rounds", "busy", "--episodes", "4",
+            "--size", "256M", "--report", report).Succeeded();
+        Assert.Matches(new Regex("^random programs: [1-9][0-9]* locks, 0 of them lost; [1-9][0-9]* writes; "
+            + "[1-9][0-9]* renames; [1-9][0-9]* reads$", RegexOptions.Multiline), File.ReadAllText(report));
+    }
+
     [Theory]
     [InlineData("--kills")]
     [InlineData("--kills", "none")]
