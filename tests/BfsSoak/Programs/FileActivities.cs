@@ -84,7 +84,11 @@ internal sealed class FileActivities(Workspace space)
         Descriptor[] own = space.OpenLike(Private);
         if (own.Length < PrivateFiles || space.OneIn(6))
         {
-            Array.ForEach([.. own.SkipLast(PrivateFiles - 1)], file => file.Close());
+            foreach (Descriptor old in own.SkipLast(PrivateFiles - 1))
+            {
+                UseIfPrivate(old);
+                old.Close();
+            }
             string name = $"{Private}{space.Slot}";
             Unlink(name);
             // The name is used again, so the history needs another for each file.

@@ -113,10 +113,11 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
             new(LongMillis, Hold, Hold, _work) { Stopped = Stopped.FocusMount, KeepsNames = true },
             .. Busy(_work),
         ],
+        // First the replicas free the removed files that nobody has open, which would otherwise expire first.
         RoundKind.Outage =>
         [
-            .. Busy(_work), new(500, Hold, Hold, _work),
-            new(LongMillis, Hold, Hold, _work) { Stopped = Stopped.Replicas, KeepsNames = true }, .. Busy(_work),
+            .. Busy(_work), new(LongMillis, Hold),
+            new(LongMillis, Hold) { Stopped = Stopped.Replicas, KeepsNames = true }, .. Busy(_work),
         ],
         _ => throw new ArgumentOutOfRangeException(nameof(kind)),
     };
