@@ -27,6 +27,8 @@ internal sealed class Observer(History history) : IDisposable
     /// <summary>The random programs have seen a violation in this round, which awaits <see cref="Decide"/>.</summary>
     public bool HasSuspicion => Current(() => _suspicion is not null);
 
+    public int ProgramSteps => Current(() => _programs.Steps);
+
     /// <summary>What the random programs have done, as "12 locks, 30 writes, ...".</summary>
     public string Tally => Current(() => _programs.Tally);
 

@@ -19,6 +19,9 @@ internal sealed class ProgramChecker
         + $"{Count(Step.Writing) + Count(Step.Appending)} writes; {Count(Step.Renamed)} renames; "
         + $"{Count(Step.Got) + Count(Step.GotLog) + Count(Step.Found)} reads";
 
+    /// <summary>How many lines the programs have recorded.</summary>
+    public int Steps => _counts.Values.Sum();
+
     public bool HasFailed(string actor) => _round?.HasFailed(actor) == true;
 
     public string LastStepOf(string actor) => _lastSteps.TryGetValue(actor, out Entry? last) ? $"{last}" : actor;

@@ -11,6 +11,7 @@ internal sealed class Conductor(Run run, Cluster cluster)
     private const string LostDelegation = "lost the delegation";
 
     private const int LogDelayMillis = 3000;
+    private const int MaxExtensions = 4;
 
     private int _rounds;
     private int _orders;
@@ -94,7 +95,12 @@ internal sealed class Conductor(Run run, Cluster cluster)
                 holders.Any(p => p.Mount.IsDoomed || p.Program.HasComplied) ? null : "none has");
         }
         resume = Stop(phase.Stopped, focus);
+        int enough = run.Observer.ProgramSteps + phase.MinSteps;
         run.Sleep(phase.Millis);
+        for (int i = 0; i < MaxExtensions && run.Observer.ProgramSteps < enough; i++)
+        {
+            run.Sleep(phase.Millis);
+        }
         return resume;
     }
 

@@ -82,7 +82,7 @@ internal sealed class FileActivities(Workspace space)
     public void Remove()
     {
         Descriptor[] own = space.OpenLike(Private);
-        if (own.Length < PrivateFiles || space.OneIn(6))
+        if (own.Length == 0 || space.OneIn(5))
         {
             foreach (Descriptor old in own.SkipLast(PrivateFiles - 1))
             {

@@ -36,6 +36,9 @@ internal sealed record Phase(int Millis, Part Lead, Part Neighbours, Part Others
 
     public Stopped Stopped { get; init; }
 
+    /// <summary>On a slow machine it is extended, within bounds, until the programs have recorded so much.</summary>
+    public int MinSteps { get; init; }
+
     /// <summary>The files that programs create have the same names as in the last phase.</summary>
     public bool KeepsNames { get; init; }
 }
@@ -60,6 +63,7 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
     public const int ProgramsPerMount = 4;
 
     private const int BusyRoundsInARow = 12;
+    private const int BusySteps = 200;
 
     /// <summary>Longer than leases, and than locks and removed files last unconfirmed.</summary>
     private const int LongMillis = 42_000;
@@ -122,8 +126,8 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
         _ => throw new ArgumentOutOfRangeException(nameof(kind)),
     };
 
-    private Phase[] Busy(Part part) =>
-        [.. Enumerable.Range(0, _random.Next(4, 9)).Select(_ => new Phase(_random.Next(200, 600), part))];
+    private Phase[] Busy(Part part) => [.. Enumerable.Range(0, _random.Next(4, 9))
+        .Select(_ => new Phase(_random.Next(200, 600), part) { MinSteps = BusySteps })];
 
     /// <summary>After a long rest the focus mount uses only files that it has created.</summary>
     private Phase[] Quiet()
