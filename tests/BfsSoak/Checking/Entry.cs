@@ -31,6 +31,9 @@ internal enum Step
     /// <summary>Subject: a mount. Detail: the user who must own its files.</summary>
     Mounted,
 
+    /// <summary>Subject: a mount whose client may act as some users only.</summary>
+    Guest,
+
     /// <summary>
     /// The mount's relay is about to be killed, or its client revoked: its calls may fail from now on.
     /// </summary>

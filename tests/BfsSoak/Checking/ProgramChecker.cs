@@ -6,7 +6,7 @@ namespace BfsSoak.Checking;
 /// </summary>
 internal sealed class ProgramChecker
 {
-    private readonly HashSet<string> _doomedMounts = [];
+    private readonly Dictionary<string, Excuse> _ofMounts = [];
     private readonly HashSet<string> _cutOffMachines = [];
     private readonly Dictionary<string, Entry> _lastSteps = [];
     private readonly Dictionary<Step, int> _counts = [];
@@ -52,8 +52,9 @@ internal sealed class ProgramChecker
             case Step.CutOff:
                 _cutOffMachines.Add(entry.Subject);
                 break;
-            case Step.Doomed:
-                _doomedMounts.Add(entry.Subject);
+            case Step.Doomed or Step.Guest:
+                _ofMounts[entry.Subject] = _ofMounts.GetValueOrDefault(entry.Subject)
+                    | (entry.Step == Step.Guest ? Excuse.Guest : Excuse.Doomed);
                 break;
             case Step.Calm:
                 _ofAll = Excuse.None;
@@ -68,7 +69,7 @@ internal sealed class ProgramChecker
     }
 
     /// <param name="mount">"MACHINE.LIFE".</param>
-    private Excuse ExcusesOf(string mount) => (_doomedMounts.Contains(mount) ? Excuse.Doomed : Excuse.None)
+    private Excuse ExcusesOf(string mount) => _ofMounts.GetValueOrDefault(mount)
         | (_cutOffMachines.Contains(mount.Split('.')[0]) ? Excuse.CutOff : Excuse.None);
 
     private int Count(Step step) => _counts.GetValueOrDefault(step);

@@ -3,7 +3,7 @@ namespace BfsSoak.Checking;
 /// <summary>An entry and its place in the history.</summary>
 internal sealed record Line(int Number, Entry Entry);
 
-/// <summary>What faults allow a mount in one round.</summary>
+/// <summary>What a mount is allowed in one round.</summary>
 [Flags]
 internal enum Excuse
 {
@@ -20,6 +20,9 @@ internal enum Excuse
 
     /// <summary>Its relay is killed or its client revoked.</summary>
     Doomed = 8,
+
+    /// <summary>Its client may act as some users only, and cannot link the files of others.</summary>
+    Guest = 16,
 }
 
 /// <summary>A mount during one round.</summary>

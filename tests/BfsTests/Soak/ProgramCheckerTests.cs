@@ -57,6 +57,7 @@ public sealed class ProgramCheckerTests
     [InlineData("b/p Failed r/n ESTALE open", "no fault allows this error: ESTALE open")]
     [InlineData("soak CutOff a; b/p Failed r/f EIO pwrite", "no fault allows")]
     [InlineData("soak CutOff b; b/p Failed r/f ENOSPC pwrite", "no fault allows")]
+    [InlineData("soak Guest b; b/p Failed r/n EPERM link; a/p Failed r/n EPERM link", "no fault allows")]
     [InlineData("soak Full; b/p Failed r/f ENOENT open", "no fault allows")]
     [InlineData("soak Rollback; b/p Failed r/f EINTR unlock", "no fault allows")]
     [InlineData("soak Rollback; b/p Failed r/f ENOTCONN open", "no fault allows")]
