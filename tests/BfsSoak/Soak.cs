@@ -14,6 +14,9 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
     private const int ReadIntervalMillis = 250;
     private const int RoundIntervalMillis = 1000;
 
+    /// <summary>The random programs work more slowly than alone, and leave time for the others.</summary>
+    private const int RandomPauseMillis = 80;
+
     /// <summary>The real programs rest this many times as long as their last round took, up to half a minute.</summary>
     private const int RestFactor = 2;
 
@@ -132,7 +135,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         {
             if (_clients.Working is [_, ..] mounts)
             {
-                conductor.Play(plan.Next(), mounts);
+                conductor.Play(plan.Next() with { PauseMillis = RandomPauseMillis }, mounts);
             }
         }
     }
