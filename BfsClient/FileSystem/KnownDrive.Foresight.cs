@@ -34,6 +34,9 @@ internal sealed partial class KnownDrive
     // From before all was forgotten, while changes come late.
     private KnownPaths? _paths;
 
+    /// <summary>What the replicas let this client do; null if that is everything.</summary>
+    public BfsCore.ClientInfo? Rights { get; set; }
+
     /// <summary>Nobody else can change anything now.</summary>
     public bool HasDelegation => _delegation is { IsHeld: true };
 
@@ -130,7 +133,8 @@ internal sealed partial class KnownDrive
     private bool TryForesee(Change change, out ForeseenChange foreseen)
     {
         (foreseen, _mayReachLimit) = (default, false);
-        if (_delegation is not { IsHeld: true } || _unforeseen > 0 || !IsTakenForItself(change.By.Uid))
+        if (_delegation is not { IsHeld: true } || _unforeseen > 0 || !IsTakenForItself(change.By.Uid)
+            || DependsOnRights(change, change.File) || DependsOnRights(change, change.SecondDirectory))
         {
             return false;
         }
@@ -151,6 +155,9 @@ internal sealed partial class KnownDrive
         foreseen = new ForeseenChange(time.Nanos, made);
         return result is not null;
     }
+
+    private bool DependsOnRights(Change change, FileHandle file) => Rights is not null
+        && TryGetAttributes(file, out FileAttributes attributes) && ClientLimits.MayDecide(Rights, change, attributes);
 
     /// <summary>A directory whose names are known and which the caller may change.</summary>
     private bool TryGetDirectory(FileHandle handle, in Asker by, out FileAttributes attributes, out KnownNames names)

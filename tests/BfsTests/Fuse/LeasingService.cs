@@ -54,6 +54,9 @@ internal sealed class LeasingService : IInvoker, IResultLease, IDisposable
 
     public bool Holds { get; set; }
 
+    /// <summary>Those of the mount that has the lease, in place of the ones that it began with.</summary>
+    public ClientInfo? Rights { get; set; }
+
     /// <summary>Whether the mount has a lease now.</summary>
     public bool IsLeased { get; set; } = true;
 
@@ -79,7 +82,7 @@ internal sealed class LeasingService : IInvoker, IResultLease, IDisposable
         ClientId client = new(Limits.FirstClientId + (own ? 0 : 1));
         int length = _service.Execute(new BfsCore.ExecutionContext(client, TimeNanos += StepNanos, readOnly,
             Parts: _parts)
-        { Version = Version }, operation, _result);
+        { Version = Version, Rights = own ? Rights : null }, operation, _result);
         byte[] result = _result[..length];
         if (!own)
         {

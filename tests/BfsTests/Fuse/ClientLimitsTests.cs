@@ -1,0 +1,54 @@
+using BfsClient.FileSystem;
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsTests.Snfsd;
+
+namespace BfsTests.Fuse;
+
+public sealed class ClientLimitsTests
+{
+    private const uint Foreign = 50;
+    private static readonly FileHandle Root = FileHandle.Root;
+
+    [Fact]
+    public void A_limited_mount_predicts_its_own_work_but_nothing_that_its_limits_refuse()
+    {
+        LeasingService.RunContinuationsHere();
+        using var service = new LeasingService { StepNanos = 50_000 };
+        using var calls = new TestVolume(1 << 20);
+        var timers = new ManualTimers(() => service.TimeNanos);
+        var mount = new DriveInBytes(service);
+        service.Pass(TimeSpan.FromHours(1));
+        calls.Instead = operation =>
+        {
+            byte[] body = new byte[Limits.MaxResultBytes];
+            Task<InvokeResult> call = mount.InvokeAsync(operation, service.IsReadOnly(operation), body).AsTask();
+            for (int turn = 0; turn < 20; turn++)
+            {
+                service.Pass(TimeSpan.FromMilliseconds(1));
+                timers.Run();
+            }
+            Assert.True(call.IsCompleted);
+            InvokeResult result = call.GetAwaiter().GetResult();
+            return new Reply(result.Status, body[..result.BodyBytes]);
+        };
+        calls.SetAttr(Root, SetAttrMask.Mode, 0x1ff);
+        FileHandle shared = calls.NewFile(Root, "shared", 0x1b0), program = calls.NewFile(Root, "program", 0x9ff);
+        calls.SetAttr(shared, SetAttrMask.Gid, gid: Foreign);
+
+        mount.Drive.Rights = service.Rights = calls.AsLimited().Rights;
+        mount.Drive.ChangeAhead(new Asker(1000, 1000, []), () => service.TimeNanos / 1000, timers.After);
+        calls.Groups = [Foreign];
+        FileHandle home = calls.NewDirectory(Root, "home");
+        FileHandle[] own = [.. Enumerable.Range(0, 20).Select(i => calls.NewFile(home, $"{i}"))];
+        Assert.InRange(mount.Foreseen, 10, 20);
+        Array.ForEach([shared, program], file => calls.GetAttr(file));
+
+        Assert.Equal(Errno.EPERM, calls.SetAttr(own[^1], SetAttrMask.Gid, gid: Foreign).Status);
+        Assert.Equal(Errno.EPERM, calls.Link(shared, home, "link").Status);
+        calls.GetAttr(shared);
+        Assert.Equal(Errno.EACCES, calls.Write(shared, 0, [1]).Status);
+        Assert.Equal(0x81ffu, calls.Write(program, 0, [1], flags: 2).Attributes().Mode);
+        Assert.Equal(0, mount.Mistaken);
+    }
+}
