@@ -24,6 +24,9 @@ public sealed record RelayOptions(string MountPoint, MountOptions Mount)
     /// <summary>Whom the replicas let this client act as; empty: anybody.</summary>
     public IReadOnlyList<uint> Users { get; init; } = [];
 
+    /// <summary>All that the replicas let it do; null if that is everything.</summary>
+    public BfsCore.ClientInfo? Rights { get; init; }
+
     /// <summary>The drive's serial number on Windows.</summary>
     public uint VolumeSerial { get; init; }
 }
@@ -64,6 +67,7 @@ public sealed class Relay : IDisposable
         MountParts parts = new(invoker, options.Mount, self, () => _loop.Now.MonotonicMicros, _loop.AddTimer,
             line => Warn?.Invoke(line));
         (_drive, _files) = (parts.Drive, parts.Files);
+        _drive.Rights = options.Rights;
         if (invoker is ClusterInvoker cluster)
         {
             cluster.OperationsLost = parts.TrackRollbacks();

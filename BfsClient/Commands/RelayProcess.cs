@@ -48,6 +48,8 @@ internal static class RelayProcess
             {
                 VolumeSerial = SerialOf(config),
                 Users = config.FindClient(client)!.AllowedUids,
+                Rights = config.FindClient(client) is { RootSquash: true } or { IsLimited: true }
+                    ? config.FindClient(client) : null,
             };
             using var relay = new Relay(invoker, loop, options) { Warn = warn };
             Check(relay.Mount());

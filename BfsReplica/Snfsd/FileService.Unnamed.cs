@@ -36,8 +36,8 @@ public sealed partial class FileService
             return Errno.ENOSPC;
         }
         ushort tree = TreeOf(parent);
-        if (!IsWithinQuotas(caller.Uid, tree, 1, _volume.Version >= 8 ? InheritedBlocks(directory, ModeBits.Regular) : 0,
-            caller))
+        int counted = _volume.Version >= 8 ? InheritedBlocks(directory, ModeBits.Regular) : 0;
+        if (!IsWithinQuotas(caller.Uid, tree, 1, counted, caller))
         {
             return Errno.EDQUOT;
         }

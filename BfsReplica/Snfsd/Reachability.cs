@@ -53,7 +53,7 @@ internal sealed class Reachability(Volume volume)
         return ifTooDeep;
     }
 
-    /// <summary>By any of its users, since descriptors pass between them. An owner can always change the mode.</summary>
+    /// <summary>By any of its users, since descriptors pass between them. An owner can change the mode.</summary>
     private bool MaySearch(ClientInfo client, in Inode directory) => client.MayActAs(directory.Uid)
         || (directory.HasAccessList ? FileService.AccessListOf(volume, directory).LetsSearch(client, directory.Gid)
             : (directory.Mode & OthersSearch) != 0
