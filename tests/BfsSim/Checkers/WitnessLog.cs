@@ -61,7 +61,7 @@ public sealed class WitnessedService(IService inner, WitnessLog log, int replica
 
     public long? SpaceUsed => inner.SpaceUsed;
 
-    public bool HasChores => inner.HasChores;
+    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);
 

@@ -15,7 +15,7 @@ internal sealed class LedgerService(IService inner, Ledger ledger, Action<Ledger
 
     public long? SpaceUsed => inner.SpaceUsed;
 
-    public bool HasChores => inner.HasChores;
+    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     /// <summary>The last execution that the state reflects.</summary>
     public LedgerEntry Head => ledger[_state.Get<ulong>(HeadOffset)];

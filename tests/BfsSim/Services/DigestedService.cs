@@ -17,7 +17,7 @@ public sealed class DigestedService(IService inner) : IService
 
     public long? SpaceUsed => inner.SpaceUsed;
 
-    public bool HasChores => inner.HasChores;
+    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);
 

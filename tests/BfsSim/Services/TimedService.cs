@@ -19,7 +19,7 @@ public sealed class TimedService(IService inner, Func<long> latestNanos, Action<
 
     public long? SpaceUsed => inner.SpaceUsed;
 
-    public bool HasChores => inner.HasChores;
+    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);
 
