@@ -31,13 +31,32 @@ public sealed partial class RemoteFileSystem
     ValueTask<Outcome<int>> IFileOperations.GetQuotasAsync(in Caller caller, FileHandle file, ulong first,
         Memory<byte> destination) => GetQuotasAsync(caller, file, first, destination);
 
+    /// <summary>Anybody can guess a handle, so the caller must be able to walk from the root to the name.</summary>
     public async ValueTask<Outcome<FoundName>> FindNameAsync(Caller caller, FileHandle directory)
     {
         Outcome<FoundName> up = await FindEntryAsync(caller, directory,
             static (in entry, _) => entry.Name.SequenceEqual(".."u8), directory);
-        return up.Failed ? up : await FindEntryAsync(caller, up.Value.Entry,
+        Errno error = up.Failed ? up.Error : await CheckReachableAsync(caller, up.Value.Entry);
+        return error != Errno.Ok ? error : await FindEntryAsync(caller, up.Value.Entry,
             static (in entry, wanted) => entry.Attributes.Handle == wanted && !entry.Name.SequenceEqual("."u8),
             directory);
+    }
+
+    /// <summary>Whether the caller may search a directory and all above it.</summary>
+    private async ValueTask<Errno> CheckReachableAsync(Caller caller, FileHandle directory)
+    {
+        // As many as a path of PATH_MAX bytes has.
+        const int maxDepth = 2048;
+        for (int depth = 0; depth < maxDepth; depth++)
+        {
+            Outcome<FileAttributes> parent = await LookupAsync(caller, directory, ".."u8);
+            if (parent.Failed || directory == FileHandle.Root)
+            {
+                return parent.Error;
+            }
+            directory = parent.Value.Handle;
+        }
+        return Errno.ENAMETOOLONG;
     }
 
     private delegate bool EntryTest(in DirectoryEntry entry, FileHandle wanted);
