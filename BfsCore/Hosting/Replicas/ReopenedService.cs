@@ -29,4 +29,6 @@ internal sealed class ReopenedService(IService inner) : IService
 
     public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result) =>
         inner.Execute(context, operation, result);
+
+    public int Refuse(ReadOnlySpan<byte> operation, Span<byte> result) => inner.Refuse(operation, result);
 }
