@@ -3,22 +3,30 @@ using System.Runtime.CompilerServices;
 namespace BfsClient.FileSystem;
 
 /// <summary>
-/// Runs what nobody waits for, and counts it. An exception is a bug of ours: it comes out of whatever completed the
-/// work, and so out of the event loop.
+/// Work has failed that acknowledged changes, locks or the delegation depend on. Nobody handles this: the relay ends.
 /// </summary>
-internal sealed class BackgroundWork
+#pragma warning disable CA1032, CA1064 // Never seen outside, and always has a cause.
+internal sealed class UntrustedStateException(Exception cause) : Exception("background work has failed", cause);
+#pragma warning restore CA1032, CA1064
+
+/// <summary>Runs what nobody waits for, and counts it. An exception is a bug of ours.</summary>
+/// <param name="failed">
+/// Takes an exception and the tag of its work, if the mount can go on without that work. Otherwise an
+/// <see cref="UntrustedStateException"/> comes out of whatever completed the work, and so out of the event loop.
+/// </param>
+internal sealed class BackgroundWork(Action<Exception, ulong>? failed = null)
 {
     private readonly Stack<Watcher> _pool = new();
 
     /// <summary>How much is under way.</summary>
     public int Count { get; private set; }
 
-    public void Start(ValueTask task)
+    public void Start(ValueTask task, ulong tag = 0)
     {
         ValueTaskAwaiter awaiter = task.GetAwaiter();
         if (awaiter.IsCompleted)
         {
-            awaiter.GetResult();
+            End(awaiter, tag);
             return;
         }
         Count++;
@@ -26,7 +34,19 @@ internal sealed class BackgroundWork
         {
             watcher = new Watcher(this);
         }
-        watcher.Watch(awaiter);
+        watcher.Watch(awaiter, tag);
+    }
+
+    private void End(ValueTaskAwaiter awaiter, ulong tag)
+    {
+        try
+        {
+            awaiter.GetResult();
+        }
+        catch (Exception e) when (e is not UntrustedStateException)
+        {
+            (failed ?? throw new UntrustedStateException(e))(e, tag);
+        }
     }
 
     private sealed class Watcher
@@ -34,6 +54,7 @@ internal sealed class BackgroundWork
         private readonly BackgroundWork _owner;
         private readonly Action _done;
         private ValueTaskAwaiter _awaiter;
+        private ulong _tag;
 
         public Watcher(BackgroundWork owner)
         {
@@ -41,9 +62,9 @@ internal sealed class BackgroundWork
             _done = Done;
         }
 
-        public void Watch(ValueTaskAwaiter awaiter)
+        public void Watch(ValueTaskAwaiter awaiter, ulong tag)
         {
-            _awaiter = awaiter;
+            (_awaiter, _tag) = (awaiter, tag);
             awaiter.UnsafeOnCompleted(_done);
         }
 
@@ -53,7 +74,7 @@ internal sealed class BackgroundWork
             _awaiter = default;
             _owner.Count--;
             _owner._pool.Push(this);
-            awaiter.GetResult();
+            _owner.End(awaiter, _tag);
         }
     }
 }

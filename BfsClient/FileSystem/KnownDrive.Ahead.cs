@@ -18,7 +18,7 @@ internal sealed partial class KnownDrive
 
     /// <summary>Contents and listings that were asked for and have not come yet.</summary>
     private readonly Dictionary<ulong, Arrival> _coming = new(HandleComparer.Instance);
-    private readonly BackgroundWork _fetching = new();
+    private readonly BackgroundWork _fetching;
 
     // Files were opened in the order of the listing, in the last directory in which several were.
     private bool _readsInOrder;

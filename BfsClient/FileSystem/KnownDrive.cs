@@ -49,6 +49,17 @@ internal sealed partial class KnownDrive
         (_replicas, _lease, _mostFiles) = (replicas, lease, mostFiles);
         _validity = new Validity(lease, maxAgeMicros, nowMicros);
         _contents = new KnownContents(mostContentBytes ?? KnownContents.UsualMostBytes);
+        _fetching = new BackgroundWork((failure, _) => NoteFailure("a prefetch is dropped", failure));
+    }
+
+    /// <summary>Without one, no internal error is survived.</summary>
+    public FailureLog? Failures { get; set; }
+
+    /// <summary>A call or a prefetch has thrown. It may have left the cache half updated: that is invalidated.</summary>
+    public void NoteFailure(string what, Exception failure)
+    {
+        (Failures ?? throw new UntrustedStateException(failure)).Note(what, failure);
+        ForgetAll();
     }
 
     /// <summary>Operations under way.</summary>

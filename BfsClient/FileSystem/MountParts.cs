@@ -22,6 +22,7 @@ internal sealed class MountParts
         // clocks.
         IResultLease? lease = options.Strict || options.SoftTimeoutMillis > 0 ? null : invoker as IResultLease;
         Drive = new KnownDrive(recalling, lease, options.Strict ? 0 : fileOptions.AttributeMicros, nowMicros);
+        Drive.Failures = new FailureLog(warn);
         Files = new RemoteFileSystem(Drive, fileOptions, nowMicros, after);
         _losses = new LossLog(warn);
         Files.LocksLost = file => warn($"locks on the file with inode number {file.Inode} were lost to "

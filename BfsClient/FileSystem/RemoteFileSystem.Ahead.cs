@@ -1,3 +1,5 @@
+using BfsCore.FileProtocol;
+
 using System.Runtime.CompilerServices;
 
 namespace BfsClient.FileSystem;
@@ -76,7 +78,15 @@ public sealed partial class RemoteFileSystem
 
     private async ValueTask FetchAsync(OpenFile file, ReadAhead.Part part)
     {
-        part.Bytes = await ReadPieceAsync(file, part.Offset, part.Data, call: null);
+        try
+        {
+            part.Bytes = await ReadPieceAsync(file, part.Offset, part.Data, call: null);
+        }
+        catch (Exception e) when (e is not UntrustedStateException)
+        {
+            _drive.NoteFailure("a readahead fails with EIO", e);
+            part.Bytes = Errno.EIO;
+        }
         part.Arrival.Come();
         AskAhead(file);
     }

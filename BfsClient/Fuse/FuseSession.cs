@@ -47,11 +47,11 @@ internal sealed partial class FuseSession
     private readonly KernelPages _pages;
     private readonly KernelNames _names;
     private readonly CopiesUp _copiesUp = new();
-    private readonly BackgroundWork _work = new();
     private readonly Dictionary<ulong, FuseRequest> _active = [];
     private readonly Stack<FuseRequest> _pool = new();
     private readonly HandleTable _handles = new();
     private readonly ReadBuffers _readBuffers = new();
+    private readonly BackgroundWork _work;
     private bool _hasReplied;
 
     /// <param name="isKilled">Whether a thread, by its number, is about to die of a signal.</param>
@@ -66,6 +66,7 @@ internal sealed partial class FuseSession
         files.AttributesOutdated = InvalidateAttributes;
         files.WriteBackPages = _pages.DropAsync;
         files.InvalidateCaches = InvalidateCachesAsync;
+        _work = new BackgroundWork(Fail);
     }
 
     /// <summary>
@@ -108,6 +109,34 @@ internal sealed partial class FuseSession
         {
             return;
         }
+        try
+        {
+            Serve(header, message[Unsafe.SizeOf<FuseInHeader>()..]);
+        }
+        catch (Exception e) when (e is not UntrustedStateException)
+        {
+            Fail(e, header.Unique);
+        }
+    }
+
+    /// <summary>A bug while serving one call: that call fails, unless it has its reply already.</summary>
+    private void Fail(Exception failure, ulong unique)
+    {
+        _active.TryGetValue(unique, out FuseRequest? request);
+        _files.Drive.NoteFailure(request is null ? "after a call"
+            : $"{request.Opcode} of inode {request.Node.Inode} fails with EIO", failure);
+        _kernel.InvalidateAll();
+        // It is not pooled again: operations that it has started may still refer to it.
+        if (_active.Remove(unique) && !request!.Abandoned)
+        {
+            request.Abandoned = true;
+            SendHeader(request, Errno.EIO);
+        }
+    }
+
+    private void Serve(in FuseInHeader header, ReadOnlySpan<byte> arguments)
+    {
+        FuseReader reader = new(arguments);
         switch (header.Opcode)
         {
             case FuseOpcode.Forget:
@@ -123,12 +152,12 @@ internal sealed partial class FuseSession
         FuseRequest request = Begin(header);
         if (header.Uid != 0 && IsCheckedByKernel(header.Opcode))
         {
-            request.KeepToRepeat(message[Unsafe.SizeOf<FuseInHeader>()..], _kernel.Now);
+            request.KeepToRepeat(arguments, _kernel.Now);
         }
         ValueTask handled = Dispatch(request, header.Opcode, ref reader);
         if (reader.Ok)
         {
-            _work.Start(handled);
+            _work.Start(handled, header.Unique);
         }
         else
         {
@@ -268,7 +297,8 @@ internal sealed partial class FuseSession
     {
         if (error is Errno.EACCES or Errno.EPERM && request.MayBeRepeated)
         {
-            _work.Start(RepeatIfCapableAsync(request, error));
+            ulong unique = request.Unique;
+            _work.Start(RepeatIfCapableAsync(request, error), unique);
             return;
         }
         error = error == Errno.ESTALE ? NoteStale(request) : error;
