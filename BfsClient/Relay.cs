@@ -51,6 +51,7 @@ public sealed class Relay : IDisposable
     private readonly RelayOptions _options;
     private readonly KnownDrive _drive;
     private readonly RemoteFileSystem _files;
+    private readonly ClusterInvoker? _cluster;
     private IFrontEnd? _front;
 
     public Relay(IInvoker invoker, EventLoop loop, RelayOptions options)
@@ -72,6 +73,8 @@ public sealed class Relay : IDisposable
         {
             cluster.OperationsLost = parts.TrackRollbacks();
             _files.RoundTripMicros = () => cluster.RoundTripMicros;
+            cluster.Superseded += _ => Warn?.Invoke($"calls on {options.MountPoint} fail with EIO: {cluster.Failure}");
+            _cluster = cluster;
         }
     }
 
@@ -118,10 +121,24 @@ public sealed class Relay : IDisposable
     /// <summary>Serves the drive until it is unmounted and the last writes are at the replicas.</summary>
     public MountResult Run()
     {
-        while (_front!.IsServing)
+        try
         {
-            _loop.RunOnce();
+            while (_front!.IsServing)
+            {
+                _loop.RunOnce();
+            }
+            return _cluster?.Failure is { } failure ? new MountResult(failure) : Drain();
         }
+        catch (UntrustedStateException e)
+        {
+            Warn?.Invoke($"internal error, please report it: {e.InnerException}");
+            return new MountResult("its relay has ended after an internal error, and the last changes may be lost: see "
+                + "its log, and unmount and mount again");
+        }
+    }
+
+    private MountResult Drain()
+    {
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.DrainMillis), () => late = true);
         // Data may still wait for more to join it.
@@ -139,7 +156,7 @@ public sealed class Relay : IDisposable
         {
             return new MountResult($"the replicas did not confirm the last {_files.UnwrittenBytes} bytes written");
         }
-        return new MountResult(closing.IsCompleted ? _front.Failure : "the replicas did not confirm the last changes");
+        return new MountResult(closing.IsCompleted ? _front!.Failure : "the replicas did not confirm the last changes");
     }
 
     /// <summary>
@@ -210,7 +227,7 @@ public sealed class Relay : IDisposable
         {
             _loop.RunOnce();
         }
-        return status switch
+        return _cluster?.Failure ?? status switch
         {
             Errno.Ok => "",
             null => $"the replicas did not answer within {_options.ConnectMillis / 1000} s",

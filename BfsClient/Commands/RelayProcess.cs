@@ -41,6 +41,7 @@ internal static class RelayProcess
             {
                 MembersChanged = change => MemberFiles.Keep(plan.Directory, change),
             };
+            invoker.Superseded += signer.Counter.SkipPast;
             MountOptions mount = OperatingSystem.IsWindows() ? NameUser(plan.Mount, config.FindClient(client)!)
                 : plan.Mount.Source == new MountOptions().Source ? plan.Mount with { Source = SourceOf(plan.Directory) }
                 : plan.Mount;

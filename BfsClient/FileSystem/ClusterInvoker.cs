@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
 
@@ -36,7 +37,14 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         loop.AddReader(transport.Descriptor, () => transport.Receive(this));
         loop.AddClient(this);
         transport.Join(loop);
+        new KeyWatch(loop, _client, OnSuperseded).Start();
     }
+
+    /// <summary>See <see cref="KeyWatch"/>. From then on operations end with EIO.</summary>
+    internal event Action<ulong>? Superseded;
+
+    /// <summary>Why the replicas ignore this client, for people; null while they do not.</summary>
+    internal string? Failure { get; private set; }
 
     /// <summary>A replica was replaced: to be kept for the next mount.</summary>
     public Action<MemberChange>? MembersChanged
@@ -68,7 +76,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         }
     }
 
-    public long NextDeadlineMicros => _client.NextDeadlineMicros;
+    public long NextDeadlineMicros => Failure is null ? _client.NextDeadlineMicros : long.MaxValue;
 
     public bool ExpectsInput => IsAwaited;
 
@@ -91,6 +99,10 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
 
     public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
     {
+        if (Failure is not null)
+        {
+            return;
+        }
         _client.Step(message, source);
         if (_toldStamp != _client.Lease.Stamp)
         {
@@ -99,7 +111,13 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         }
     }
 
-    public void Tick(Instant now) => _client.Tick(now);
+    public void Tick(Instant now)
+    {
+        if (Failure is null)
+        {
+            _client.Tick(now);
+        }
+    }
 
     public void Flush()
     {
@@ -116,7 +134,15 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     }
 
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
-        !_isReportingLoss && _client.TryInvoke(operation, kind, tag);
+        !_isReportingLoss && Failure is null && _client.TryInvoke(operation, kind, tag);
+
+    /// <summary>The client falls silent: new keys would take the session from the other machine, and so on.</summary>
+    private void OnSuperseded(ulong counter)
+    {
+        Failure = KeyWatch.Explain(_client.Id);
+        GiveUp();
+        Superseded?.Invoke(counter);
+    }
 
     private void ReportLoss()
     {

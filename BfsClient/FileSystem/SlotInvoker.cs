@@ -21,7 +21,7 @@ public abstract class SlotInvoker : IInvoker
     private readonly Stack<Invocation> _pool = new();
     private readonly Func<long> _nowMicros;
     private readonly Action<TimeSpan, Action> _after;
-    private readonly long _timeoutMicros;
+    private long _timeoutMicros;
     private bool _timerSet;
     private bool _sendingQueued;
     private int _unhurried;
@@ -95,6 +95,25 @@ public abstract class SlotInvoker : IInvoker
             Finish(invocation, Read(result, invocation.Body) with { MayBeKept = mayBeKept });
         }
         SendQueued();
+    }
+
+    /// <summary>
+    /// No result will ever come: operations end with EIO, now and later. They do so from a timer, so that a caller that
+    /// retries cannot keep the loop to itself.
+    /// </summary>
+    private protected void GiveUp()
+    {
+        (_timeoutMicros, _timerSet) = (1_000, false);
+        _deadlines.Clear();
+        foreach (Invocation invocation in _slots.Select(slot => slot.Invocation).OfType<Invocation>())
+        {
+            _deadlines.Enqueue(new Ticket(invocation, invocation.Life, 0));
+        }
+        foreach (Ticket ticket in _queue)
+        {
+            _deadlines.Enqueue(ticket);
+        }
+        SetTimer();
     }
 
     private static bool IsHurried(CallToken? call) => call != CallToken.Nobody && !IsDurable(call);

@@ -17,7 +17,7 @@ public sealed partial class BftClient
         _keyCounter = _exchange.NextCounter();
         _session = _session == 0 ? _keyCounter : _session;
         _keysChosenMicros = _now.MonotonicMicros;
-        (_mustSign, _trustDeadlineMicros) = (false, long.MaxValue);
+        (_mustSign, _trustDeadlineMicros, _overtakenAt) = (false, long.MaxValue, 0);
         _exchange.Create(_newKey, Id.Value, _keyCounter, _session, secrets);
         for (int i = 0; i < _n; i++)
         {

@@ -12,6 +12,14 @@ public sealed partial class BftClient
     /// <summary>Results of durable requests, held until it is known whether earlier requests were undone.</summary>
     private readonly Queue<(long Issued, long Tag, byte[] Result)> _held = new();
 
+    /// <summary>One bit for each replica that has named a request from this client's future, under its keys.</summary>
+    private ulong _overtakenAt;
+
+    /// <summary>
+    /// f+1 replicas have executed later requests in this client's name than it has made, and will refuse its own.
+    /// </summary>
+    internal bool IsOvertaken => BitOperations.PopCount(_overtakenAt) >= _config.WeakQuorum;
+
     private void OnReply(ReadOnlySpan<byte> message)
     {
         if (!Reply.TryParse(message, _format, out Reply reply) || reply.Replica.Value >= _n || reply.Client != Id
@@ -20,6 +28,11 @@ public sealed partial class BftClient
             return;
         }
         ClientSlot slot = _slots[reply.Slot];
+        if ((reply.Flags & ReplyFlags.Stale) != 0
+            && (reply.Session, reply.Timestamp).CompareTo((_session, slot.Timestamp)) > 0 && IsAuthentic(reply))
+        {
+            _overtakenAt |= 1UL << reply.Replica.Value;
+        }
         if (!slot.Busy || reply.Session != _session || reply.Timestamp != slot.Timestamp
             || (reply.Flags & ReplyFlags.Stale) != 0
             || (slot.CommittedOnly && (reply.Flags & ReplyFlags.Tentative) != 0)

@@ -151,6 +151,16 @@ public sealed partial class BftClient
     /// <summary>Signatures made for requests (§3.2.2): none while messages arrive whole and in time.</summary>
     public long Signatures { get; private set; }
 
+    /// <summary>With the changes that it has followed.</summary>
+    internal ClusterConfig Members => _members.Members;
+
+    /// <summary>The counter of <see cref="LastNewKey"/>.</summary>
+    internal ulong KeyCounter => _keyCounter;
+
+    /// <summary>Whether an operation has been in flight for so long.</summary>
+    internal bool HasWaited(long micros) =>
+        Array.Exists(_slots, slot => slot.Busy && _now.MonotonicMicros - slot.SentMicros >= micros);
+
     /// <summary>The NEW-KEY that its present session keys came with.</summary>
     internal ReadOnlySpan<byte> LastNewKey => _newKey;
 

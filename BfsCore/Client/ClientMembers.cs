@@ -12,6 +12,8 @@ internal sealed class ClientMembers(ClientId id, ClusterConfig config, INetwork 
     private readonly MemberChain _chain = new(config);
     private readonly MemberCheck _check = new(config.N, config.CanRecover && !config.Administrator.IsEmpty);
 
+    public ClusterConfig Members => _chain.Members;
+
     public long DeadlineMicros => _check.DeadlineMicros;
 
     /// <summary>Whether the members were checked lately enough to accept their results.</summary>

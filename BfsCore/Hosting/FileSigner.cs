@@ -14,6 +14,7 @@ public sealed class FileCounter
 {
     private const ulong BlockSize = 1024;
     private const int FileBytes = 16;
+    private const int RandomStep = 4096;
 
     /// <summary>Far fewer values are taken in a second than this many bits count.</summary>
     private const int BitsPerSecond = 16;
@@ -44,6 +45,23 @@ public sealed class FileCounter
         }
         return ++_last;
     }
+
+    /// <summary>
+    /// For a new session of a client, whose key and counter may have been copied or restored: goes on from the clock,
+    /// so that the latest session wins. If the clock is behind, a random step keeps two copies from choosing the same
+    /// session, in which they would get each other's results.
+    /// </summary>
+    internal void SkipToClock() => SkipTo(Math.Max(_last + (ulong)RandomNumberGenerator.GetInt32(RandomStep),
+        (ulong)Math.Max(0, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()) * (1 << BitsPerSecond) / 1000));
+
+    /// <summary>Durably goes past a value used elsewhere, and past what its user takes in the next days.</summary>
+    internal void SkipPast(ulong used)
+    {
+        SkipTo(Math.Min(used, ulong.MaxValue / 2) + (1 << BitsPerSecond));
+        _ = Next();
+    }
+
+    private void SkipTo(ulong value) => _last = _reserved = Math.Max(_reserved, value);
 
     private void Store(ReadOnlySpan<byte> content)
     {
@@ -85,7 +103,10 @@ public sealed class FileSigner : ISigner, IDisposable
 {
     private readonly KeySigner _signer;
 
-    private FileSigner(ECParameters key, FileCounter counter) => _signer = new KeySigner(key, counter.Next);
+    private FileSigner(ECParameters key, FileCounter counter) =>
+        (_signer, Counter) = (new KeySigner(key, counter.Next), counter);
+
+    internal FileCounter Counter { get; }
 
     /// <summary>The signer of a replica; its directory is made if there is none.</summary>
     /// <exception cref="ClusterFileException">The key or the counter cannot be used.</exception>
@@ -105,7 +126,9 @@ public sealed class FileSigner : ISigner, IDisposable
                 + $"{Limits.FirstClientId} to {Limits.FirstClientId + config.Clients.Count - 1}");
         Directory.CreateDirectory(directory.Clients);
         ECParameters key = KeyFiles.Read(directory.ClientKey(id), client.PublicKey.Span);
-        return new FileSigner(key, new FileCounter(directory.SignerCounter(id)));
+        var counter = new FileCounter(directory.SignerCounter(id));
+        counter.SkipToClock();
+        return new FileSigner(key, counter);
     }
 
     public ulong NextCounter() => _signer.NextCounter();

@@ -24,6 +24,8 @@ internal sealed class ClientIdentity : IDisposable
 
     public IKeyExchange Keys { get; }
 
+    public FileCounter Counter => _signer.Counter;
+
     /// <summary>Takes the first that is free and whose key is here.</summary>
     /// <exception cref="ClusterFileException">There is none, or a key cannot be used.</exception>
     public static ClientIdentity Take(ClusterDirectory directory, ClusterConfig config)

@@ -40,6 +40,11 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
             _loop.Dispose();
             throw;
         }
+        new KeyWatch(_loop, _client, counter =>
+        {
+            identity.Counter.SkipPast(counter);
+            throw new ClusterFileException(KeyWatch.Explain(identity.Id));
+        }).Start();
         new Thread(Run) { IsBackground = true, Name = $"BFS {identity.Id}" }.Start();
     }
 

@@ -6,8 +6,8 @@ namespace BfsCore.Hosting.KeyHolding;
 /// <summary>
 /// What a key holder signs: NEW-KEY messages and requests of its own replica, with a counter value that it has given
 /// out (§4.2: it appends the counter to what it signs). So whoever takes over the replica cannot have messages signed
-/// now that count as fresh after its recovery. It also signs its replica's statement of the last change of the members,
-/// which does not claim to be fresh.
+/// now that count as fresh after its recovery. It also signs its replica's statements of the last change of the members
+/// and of a client's counter, which do not claim to be fresh.
 /// </summary>
 public static class SigningRule
 {
@@ -22,6 +22,10 @@ public static class SigningRule
         {
             return U32(message, 8) == (uint)self.Value && IsGiven(U64(message, 16), lastCounter)
                 && IsGiven(U64(message, 24), lastCounter);
+        }
+        if (KeyCounterProtocol.IsStatementOf(message, self))
+        {
+            return true;
         }
         if (message.Length == MemberMessage.HeaderBytes && HasTag(message, MessageTag.Member))
         {

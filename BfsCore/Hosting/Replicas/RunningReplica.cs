@@ -51,6 +51,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
     private readonly IServerEngine _engine;
     private readonly Replica? _replica;
     private readonly ReplicaCounters _counters;
+    private readonly KeyCounterAnswers? _keyCounters;
     private readonly long[] _heardMicros;
     private readonly byte[] _answer = new byte[MonitorProtocol.AnswerBytes];
     private readonly long _startMicros;
@@ -110,6 +111,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                     : _ownSigner = FileSigner.ForReplica(directory, _config, id);
                 FileStableStore store = ReadState(() =>
                     new FileStableStore(directory.StableStore(id), _config.N + _config.Clients.Count));
+                _keyCounters = new KeyCounterAnswers(_config, id, store, signer);
                 _replica = new Replica(id, _config, _storage.Pages, service.Create(_config), _transport,
                     new SystemEntropy(), new KeyExchange(_config, signer), store, _storage.Votes!,
                     observer: null, _speaks)
@@ -357,6 +359,14 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             Span<byte> clocks = stackalloc byte[ClockProtocol.SizeBytes];
             ClockProtocol.WriteAnswer(clocks, asked, _id, _loop.Now.WallNanos, _replica?.AgreedClockNanos ?? 0);
             _transport.Answer(source, clocks);
+            return;
+        }
+        if (KeyCounterProtocol.TryReadQuery(message, out ClientId client, out asked))
+        {
+            if (_keyCounters?.Answer(client, asked) is { } later)
+            {
+                _transport.Answer(source, later);
+            }
             return;
         }
         bool isQuery = MonitorProtocol.TryReadQuery(message, out ulong nonce);

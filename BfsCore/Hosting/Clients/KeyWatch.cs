@@ -1,0 +1,43 @@
+using BfsCore.Client;
+
+namespace BfsCore.Hosting.Clients;
+
+/// <summary>
+/// Detects that a client's key has signed something later than this process has: on another machine, or before this one
+/// was restored from a snapshot. The replicas then ignore this process for good. That takes the word of f+1 of them.
+/// </summary>
+/// <param name="superseded">Called once, on the loop, with the counter that a new session has to exceed.</param>
+internal sealed class KeyWatch(EventLoop loop, BftClient client, Action<ulong> superseded)
+{
+    private const long StalledMicros = 500_000;
+
+    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(1.9);
+
+    private Task<ulong>? _asking;
+
+    /// <summary>For people: what has happened, and how to go on.</summary>
+    public static string Explain(ClientId id) => $"the key of client {id.Value} was used on another machine, or this "
+        + "machine was restored from a snapshot. Give each machine its own key (bfs client add); then connect or mount "
+        + "again, which takes the key back";
+
+    public void Start() => loop.AddTimer(s_interval, Check);
+
+    private void Check()
+    {
+        // Compared with the present counter: this client may have changed its keys since it asked.
+        ulong counter = _asking is { IsCompletedSuccessfully: true } asked ? asked.Result : 0;
+        if (counter > client.KeyCounter || client.IsOvertaken)
+        {
+            superseded(Math.Max(counter, client.KeyCounter));
+            return;
+        }
+        if (_asking is not { IsCompleted: false })
+        {
+            (ClusterConfig members, ulong own) = (client.Members, client.KeyCounter);
+            _asking = members.Mode != ClusterMode.NoRep && client.HasWaited(StalledMicros)
+                ? Task.Run(() => KeyCounterProtocol.FindLaterAsync(members, client.Id, own, s_timeout)) : null;
+        }
+        Start();
+    }
+}

@@ -1,0 +1,50 @@
+using System.Reflection;
+using BfsCore.Client;
+using BfsCore.Messages;
+
+namespace BfsTests.Replication;
+
+/// <summary>A client resumed from a snapshot of its memory has valid keys, and timestamps that were used.</summary>
+public sealed class OvertakenClientTests
+{
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(2, true)]
+    public void It_takes_more_than_f_replicas_to_tell_a_client_that_it_is_behind(int heard, bool isOvertaken)
+    {
+        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        Assert.NotNull(cluster.Invoke([1]));
+        Assert.NotNull(cluster.Invoke([2]));
+        Assert.NotNull(cluster.Invoke([3]));
+        var slots = (ClientSlot[])typeof(BftClient).GetField("_slots", BindingFlags.NonPublic | BindingFlags.Instance)!
+            .GetValue(cluster.Clients[0])!;
+        slots[0].Timestamp = 0;
+        cluster.Filter = (to, from, _) => to < cluster.Config.N || from < heard;
+        Assert.Null(cluster.Invoke([4]));
+        cluster.Pass(2_000_000);
+        Assert.Equal(isOvertaken, cluster.Clients[0].IsOvertaken);
+    }
+
+    [Fact]
+    public void A_late_copy_of_its_own_request_is_no_sign_of_that()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster().Start();
+        List<(int From, byte[] Bytes)> requests = [];
+        cluster.Filter = (_, from, bytes) =>
+        {
+            if (from >= cluster.Config.N && (MessageTag)bytes[0] == MessageTag.Request)
+            {
+                requests.Add((from, bytes));
+            }
+            return true;
+        };
+        cluster.Invoke([1]);
+        cluster.Invoke([2]);
+        for (int replica = 0; replica < cluster.Config.N; replica++)
+        {
+            cluster.Inject(replica, requests[0].From, requests[0].Bytes);
+        }
+        cluster.Run();
+        Assert.False(cluster.Clients[0].IsOvertaken);
+    }
+}
