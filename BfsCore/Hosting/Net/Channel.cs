@@ -103,8 +103,8 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
     public bool Silent { get; private set; }
 
     /// <summary>
-    /// Whether the peer has the last key that was chosen here for it, as far as one can tell: it has used it, and says
-    /// what it receives.
+    /// Whether the peer has the last key for packets from it, as far as one can tell: it has used it, and says what it
+    /// receives.
     /// </summary>
     public bool KnowsOwnKey => _ownKeyKnown && _timeouts < 2;
 
@@ -128,7 +128,8 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
                 _usedKey = Math.Max(_usedKey - 1, -1);
             }
         }
-        if (chosenHere)
+        // A client that has just started sends nothing before the replica has used its key, so the replica asks too.
+        if (chosenHere || both)
         {
             (_ownKey, _ownKeyKnown) = ((uint)counter, false);
         }
