@@ -26,6 +26,15 @@ internal static class ProcessStatus
     /// </summary>
     public static bool IsSignalled(uint pid) => pid != 0 && Field(Read(pid), "State:").StartsWith('D');
 
+    /// <summary>Effective capabilities, in the thread's own user namespace.</summary>
+    /// <param name="uid">Of its call.</param>
+    public static Capabilities CapabilitiesOf(uint pid, uint uid) => ParseCapabilities(Read(pid), uid);
+
+    /// <summary>None if the call runs under other credentials than the thread's own, as those of nfsd do.</summary>
+    internal static Capabilities ParseCapabilities(string status, uint uid) =>
+        Field(status, "Uid:").Split('\t') is [_, _, _, var forFiles]
+            && forFiles == uid.ToString(CultureInfo.InvariantCulture) ? (Capabilities)Mask(status, "CapEff:") : 0;
+
     internal static uint[] ParseGroups(string status)
     {
         List<uint> groups = [];
@@ -40,9 +49,9 @@ internal static class ProcessStatus
     }
 
     internal static bool ParseKilled(string status) =>
-        ((Signals(status, "SigPnd:") | Signals(status, "ShdPnd:")) & KillSignal) != 0;
+        ((Mask(status, "SigPnd:") | Mask(status, "ShdPnd:")) & KillSignal) != 0;
 
-    private static ulong Signals(string status, string field) =>
+    private static ulong Mask(string status, string field) =>
         ulong.TryParse(Field(status, field), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture,
             out ulong mask)
             ? mask

@@ -9,8 +9,6 @@ internal readonly record struct FileRights(uint Mode, uint Uid, uint Gid, bool H
 
     public bool IsDirectory => (Mode & ModeBits.TypeMask) == ModeBits.Directory;
 
-    public FileRights OfOwnerOnly => new(Mode: 0, Uid, Gid, HasAccessList: false);
-
     /// <summary>Without setuid and setgid, which writing takes away.</summary>
     public static FileRights Of(in FileAttributes file) => new(file.Mode & ~(ModeBits.SetUid | ModeBits.SetGid),
         file.Uid, file.Gid, (file.Flags & AttributeFlags.HasAccessList) != 0);

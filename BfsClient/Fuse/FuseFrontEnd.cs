@@ -43,6 +43,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, Relay
             Started = OnStarted,
             TakesRings = OpenRings,
             IsSignalled = ProcessStatus.IsSignalled,
+            CapabilitiesOf = ProcessCapabilities.Of,
             InvalidatePages = (file, size) =>
                 IsServing ? PageInvalidation.RunAsync(loop, _device!, file, size) : default,
         };

@@ -26,8 +26,8 @@ internal sealed class FuseRequest : CallToken
     /// <summary>Of one that may be repeated: what follows the header.</summary>
     public ReadOnlySpan<byte> Arguments => _arguments.AsSpan(0, _argumentBytes);
 
-    /// <summary>Of one that may be repeated: <see cref="KernelView.Now"/> when it came.</summary>
-    public long Arrival { get; private set; }
+    /// <summary>Of a SETATTR: the fields that it sets.</summary>
+    public SetAttrMask Sets { get; set; }
 
     /// <summary>The kernel may have failed to say that its caller got a signal.</summary>
     public bool MayBeSignalled { get; set; }
@@ -45,14 +45,14 @@ internal sealed class FuseRequest : CallToken
         Interrupted = Signalled = Abandoned = EndsWithSignal = MayBeRepeated = false;
     }
 
-    public void KeepToRepeat(ReadOnlySpan<byte> arguments, long now)
+    public void KeepToRepeat(ReadOnlySpan<byte> arguments)
     {
         if (_arguments.Length < arguments.Length)
         {
             _arguments = new byte[arguments.Length];
         }
         arguments.CopyTo(_arguments);
-        (_argumentBytes, Arrival, MayBeRepeated) = (arguments.Length, now, true);
+        (_argumentBytes, MayBeRepeated) = (arguments.Length, true);
     }
 
     public void BecomeCapable() => (Caller, MayBeRepeated) = (Caller with { IsCapable = true }, false);

@@ -37,7 +37,7 @@ internal sealed partial class FuseSession
         OpenMode mode = ModeOf(open.Flags);
         bool hasPages = (mode & OpenMode.Truncate) == 0 && _kernel.MayHavePages(request.Node.Packed);
         mode |= (open.Flags & OpenDirect) == 0 && !hasPages ? OpenMode.WithContent : 0;
-        uint wanted = (open.Flags & OpenToExecute) != 0 ? AccessMask.Execute : AccessMask.Of(mode);
+        uint wanted = AccessToOpen(open.Flags);
         return ReplyOpenAsync(request, OpenAsync(request, mode, wanted));
     }
 

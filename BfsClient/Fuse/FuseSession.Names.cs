@@ -96,6 +96,7 @@ internal sealed partial class FuseSession
         {
             // Not valid for any time: who asks for more gets what is at the replicas.
             _kernel.SizeOffered(request.Node.Packed, attributes.SizeBytes);
+            _kernel.Rights.Told(attributes);
             ReplyStruct(request, new FuseAttrOut { Attr = AttrOf(attributes) });
             return default;
         }
@@ -112,7 +113,7 @@ internal sealed partial class FuseSession
         // Truncating through a descriptor needs no permission but what it was opened with.
         OpenFile? open = (set.Valid & FuseAttrValid.FileHandle) != 0 ? _handles.Find(set.FileHandle) : null;
         open = (set.Valid & FuseAttrValid.Size) != 0 ? open : null;
-        SetAttrMask mask = MaskOf(set.Valid);
+        SetAttrMask mask = request.Sets = MaskOf(set.Valid);
         if ((mask & SetAttrMask.Mode) != 0)
         {
             _copiesUp.Endowed(request.Node);
@@ -318,6 +319,10 @@ internal sealed partial class FuseSession
             return;
         }
         _kernel.Told(outcome.Value);
+        if (request is { Opcode: FuseOpcode.SetAttr, Abandoned: false })
+        {
+            _kernel.Rights.Set(request.Node.Packed, request.Sets);
+        }
         if (request.Opcode == FuseOpcode.SetAttr)
         {
             NoteExtended(request, request.Node.Packed, outcome.Value.SizeBytes);

@@ -7,7 +7,7 @@ namespace BfsClient.Fuse;
 // Extended attributes (xattr(7)).
 internal sealed partial class FuseSession
 {
-    private static ReadOnlySpan<byte> AccessListName => "system.posix_acl_access"u8;
+    public static ReadOnlySpan<byte> AccessListName => "system.posix_acl_access"u8;
 
     private static ReadOnlySpan<byte> CapabilitiesName => "security.capability"u8;
 
@@ -40,7 +40,7 @@ internal sealed partial class FuseSession
     {
         if (name.SequenceEqual(AccessListName))
         {
-            _kernel.ListChanges(file.Packed);
+            _kernel.Rights.DropList(file.Packed);
         }
     }
 
@@ -71,7 +71,7 @@ internal sealed partial class FuseSession
         Outcome<int> length = await _files.GetExtendedAsync(request.Caller, request.Node, AccessListName, room);
         if (length.Error is Errno.Ok or Errno.ENODATA)
         {
-            _kernel.ToldList(request.Node.Packed, room.Span[..(length.Failed ? 0 : length.Value)]);
+            _kernel.Rights.ToldList(request.Node.Packed, room.Span[..(length.Failed ? 0 : length.Value)]);
         }
         return length;
     }

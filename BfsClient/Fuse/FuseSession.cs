@@ -67,6 +67,8 @@ internal sealed partial class FuseSession
         files.WriteBackPages = _pages.DropAsync;
         files.InvalidateCaches = InvalidateCachesAsync;
         _work = new BackgroundWork(Fail);
+        _capabilities = new CapabilityCheck(files, _kernel.Rights, _names, options.ExtendedAttributes,
+            caller => CapabilitiesOf(caller));
     }
 
     /// <summary>
@@ -152,7 +154,7 @@ internal sealed partial class FuseSession
         FuseRequest request = Begin(header);
         if (header.Uid != 0 && IsCheckedByKernel(header.Opcode))
         {
-            request.KeepToRepeat(arguments, _kernel.Now);
+            request.KeepToRepeat(arguments);
         }
         ValueTask handled = Dispatch(request, header.Opcode, ref reader);
         if (reader.Ok)

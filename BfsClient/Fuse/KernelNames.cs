@@ -50,8 +50,18 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
     {
         long stamp = files.Drive.LeaseHolds(place.Parent, place.Stamp)
             ? place.Stamp : files.Drive.LeaseStampOf(place.Parent, place.Name, node);
+        Entry? before = At(place);
         Add(place with { Stamp = stamp }, node, isCached);
+        if (IsLive(before) && before.Node != node)
+        {
+            At(place)?.AmbiguousUntil = before.Expires;
+        }
     }
+
+    /// <summary>Whether the kernel has had no other node under this name lately.</summary>
+    public bool IsUnambiguous(FileHandle parent, byte[] name, FileHandle node) =>
+        At(new Place(parent, name, Stamp: 0)) is var entry && IsLive(entry) && entry.Node == node
+            && _now >= Math.Max(entry.AmbiguousUntil, _incompleteUntil);
 
     /// <summary>The kernel moves its cached name along with a rename, also if that name was out of date.</summary>
     public void Renamed(Place from, Place to, bool exchanges)
@@ -193,6 +203,9 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
         return Errno.Ok;
     }
 
+    private Entry? At(Place place) =>
+        _byPlace.TryGetValue(place.Key, out Entry? entry) && entry.IsAt(place) ? entry : null;
+
     private Entry? Newest(ulong node) => _byNode.GetValueOrDefault(node);
 
     /// <summary>A node's names are in the order of their expiry.</summary>
@@ -268,6 +281,9 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
         public long CachedUntil { get; set; }
 
         public long Expires { get; set; }
+
+        /// <summary>Until this tick a thread may have passed the name when it led to another node.</summary>
+        public long AmbiguousUntil { get; set; }
 
         /// <summary>The last check that came here; outdated names may form a cycle.</summary>
         public long Visit { get; set; }

@@ -16,14 +16,14 @@ internal sealed class KernelView
 
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
 
-    // Access control lists that it was given, of the nodes above.
-    private readonly Dictionary<ulong, byte[]> _lists = new(HandleComparer.Instance);
-
     // Whether the kernel has nothing of the nodes that are not here.
     private bool _isComplete = true;
 
-    /// <summary>Grows with all that the kernel is told.</summary>
-    public long Now { get; private set; }
+    // Grows with all that the kernel is told.
+    private long _now;
+
+    /// <summary>By which owners, modes and ACLs it checks calls.</summary>
+    public KernelRights Rights { get; } = new();
 
     /// <summary>The kernel gets these attributes.</summary>
     /// <param name="lookups">How many more times it has to forget the node.</param>
@@ -36,7 +36,7 @@ internal sealed class KernelView
             entry.Attributes = _isComplete ? ctime : 0;
             entry.Size = KernelSize.First(attributes.SizeBytes, isSure: _isComplete);
         }
-        FileRights rights = FileRights.Of(attributes);
+        Rights.Told(attributes, lookups);
         // Older ones that are on their way as well may be the ones that it takes.
         Keep(node, entry with
         {
@@ -45,45 +45,8 @@ internal sealed class KernelView
             Pages = ctime < entry.Told ? 0 : entry.Pages,
             Size = entry.Size.Offered(attributes.SizeBytes),
             Lookups = entry.Lookups + lookups,
-            Rights = rights,
-            RightsSince = rights == entry.Rights ? entry.RightsSince : Now + 1,
         });
     }
-
-    /// <param name="list">A node's access control list; empty if it has none.</param>
-    public void ToldList(ulong node, ReadOnlySpan<byte> list)
-    {
-        if (list.SequenceEqual(ListOf(node)) || !_entries.TryGetValue(node, out Entry entry))
-        {
-            return;
-        }
-        _lists[node] = list.ToArray();
-        Keep(node, entry with { RightsSince = Now + 1 });
-    }
-
-    /// <summary>
-    /// A node's list is set here, and with it the mode. The kernel asks for that before it goes by it again.
-    /// </summary>
-    public void ListChanges(ulong node)
-    {
-        if (_entries.TryGetValue(node, out Entry entry))
-        {
-            _entries[node] = entry with { Rights = entry.Rights.OfOwnerOnly };
-        }
-    }
-
-    /// <summary>The one that the kernel was given last; empty if none.</summary>
-    public ReadOnlySpan<byte> ListOf(ulong node) => _lists.GetValueOrDefault(node);
-
-    /// <summary>Those that the kernel was given last; null if they are not known.</summary>
-    public FileRights? RightsOf(ulong node) =>
-        _entries.TryGetValue(node, out Entry entry) && entry.Rights.Mode != 0 ? entry.Rights : null;
-
-    /// <summary>Whether it was given these rights before a time, and no others nor another list since.</summary>
-    /// <param name="since">An earlier <see cref="Now"/>.</param>
-    public bool HasHad(ulong node, FileRights rights, long since) =>
-        _entries.TryGetValue(node, out Entry entry) && entry.RightsSince != 0 && entry.RightsSince <= since
-        && (entry.Rights == rights || entry.Rights == rights.OfOwnerOnly);
 
     /// <summary>A file is opened and these are its attributes now.</summary>
     /// <param name="attributesHold">Whether the kernel's attributes, if it still has any, are these. If not, it is to
@@ -175,6 +138,7 @@ internal sealed class KernelView
     /// <returns>Whether that is sure to have been the last.</returns>
     public bool Forget(ulong node, ulong lookups)
     {
+        Rights.Forget(node, lookups);
         if (!_entries.TryGetValue(node, out Entry entry))
         {
             return false;
@@ -184,7 +148,7 @@ internal sealed class KernelView
             _entries[node] = entry with { Lookups = entry.Lookups - lookups };
             return false;
         }
-        Remove(node);
+        _entries.Remove(node);
         return _isComplete;
     }
 
@@ -198,20 +162,14 @@ internal sealed class KernelView
             // Calls that are under way are about the others.
             foreach ((ulong old, Entry known) in _entries)
             {
-                if (known.Kept < Now - (MaxNodes / 2))
+                if (known.Kept < _now - (MaxNodes / 2))
                 {
-                    Remove(old);
+                    _entries.Remove(old);
                 }
             }
             _isComplete = false;
         }
-        _entries[node] = entry with { Kept = Now++ };
-    }
-
-    private void Remove(ulong node)
-    {
-        _entries.Remove(node);
-        _lists.Remove(node);
+        _entries[node] = entry with { Kept = _now++ };
     }
 
     /// <param name="Told">Change time in the attributes last given to the kernel.</param>
@@ -220,8 +178,6 @@ internal sealed class KernelView
     /// <param name="Pages">The same of the pages that it has cached.</param>
     /// <param name="Size">Bounds of the size that it has cached.</param>
     /// <param name="Lookups">How many times it has to forget the node.</param>
-    /// <param name="RightsSince"><see cref="Now"/> after it last got other rights or another list; 0: never.</param>
-    /// <param name="Kept"><see cref="Now"/> when it was last told of the node.</param>
-    private record struct Entry(long Told, long Attributes, long Pages, KernelSize Size, ulong Lookups,
-        FileRights Rights, long RightsSince, long Kept);
+    /// <param name="Kept"><see cref="_now"/> when it was last told of the node.</param>
+    private record struct Entry(long Told, long Attributes, long Pages, KernelSize Size, ulong Lookups, long Kept);
 }

@@ -55,31 +55,14 @@ public class KernelViewTests
     }
 
     [Fact]
-    public void RightsThatTheKernelGotAfterACallAreNotThoseThatItWentBy()
-    {
-        Attributes open = Of(5, ctime: 1) with { Mode = 0x41ff }, closed = Of(5, ctime: 2) with { Mode = 0x41c0 };
-        ulong node = open.Handle.Packed;
-        _view.Told(open, lookups: 1);
-        long call = _view.Now;
-        _view.Told(open);
-        Assert.True(_view.HasHad(node, FileRights.Of(open), call));
-        _view.Told(closed);
-        Assert.False(_view.HasHad(node, FileRights.Of(closed), call));
-        call = _view.Now;
-        Assert.True(_view.HasHad(node, FileRights.Of(closed), call));
-        _view.ToldList(node, [1]);
-        Assert.False(_view.HasHad(node, FileRights.Of(closed), call));
-    }
-
-    [Fact]
     public void WantOfRoomSparesWhatWasToldLast()
     {
         for (uint inode = 1; inode <= KernelView.MaxNodes + 1; inode++)
         {
             _view.Told(Of(inode, ctime: 1) with { Mode = 0x81a4 }, lookups: 1);
         }
-        Assert.Null(_view.RightsOf(new FileHandle(1, 1).Packed));
-        Assert.NotNull(_view.RightsOf(new FileHandle(KernelView.MaxNodes, 1).Packed));
+        Assert.False(Hold(Of(1, ctime: 1)));
+        Assert.True(Hold(Of(KernelView.MaxNodes, ctime: 1)));
     }
 
     private bool Hold(in Attributes attributes)

@@ -145,12 +145,22 @@ public sealed class CapabilityTests : IDisposable
             cat: readable: Permission denied
             chmod: changing permissions of 'own': Operation not permitted
             rm: cannot remove 'sticky/own': Operation not permitted
+            secret
+            chmod: changing permissions of 'own': Operation not permitted
+            chmod: changing permissions of 'own': Operation not permitted
+            777
 
             """, _cluster.Work(drive, $$"""
             mkdir -m 777 open; mkdir -m 1777 sticky; echo secret | tee open/file readable own sticky/own > /dev/null
             chown 1000 own sticky/own; stat . open open/file readable own sticky sticky/own > /dev/null
             (cd {{other}}; chmod 755 open; chmod 600 readable; chown 7 own sticky/own)
             {{AsUser}} bash -c 'touch open/new; rm -f open/file; cat readable; chmod 777 own; rm -f sticky/own; true'
+            # What a caller really has counts all the same, and nothing else does.
+            with() { {{AsUser}} --inh-caps +$1 --ambient-caps +$1 "${@:2}"; }
+            with dac_read_search cat readable
+            with dac_override chmod 777 own || true
+            with sys_admin bash -c 'unshare -r chmod 777 own 2> /dev/null || chmod 777 own' || true
+            with fowner chmod 777 own; stat -c %a own
             """));
     }
 

@@ -41,7 +41,8 @@ public sealed partial class RandomRightsTests : IDisposable
                 (string what, Func<string, int> call) = ChooseCall(random, expected);
                 string said = $"seed {seed}, step {step}: {who} {what}";
                 results.Add(who.Do(() => call(expected)));
-                Assert.Equal((said, results[^1]), (said, who.Do(() => call(actual))));
+                string result = who.Do(() => call(actual));
+                Assert.True(result == results[^1], $"{said}: {result}, but on ext4: {results[^1]}");
             }
             const string list = "find . -printf '%p %m %U:%G %n\\n' | sort; find . | sort | xargs getfacl -n";
             Assert.Equal(_cluster.Work(expected, list), _cluster.Work(actual, list));

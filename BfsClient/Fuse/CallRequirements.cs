@@ -1,0 +1,182 @@
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Fuse;
+
+/// <summary>One check that Linux makes of a file before a call (fs/namei.c, fs/attr.c, fs/xattr.c).</summary>
+/// <param name="Access">Permission bits that pass it; 0: none do.</param>
+/// <param name="PassesOwner">The file's owner passes it.</param>
+/// <param name="Override">Each of these passes it.</param>
+internal readonly record struct Requirement(FileAttributes File, uint Access, bool PassesOwner, Capabilities Override)
+{
+    /// <summary>The name through which the kernel came to the file, if the request has no node for it.</summary>
+    public (FileHandle Directory, byte[] Name)? Entry { get; init; }
+
+    public static Requirement ToOwn(in FileAttributes file) => new(file, 0, PassesOwner: true, Capabilities.Fowner);
+
+    public static Requirement ToHave(in FileAttributes file, Capabilities capability) =>
+        new(file, 0, PassesOwner: false, capability);
+
+    /// <summary>As generic_permission.</summary>
+    public static Requirement ToAccess(in FileAttributes file, uint access)
+    {
+        const uint anyExecute = 0x49;
+        bool isDirectory = FileRights.Of(file).IsDirectory;
+        bool onlyReads = isDirectory ? (access & AccessMask.Write) == 0 : access == AccessMask.Read;
+        return new(file, access, PassesOwner: false,
+            onlyReads ? Capabilities.DacOverride | Capabilities.DacReadSearch
+            : isDirectory || (access & AccessMask.Execute) == 0 || (file.Mode & anyExecute) != 0
+                ? Capabilities.DacOverride : Capabilities.None);
+    }
+}
+
+/// <summary>Lists the checks of one call by what the replicas say of its files now.</summary>
+internal sealed class CallRequirements(IFileOperations files, FuseRequest request)
+{
+    private const uint Sticky = 0x200;
+    private const uint ToChangeNames = AccessMask.Write | AccessMask.Execute;
+
+    private readonly List<Requirement> _all = [];
+
+    /// <summary>Another user's file under one of its names may have caused the refusal, and may come back.</summary>
+    public bool MayHaveLostItsCause { get; private set; }
+
+    /// <returns>Null if a file cannot be examined.</returns>
+    public async ValueTask<List<Requirement>?> ListAsync()
+    {
+        Outcome<FileAttributes> node = await files.GetCurrentAttrAsync(request.Caller, request.Node);
+        if (node.Failed)
+        {
+            return null;
+        }
+        switch (request.Opcode)
+        {
+            case FuseOpcode.Unlink or FuseOpcode.Rmdir:
+                return await AddRemovalAsync(node.Value, new FuseReader(request.Arguments).Name().ToArray(), false)
+                    ? _all : null;
+            case FuseOpcode.Rename or FuseOpcode.Rename2:
+                return await AddRenameAsync(node.Value) ? _all : null;
+            case FuseOpcode.SetAttr:
+                AddSetAttr(node.Value, new FuseReader(request.Arguments).Take<FuseSetAttrIn>());
+                return _all;
+            case FuseOpcode.GetXattr or FuseOpcode.SetXattr or FuseOpcode.RemoveXattr:
+                AddXattr(node.Value);
+                return _all;
+            default:
+                return [Requirement.ToAccess(node.Value, AccessOfCall())];
+        }
+    }
+
+    private uint AccessOfCall() => request.Opcode switch
+    {
+        FuseOpcode.Lookup => AccessMask.Execute,
+        FuseOpcode.OpenDir => AccessMask.Read,
+        FuseOpcode.Open => FuseSession.AccessToOpen(new FuseReader(request.Arguments).Take<FuseOpenIn>().Flags),
+        _ => ToChangeNames,
+    };
+
+    /// <param name="changesParent">A directory that moves to another must be writable, for its "..".</param>
+    private async ValueTask<bool> AddRemovalAsync(FileAttributes directory, byte[] name, bool changesParent)
+    {
+        _all.Add(Requirement.ToAccess(directory, ToChangeNames));
+        bool isSticky = (directory.Mode & Sticky) != 0 && directory.Uid != request.Caller.Uid;
+        if (!isSticky && !changesParent)
+        {
+            return true;
+        }
+        Outcome<FileAttributes> found = await files.LookupAsync(request.Caller, directory.Handle, name);
+        found = found.Failed ? found : await files.GetCurrentAttrAsync(request.Caller, found.Value.Handle);
+        if (found.Failed)
+        {
+            MayHaveLostItsCause = true;
+            return found.Error == Errno.ENOENT;
+        }
+        MayHaveLostItsCause |= isSticky && found.Value.Uid == request.Caller.Uid;
+        if (isSticky)
+        {
+            _all.Add(Requirement.ToOwn(found.Value) with { Entry = (directory.Handle, name) });
+        }
+        if (changesParent && FileRights.Of(found.Value).IsDirectory)
+        {
+            _all.Add(Requirement.ToAccess(found.Value, AccessMask.Write) with { Entry = (directory.Handle, name) });
+        }
+        return true;
+    }
+
+    private async ValueTask<bool> AddRenameAsync(FileAttributes from)
+    {
+        (FileHandle target, bool exchanges, byte[] name, byte[] newName) = ReadRename();
+        Outcome<FileAttributes> to =
+            target == from.Handle ? from : await files.GetCurrentAttrAsync(request.Caller, target);
+        return !to.Failed && await AddRemovalAsync(from, name, changesParent: target != from.Handle)
+            && await AddRemovalAsync(to.Value, newName, changesParent: exchanges && target != from.Handle);
+    }
+
+    private (FileHandle Target, bool Exchanges, byte[] Name, byte[] NewName) ReadRename()
+    {
+        FuseReader reader = new(request.Arguments);
+        FuseRename2In rename = request.Opcode == FuseOpcode.Rename2 ? reader.Take<FuseRename2In>()
+            : new FuseRename2In { NewDirectory = reader.Take<FuseRenameIn>().NewDirectory };
+        return (FileHandle.Unpack(rename.NewDirectory), (rename.Flags & (uint)RenameFlags.Exchange) != 0,
+            reader.Name().ToArray(), reader.Name().ToArray());
+    }
+
+    private void AddSetAttr(in FileAttributes file, in FuseSetAttrIn set)
+    {
+        const FuseAttrValid bothNow = FuseAttrValid.AtimeNow | FuseAttrValid.MtimeNow;
+        Caller caller = request.Caller;
+        FuseAttrValid valid = set.Valid;
+        bool Has(FuseAttrValid fields) => (valid & fields) != 0;
+        uint group = Has(FuseAttrValid.Gid) ? set.Gid : file.Gid;
+        if (Has(FuseAttrValid.Size))
+        {
+            _all.Add(Requirement.ToAccess(file, AccessMask.Write));
+        }
+        else if ((valid & bothNow) == bothNow)
+        {
+            _all.Add(new(file, AccessMask.Write, PassesOwner: true, Capabilities.Fowner | Capabilities.DacOverride));
+        }
+        else if (Has(FuseAttrValid.Atime | FuseAttrValid.Mtime))
+        {
+            _all.Add(Requirement.ToOwn(file));
+        }
+        if (Has(FuseAttrValid.Uid | FuseAttrValid.Gid))
+        {
+            bool ownerMay = (!Has(FuseAttrValid.Uid) || set.Uid == file.Uid)
+                && (group == file.Gid || files.IsInGroup(caller, group));
+            _all.Add(new(file, 0, ownerMay, Capabilities.Chown));
+        }
+        if (Has(FuseAttrValid.Mode) || _all.Count == 0)
+        {
+            _all.Add(Requirement.ToOwn(file));
+        }
+        if (Has(FuseAttrValid.Mode) && (set.Mode & ModeBits.SetGid) != 0 && !files.IsInGroup(caller, group))
+        {
+            _all.Add(Requirement.ToHave(file, Capabilities.Fsetid));
+        }
+    }
+
+    private void AddXattr(in FileAttributes file)
+    {
+        FuseReader reader = new(request.Arguments);
+        bool reads = request.Opcode == FuseOpcode.GetXattr;
+        if (reads)
+        {
+            reader.Take<FuseGetXattr>();
+        }
+        else if (request.Opcode == FuseOpcode.SetXattr)
+        {
+            reader.Take<FuseSetXattrIn>();
+        }
+        ReadOnlySpan<byte> name = reader.Name();
+        bool isUsers = name.StartsWith("user."u8);
+        _all.Add(isUsers ? Requirement.ToAccess(file, reads ? AccessMask.Read : AccessMask.Write)
+            : name.StartsWith("system.posix_acl_"u8) ? Requirement.ToOwn(file)
+            : Requirement.ToHave(file,
+                name.SequenceEqual("security.capability"u8) ? Capabilities.Setfcap : Capabilities.SysAdmin));
+        if (isUsers && !reads && FileRights.Of(file).IsDirectory && (file.Mode & Sticky) != 0)
+        {
+            _all.Add(Requirement.ToOwn(file));
+        }
+    }
+}

@@ -1,0 +1,67 @@
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Fuse;
+
+/// <summary>
+/// Decides whether a call that the kernel has allowed and the replicas have refused is backed by capabilities. Requests
+/// do not say so. Either the kernel has checked the rights that the files do have, for sure; that is the only evidence
+/// of capabilities that an overlay lends. Or the caller's own capabilities pass each check.
+/// </summary>
+/// <param name="kernelReadsLists">The mount has extended attributes.</param>
+internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights, KernelNames names,
+    bool kernelReadsLists, Func<Caller, ProcessCapabilities> capabilitiesOf)
+{
+    /// <param name="request">Its caller counts as capable already, so that all its files can be examined.</param>
+    public async ValueTask<bool> AllowsAsync(FuseRequest request)
+    {
+        CallRequirements requirements = new(files, request);
+        Caller caller = request.Caller;
+        // A call that needs no capability is no evidence of one.
+        return await requirements.ListAsync() is { } all
+            && !(requirements.MayHaveLostItsCause && await PassesAsync(caller, ProcessCapabilities.None, all))
+            && (await HasKernelCheckedAsync(caller, all)
+                || (capabilitiesOf(caller) is var has && has != ProcessCapabilities.None
+                    && await PassesAsync(caller, has, all)));
+    }
+
+    private async ValueTask<bool> HasKernelCheckedAsync(Caller caller, List<Requirement> all)
+    {
+        foreach (Requirement required in all)
+        {
+            FileAttributes file = required.File;
+            bool needsMode = required.Access != 0;
+            if (!(needsMode ? rights.HasMode(file) : rights.HasOwner(file))
+                || (required.Entry is { } entry && !names.IsUnambiguous(entry.Directory, entry.Name, file.Handle))
+                || (needsMode && FileRights.Of(file).ListCountsFor(caller.Uid) && !await HasListAsync(caller, file)))
+            {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    private async ValueTask<bool> HasListAsync(Caller caller, FileAttributes file)
+    {
+        if (!FileRights.Of(file).HasAccessList)
+        {
+            return rights.HasList(file.Handle.Packed, []);
+        }
+        byte[] list = new byte[FileLimits.MaxExtendedBytes];
+        Outcome<int> length = await files.GetExtendedAsync(caller, file.Handle, FuseSession.AccessListName, list);
+        return kernelReadsLists && !length.Failed && rights.HasList(file.Handle.Packed, list.AsSpan(0, length.Value));
+    }
+
+    private async ValueTask<bool> PassesAsync(Caller caller, ProcessCapabilities has, List<Requirement> all)
+    {
+        foreach ((FileAttributes file, uint access, bool passesOwner, Capabilities overrides) in all)
+        {
+            if (!(passesOwner && file.Uid == caller.Uid) && !has.HasAny(overrides, file) && (access == 0
+                || await files.AccessAsync(caller with { IsCapable = false }, file.Handle, access) != Errno.Ok))
+            {
+                return false;
+            }
+        }
+        return true;
+    }
+}

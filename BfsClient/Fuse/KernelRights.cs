@@ -1,0 +1,105 @@
+using System.Runtime.InteropServices;
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Fuse;
+
+/// <summary>
+/// The owner, mode and ACL by which the kernel checks calls on each inode. It discards attribute replies that cross a
+/// write or a lock, so it may have any that it was ever given. Only a SETATTR reply is always applied. Entries last
+/// until the kernel forgets the inode, and so are bounded by its inode cache.
+/// </summary>
+internal sealed class KernelRights
+{
+    private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
+
+    /// <summary>What the kernel was given different values of.</summary>
+    [Flags]
+    private enum Ambiguous : byte
+    {
+        None = 0,
+        Mode = 1,
+        Uid = 2,
+        Gid = 4,
+        AccessList = 8,
+    }
+
+    /// <summary>The kernel is sent these attributes.</summary>
+    /// <param name="lookups">How many more times it has to forget the node.</param>
+    public void Told(in FileAttributes attributes, ulong lookups = 0)
+    {
+        FileRights rights = FileRights.Of(attributes);
+        ref Entry entry =
+            ref CollectionsMarshal.GetValueRefOrAddDefault(_entries, attributes.Handle.Packed, out bool exists);
+        entry.Ambiguous |= exists ? Differences(entry.Last, rights) : Ambiguous.None;
+        (entry.Last, entry.Lookups) = (rights, entry.Lookups + lookups);
+    }
+
+    /// <summary>After <see cref="Told"/>: that was the reply to a SETATTR of these fields.</summary>
+    public void Set(ulong node, SetAttrMask mask)
+    {
+        if (_entries.TryGetValue(node, out Entry entry))
+        {
+            entry.Ambiguous &= ~(((mask & SetAttrMask.Mode) != 0 ? Ambiguous.Mode : 0)
+                | ((mask & SetAttrMask.Uid) != 0 ? Ambiguous.Uid : 0)
+                | ((mask & SetAttrMask.Gid) != 0 ? Ambiguous.Gid : 0));
+            _entries[node] = entry;
+        }
+        if ((mask & SetAttrMask.Mode) != 0)
+        {
+            DropList(node);
+        }
+    }
+
+    /// <param name="list">A node's ACL; empty if it has none.</param>
+    public void ToldList(ulong node, ReadOnlySpan<byte> list)
+    {
+        if (_entries.TryGetValue(node, out Entry entry))
+        {
+            entry.Ambiguous |= entry.List is null || list.SequenceEqual(entry.List) ? 0 : Ambiguous.AccessList;
+            entry.List ??= list.ToArray();
+            _entries[node] = entry;
+        }
+    }
+
+    /// <summary>The kernel drops its cached ACL, as it does when it sets the mode or the ACL.</summary>
+    public void DropList(ulong node)
+    {
+        if (_entries.TryGetValue(node, out Entry entry))
+        {
+            _entries[node] = entry with { List = null, Ambiguous = entry.Ambiguous & ~Ambiguous.AccessList };
+        }
+    }
+
+    /// <param name="lookups">With the last of them the kernel has nothing of the node.</param>
+    public void Forget(ulong node, ulong lookups)
+    {
+        if (_entries.Remove(node, out Entry entry) && entry.Lookups > lookups)
+        {
+            _entries[node] = entry with { Lookups = entry.Lookups - lookups };
+        }
+    }
+
+    /// <summary>Those that the kernel was sent last; null if none.</summary>
+    public FileRights? LastOf(ulong node) => _entries.TryGetValue(node, out Entry entry) ? entry.Last : null;
+
+    /// <summary>Whether the kernel has this owner and group for sure.</summary>
+    public bool HasOwner(in FileAttributes file) => Has(file, Ambiguous.Uid | Ambiguous.Gid);
+
+    /// <summary>Whether it has owner, group and mode for sure.</summary>
+    public bool HasMode(in FileAttributes file) => Has(file, Ambiguous.Uid | Ambiguous.Gid | Ambiguous.Mode);
+
+    /// <summary>Whether it has this ACL or none cached, in which case no check of its has needed one.</summary>
+    public bool HasList(ulong node, ReadOnlySpan<byte> list) => _entries.TryGetValue(node, out Entry entry)
+        && (entry.Ambiguous & Ambiguous.AccessList) == 0 && (entry.List is null || list.SequenceEqual(entry.List));
+
+    private bool Has(in FileAttributes file, Ambiguous fields) =>
+        _entries.TryGetValue(file.Handle.Packed, out Entry entry)
+        && ((entry.Ambiguous | Differences(entry.Last, FileRights.Of(file))) & fields) == 0;
+
+    private static Ambiguous Differences(FileRights a, FileRights b) => (a.Mode != b.Mode ? Ambiguous.Mode : 0)
+        | (a.Uid != b.Uid ? Ambiguous.Uid : 0) | (a.Gid != b.Gid ? Ambiguous.Gid : 0);
+
+    /// <param name="List">The first ACL that it was given since it dropped its last; null if none.</param>
+    private record struct Entry(FileRights Last, ulong Lookups, byte[]? List, Ambiguous Ambiguous);
+}
