@@ -25,17 +25,26 @@ internal static class ClientCommands
             HelpName = "UID",
             AllowMultipleArgumentsPerToken = true
         };
+        Option<uint[]> groups = new("--gid")
+        {
+            Description = "With --uid, a group that its users may be in; may be given several times (default: the "
+                + "groups with their numbers)",
+            HelpName = "GID",
+            AllowMultipleArgumentsPerToken = true
+        };
         Option<bool> rootSquash = new("--root-squash") { Description = "Its root acts as nobody" };
         Command command = new Command("add", "Make a key for another machine that mounts the drive. The drive stays in "
-            + "use.") { name, users, rootSquash, cluster }.WithExamples("""
+            + "use.") { name, users, groups, rootSquash, cluster }.WithExamples("""
             bfs client add
             bfs client add --name laptop --uid 1000
+            bfs client add --name laptop --uid 1000 --gid 1000 --gid 100
             """);
         command.SetAction(parsed =>
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             MemberChange change = new MemberChanges(directory, ClusterFile.Read(directory.ClusterFile)).AddClient(
-                parsed.GetValue(name), parsed.GetValue(rootSquash), parsed.GetValue(users) ?? []);
+                parsed.GetValue(name), parsed.GetValue(rootSquash), parsed.GetValue(users) ?? [],
+                parsed.GetValue(groups) ?? []);
             var id = new ClientId(change.Principal);
             Cli.Say($"added client {id.Value}. To mount the drive on another machine copy cluster.json and members/ "
                 + $"there, and move {directory.ClientKey(id)} there");
@@ -57,7 +66,8 @@ internal static class ClientCommands
             foreach (ClientInfo client in config.Clients.Where(c => c.Exists || c.IsRevoked))
             {
                 string users = client.AllowedUids.Count == 0 ? "anybody"
-                    : "users " + string.Join(", ", client.AllowedUids);
+                    : "users " + string.Join(", ", client.AllowedUids)
+                        + (client.AllowedGids.Count == 0 ? "" : " in groups " + string.Join(", ", client.AllowedGids));
                 table.AddRow(client.Id.Value.ToString(CultureInfo.InvariantCulture), Markup.Escape(client.Name),
                     client.IsRevoked ? "nobody: it was revoked" : users + (client.RootSquash ? ", but not root" : ""),
                     File.Exists(directory.ClientKey(client.Id)) ? "here" : "");

@@ -33,9 +33,15 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
     }
 
     /// <param name="name">Null: named by its number.</param>
-    public MemberChange AddClient(string? name, bool rootSquash, IReadOnlyList<uint> users)
+    public MemberChange AddClient(string? name, bool rootSquash, IReadOnlyList<uint> users, IReadOnlyList<uint> groups)
     {
-        ClientInfo place = Refresh().Clients.FirstOrDefault(c => !c.Exists && !c.IsRevoked)
+        ClusterConfig members = Refresh();
+        if (groups.Count > 0 && MonitorClient.AskBuildsAsync(members, StatusSample.Interval).GetAwaiter().GetResult()
+            .Count(build => build?.InForce < 8) > members.F)
+        {
+            throw new CommandException("--gid needs version 8 of the protocol: upgrade the replicas first (bfs status)");
+        }
+        ClientInfo place = members.Clients.FirstOrDefault(c => !c.Exists && !c.IsRevoked)
             ?? throw new CommandException("this cluster has no place for another client: make one with more (bfs "
                 + "cluster init --clients) and copy the files");
         return Make(directory.ClientKey(place.Id), publicKey => new MemberChange
@@ -45,6 +51,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
             Name = name ?? $"client-{place.Id.Value}",
             RootSquash = rootSquash,
             AllowedUids = users,
+            AllowedGids = groups,
             PublicKey = publicKey,
         });
     }

@@ -198,7 +198,10 @@ public static class ClusterFile
 
     private static ClientInfo ReadClient(JsonFields fields) =>
         new(new ClientId(fields.Number("id")), fields.Text("name"),
-        ReadPublicKey(fields), fields.Flag("rootSquash", false), fields.Numbers("allowedUids"));
+        ReadPublicKey(fields), fields.Flag("rootSquash", false), fields.Numbers("allowedUids"))
+        {
+            AllowedGids = fields.Numbers("allowedGids"),
+        };
 
     /// <summary>Places for clients that are to come.</summary>
     private static IReadOnlyList<ClientInfo> WithSpares(IReadOnlyList<ClientInfo> clients, int spare) =>
@@ -287,6 +290,16 @@ public static class ClusterFile
 
     private static bool IsSpare(ClientInfo client) => client.PublicKey.IsEmpty && client.Name.Length == 0;
 
+    private static void WriteNumbers(Utf8JsonWriter json, string name, IReadOnlyList<uint> numbers)
+    {
+        json.WriteStartArray(name);
+        foreach (uint number in numbers)
+        {
+            json.WriteNumberValue(number);
+        }
+        json.WriteEndArray();
+    }
+
     private static void WriteReplicas(Utf8JsonWriter json, ClusterConfig config)
     {
         json.WriteStartArray("replicas");
@@ -316,12 +329,12 @@ public static class ClusterFile
             json.WriteNumber("id", client.Id.Value);
             json.WriteString("name", client.Name);
             json.WriteBoolean("rootSquash", client.RootSquash);
-            json.WriteStartArray("allowedUids");
-            foreach (uint uid in client.AllowedUids)
+            WriteNumbers(json, "allowedUids", client.AllowedUids);
+            if (client.AllowedGids.Count > 0)
             {
-                json.WriteNumberValue(uid);
+                // Earlier builds refuse a field that they do not know.
+                WriteNumbers(json, "allowedGids", client.AllowedGids);
             }
-            json.WriteEndArray();
             json.WriteBase64String("publicKey", client.PublicKey.Span);
             json.WriteEndObject();
         }

@@ -25,6 +25,8 @@ internal sealed class ReopenedService(IService inner) : IService
 
     public bool HasChores => inner.HasChores;
 
+    public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
+
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);
 
     public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result) =>

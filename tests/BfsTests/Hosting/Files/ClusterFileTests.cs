@@ -64,6 +64,16 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Equal(made.Identity(), ClusterFile.Read(_directory.ClusterFile).Identity());
     }
 
+    [Fact]
+    public void The_groups_of_a_client_are_written_only_if_it_has_any()
+    {
+        ClusterConfig made = ClusterFounder.Create(_directory, new ClusterPlan { Clients = 1, SpareClients = 0 });
+        Assert.DoesNotContain("allowedGids", File.ReadAllText(_directory.ClusterFile), StringComparison.Ordinal);
+        ClusterFile.Write(_directory.ClusterFile,
+            made with { Clients = [made.Clients[0] with { AllowedUids = [1000], AllowedGids = [5, 100] }] });
+        Assert.Equal([5u, 100u], ClusterFile.Read(_directory.ClusterFile).Clients[0].AllowedGids);
+    }
+
     /// <summary>The replicas, mounts and commands of one machine learn of a change at the same moment.</summary>
     [Fact]
     public void A_change_that_several_keep_at_once_is_there_for_each_of_them()
