@@ -19,10 +19,8 @@ internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights
         Caller caller = request.Caller;
         // A call that needs no capability is no evidence of one.
         return await requirements.ListAsync() is { } all
-            && !(requirements.MayHaveLostItsCause && await PassesAsync(caller, ProcessCapabilities.None, all))
-            && (await HasKernelCheckedAsync(caller, all)
-                || (capabilitiesOf(caller) is var has && has != ProcessCapabilities.None
-                    && await PassesAsync(caller, has, all)));
+            && !(requirements.MayHaveLostItsCause && await NeedsNoneAsync(caller, all))
+            && (await HasKernelCheckedAsync(caller, all) || await PassesAsync(caller, all));
     }
 
     private async ValueTask<bool> HasKernelCheckedAsync(Caller caller, List<Requirement> all)
@@ -52,16 +50,39 @@ internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights
         return kernelReadsLists && !length.Failed && rights.HasList(file.Handle.Packed, list.AsSpan(0, length.Value));
     }
 
-    private async ValueTask<bool> PassesAsync(Caller caller, ProcessCapabilities has, List<Requirement> all)
+    private async ValueTask<bool> PassesAsync(Caller caller, List<Requirement> all)
     {
-        foreach ((FileAttributes file, uint access, bool passesOwner, Capabilities overrides) in all)
+        ProcessCapabilities has = capabilitiesOf(caller);
+        foreach (Requirement required in all)
         {
-            if (!(passesOwner && file.Uid == caller.Uid) && !has.HasAny(overrides, file) && (access == 0
-                || await files.AccessAsync(caller with { IsCapable = false }, file.Handle, access) != Errno.Ok))
+            if (!has.HasAny(required.Override, required.File) && !ModeGrants(caller, required)
+                && !await ReplicasGrantAsync(caller, required))
             {
                 return false;
             }
         }
         return true;
     }
+
+    private async ValueTask<bool> NeedsNoneAsync(Caller caller, List<Requirement> all)
+    {
+        foreach (Requirement required in all)
+        {
+            if (!await ReplicasGrantAsync(caller, required))
+            {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    /// <summary>Linux ignores an ACL whose mask is empty, and goes by the mode. The replicas do not.</summary>
+    private bool ModeGrants(Caller caller, Requirement required) => required is { Access: not 0, File: var file }
+        && !FileRights.Of(file).ListCountsFor(caller.Uid)
+        && ModeBits.Grant(file.Mode, file.Uid, caller.Uid, files.IsInGroup(caller, file.Gid), required.Access);
+
+    private async ValueTask<bool> ReplicasGrantAsync(Caller caller, Requirement required) =>
+        (required.PassesOwner && required.File.Uid == caller.Uid) || (required.Access != 0
+            && await files.AccessAsync(caller with { IsCapable = false }, required.File.Handle, required.Access)
+                == Errno.Ok);
 }
