@@ -100,7 +100,7 @@ public sealed class CapabilityCheckTests : IDisposable, IFuseReplies
         Assert.Equal([new(0, 1), new(1, 65_536)], ProcessCapabilities.ParseMap(map, own: map));
     }
 
-    public void Send(ReadOnlySpan<byte> message)
+    void IFuseReplies.Send(ReadOnlySpan<byte> message)
     {
         FuseOutHeader header = MemoryMarshal.Read<FuseOutHeader>(message);
         _replies[header.Unique] = (Errno)(-header.Error);

@@ -76,9 +76,9 @@ public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
         CallToken? call = null) => _throwsAtOnce ? throw new InvalidOperationException()
             : ThenThrowAsync(_fixture.Invoker.InvokeAsync(operation, readOnly, body, call));
 
-    public void CancelQueued(CallToken call) => _fixture.Invoker.CancelQueued(call);
+    void IInvoker.CancelQueued(CallToken call) => _fixture.Invoker.CancelQueued(call);
 
-    public void Send(ReadOnlySpan<byte> message) =>
+    void IFuseReplies.Send(ReadOnlySpan<byte> message) =>
         _replies.Add(System.Runtime.InteropServices.MemoryMarshal.Read<FuseOutHeader>(message));
 
     private async ValueTask<InvokeResult> ThenThrowAsync(ValueTask<InvokeResult> pending)

@@ -28,7 +28,7 @@ public sealed class ReturningClientTests : IMessageHandler
         }
     }
 
-    public void Receive(ReadOnlySpan<byte> message, SourceAddress source) =>
+    void IMessageHandler.Receive(ReadOnlySpan<byte> message, SourceAddress source) =>
         (_last, _source) = ((MessageTag)message[0], source);
 
     private bool Arrives(UdpTransport client, UdpTransport replica, MessageTag tag)
