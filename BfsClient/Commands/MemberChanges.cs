@@ -39,7 +39,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
         if (groups.Count > 0 && MonitorClient.AskBuildsAsync(members, StatusSample.Interval).GetAwaiter().GetResult()
             .Count(build => build?.InForce < 8) > members.F)
         {
-            throw new CommandException("--gid needs version 8 of the protocol: upgrade the replicas first (bfs status)");
+            throw new CommandException("--gid needs protocol version 8: upgrade the replicas first (bfs status)");
         }
         ClientInfo place = members.Clients.FirstOrDefault(c => !c.Exists && !c.IsRevoked)
             ?? throw new CommandException("this cluster has no place for another client: make one with more (bfs "

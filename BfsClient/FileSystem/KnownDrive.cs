@@ -55,7 +55,7 @@ internal sealed partial class KnownDrive
     /// <summary>Without one, no internal error is survived.</summary>
     public FailureLog? Failures { get; set; }
 
-    /// <summary>A call or a prefetch has thrown. It may have left the cache half updated: that is invalidated.</summary>
+    /// <summary>A call or a prefetch has thrown. The cache may be half updated, so it is invalidated.</summary>
     public void NoteFailure(string what, Exception failure)
     {
         (Failures ?? throw new UntrustedStateException(failure)).Note(what, failure);

@@ -4,7 +4,7 @@ using BfsCore.Messages;
 
 namespace BfsTests.Hosting;
 
-/// <summary>A client seals nothing before the replica has used its key, also if the replica has nothing to say.</summary>
+/// <summary>A client seals nothing before the replica has used its key, also if that has nothing to say.</summary>
 public sealed class ReturningClientTests : IMessageHandler
 {
     private SourceAddress _source;
