@@ -34,7 +34,7 @@ internal sealed class RandomProgram(Recorder recorder, Inbox inbox, Random rando
             {
                 Follow(order, activities);
             }
-            catch (IOException e)
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
                 recorder.Fail(e is PosixException ? e.Message : $"FAILED {e.Message}");
                 Thread.Sleep(PauseAfterErrorMillis);
