@@ -70,9 +70,10 @@ internal sealed record MountScenario
     public static MountScenario Draw(SimRandom random)
     {
         int mounts = random.Choose(2, 2, 3), recordBytes = random.Choose(64, 1024, 4096);
-        int leftOutPerMille = random.Choose(200, 500, 800);
-        Step[] common = [Step.Visit, Step.Open, .. Enum.GetValues<Step>().Where(_ => !random.PerMille(leftOutPerMille))
-            .SelectMany(step => Enumerable.Repeat(step, random.Choose(1, 1, 4)))];
+        int leftOutPerMille = random.Choose(300, 700, 850, 1000);
+        Step[] common = [random.Choose(Step.Visit, Step.Lock, Step.Write), random.Choose(Step.Visit, Step.Lock),
+            .. Enum.GetValues<Step>().Where(_ => !random.PerMille(leftOutPerMille))
+                .SelectMany(step => Enumerable.Repeat(step, random.Choose(1, 1, 4)))];
         return new MountScenario
         {
             Mounts = [.. Enumerable.Range(0, mounts).Select(_ => DrawOptions(random))],
@@ -89,10 +90,10 @@ internal sealed record MountScenario
             StrideBytes = random.Choose(recordBytes, recordBytes, 4096, 20_480),
             MapsPerMille = random.Choose(0, 0, 300, 800),
             TruncationsPerMille = random.Choose(0, 0, 150),
-            SignalsPerMille = random.Choose(0, 0, 50, 400),
+            SignalsPerMille = random.Choose(0, 0, 30, 300),
             LongestThinkMicros = random.Choose(20, 500, 5_000, 100_000),
             StallsPerMille = random.Choose(0, 10, 100),
-            FaultsPerMille = random.Choose(0, 0, 150, 400),
+            FaultsPerMille = random.Choose(0, 0, 200, 500),
             IdlePerMille = random.Choose(0, 100, 400),
             Cluster = DrawCluster(random, mounts),
         };

@@ -121,7 +121,8 @@ internal sealed class MountSimulation : ISimulation, IReplicaObserver
         await NewProgram(_mounts[0]).SetUpAsync();
         // The delegation is granted again ten seconds after a recall.
         await _scheduler.SleepAsync(_random.Choose(0, 6, 6) * Second);
-        Phases phases = new(_mounts, _tree, _network, _scheduler, _random.Fork());
+        Phases phases = new(_mounts, _tree, _network, _scheduler, _random.Fork(), mount => _programs.Exists(p =>
+            p.Process.Mount == mount && p.Process.Descriptors.Exists(file => file.Held is not null)));
         List<Task> running = [.. _mounts.SelectMany(mount => Enumerable.Range(0, _tree.Scenario.Processes)
             .Select(_ => NewProgram(mount, () => phases.TurnAsync(mount.Index)).RunAsync()))];
         running.ForEach(_scheduler.Spawn);

@@ -8,7 +8,7 @@ namespace BfsSim.Mounts;
 /// with what they have open and locked. Between phases all may idle, and faults strike during them.
 /// </summary>
 internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, VirtualNetwork network,
-    Scheduler scheduler, SimRandom random)
+    Scheduler scheduler, SimRandom random, Func<MountNode, bool> holdsLock)
 {
     private const long Second = 1_000_000;
 
@@ -29,9 +29,13 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     {
         for (int phase = 0; phase < tree.Scenario.Phases; phase++)
         {
+            if (random.PerMille(tree.Scenario.FaultsPerMille / 2))
+            {
+                await StrikeAsync(working: Task.CompletedTask);
+            }
             // Only a mount that is alone for a while gets the delegation.
             Task working = WorkAsync(random.PerMille(phase == 0 ? 600 : 300) ? random.Below(mounts.Count) : null);
-            if (random.PerMille(tree.Scenario.FaultsPerMille))
+            if (random.PerMille(tree.Scenario.FaultsPerMille / 2))
             {
                 await scheduler.SleepAsync(random.Below(random.Choose(20_000, 500_000)));
                 await StrikeAsync(working);
@@ -68,7 +72,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     private async Task WorkSlowlyAsync(MountNode mount)
     {
         tree.Trace?.Invoke($"phase: slow steps of {mount.Name}");
-        for (int i = 0; i < 25; i++)
+        for (int i = 0; i < 40; i++)
         {
             _stepsLeft = 3;
             _paused[mount.Index].WakeAll();
@@ -79,7 +83,10 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
 
     private async Task StrikeAsync(Task working)
     {
-        MountNode mount = mounts[random.Below(mounts.Count)];
+        // Faults prefer a mount that has something to lose.
+        MountNode[] holders = [.. mounts.Where(holdsLock)];
+        MountNode mount = holders.Length > 0 && random.PerMille(800)
+            ? random.Choose(holders) : mounts[random.Below(mounts.Count)];
         switch (random.Below(5))
         {
             case 0:

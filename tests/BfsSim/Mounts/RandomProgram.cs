@@ -22,6 +22,7 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
     /// <summary>Makes the files that the run begins with.</summary>
     public async Task SetUpAsync()
     {
+        Process.GetsSignals = false;
         await Process.SucceedAsync("mkdir", SharedTree.Subdirectory,
             (calls, thread) => calls.MkdirAsync(thread, SharedTree.Subdirectory));
         foreach (NameHistory name in tree.Names)
@@ -56,7 +57,7 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
                 Process = new UserProcess(mount, tree, random);
             }
         }
-        Process.MayBeKilled = false;
+        Process.GetsSignals = false;
         foreach (Descriptor file in Process.Descriptors.TakeWhile(_ => !Process.Thread.IsKilled))
         {
             await ReadAsync(file, 0, LastRecord);
@@ -67,6 +68,7 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
     /// <summary>Reads all files, each under its lock: nothing was lost, and no lock was left behind.</summary>
     public async Task AuditAsync()
     {
+        Process.GetsSignals = false;
         foreach (SharedPath path in tree.Paths)
         {
             if (await Process.OpenAsync(path, OpenFlags.ReadWrite) is { } file)
@@ -83,7 +85,6 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
 
     private Task StepAsync(Step step)
     {
-        MaybeSignal();
         NameHistory name = random.Choose(tree.Names), other = random.Choose(tree.Names);
         return step switch
         {
@@ -205,7 +206,6 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         }
         for (int i = random.Below(4); i > 0 && (random.PerMille(600) || await turn()); i--)
         {
-            MaybeSignal();
             if (file is { Held.IsExclusive: false, IsWritable: true, File.Discipline: Discipline.RecordLocks })
             {
                 await file.LockAsync(isExclusive: true, first, last, waits: false);
@@ -226,8 +226,16 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
 
     private Task ReadAsync(Descriptor file, int first, int last) =>
         file.File.Discipline == Discipline.Appends ? file.ReadAppendedAsync()
-        : random.PerMille(_scenario.MapsPerMille) ? file.LoadAsync(random.Between(first, last))
+        : random.PerMille(_scenario.MapsPerMille) ? LoadAsync(file, first, last)
         : file.ReadAsync(random.PerMille(700) ? first : random.Between(first, last), last);
+
+    private static async Task LoadAsync(Descriptor file, int first, int last)
+    {
+        for (int record = first; record <= last; record++)
+        {
+            await file.LoadAsync(record);
+        }
+    }
 
     /// <summary>Maps are written back in whole pages: programs store only with the whole file locked.</summary>
     private Task WriteAsync(Descriptor file, int first, int last)
@@ -238,21 +246,5 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
             : mayChangeAll && random.PerMille(_scenario.TruncationsPerMille) ? file.TruncateAsync(record)
             : mayChangeAll && file.File.IsLocked && random.PerMille(_scenario.MapsPerMille) ? file.StoreAsync(record)
             : file.WriteAsync(record);
-    }
-
-    private void MaybeSignal()
-    {
-        if (random.PerMille(_scenario.SignalsPerMille))
-        {
-            mount.Kernel.Scheduler.Spawn(SignalAsync(Process, random.Below(random.Choose(300, 3_000, 100_000))));
-        }
-    }
-
-    private async Task SignalAsync(UserProcess process, long afterMicros)
-    {
-        await mount.Kernel.Scheduler.SleepAsync(afterMicros);
-        bool kills = process.MayBeKilled && random.PerMille(100);
-        tree.Trace?.Invoke($"{process} {(kills ? "is killed" : "gets a signal")}");
-        process.Thread.Signal(kills);
     }
 }

@@ -24,6 +24,9 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
     /// <summary>Not while it changes a name: nobody would know afterwards what that refers to.</summary>
     public bool MayBeKilled { get; set; } = true;
 
+    /// <summary>Not while it sets the run up, checks its outcome or exits.</summary>
+    public bool GetsSignals { get; set; } = true;
+
     /// <summary>The system call that it is in; null if none.</summary>
     public string? Call { get; private set; }
 
@@ -38,6 +41,10 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
             throw new KilledException();
         }
         Thread.HandleSignal();
+        if (GetsSignals && random.PerMille(tree.Scenario.SignalsPerMille))
+        {
+            mount.Kernel.Scheduler.Spawn(SignalAsync(random.Below(random.Choose(200, 2_000, 20_000))));
+        }
         (long began, Call) = (tree.NowMicros, $"{name} {arguments}");
         tree.Trace?.Invoke($"{this} calls {Call}");
         Outcome<T> outcome = await call(began);
@@ -101,7 +108,7 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
     public async Task ExitAsync()
     {
         Thread.BeginExit();
-        MayBeKilled = false;
+        GetsSignals = false;
         while (Descriptors.Count > 0)
         {
             await Descriptors[0].CloseAsync();
@@ -109,6 +116,14 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
     }
 
     public override string ToString() => $"{mount.Name} process {Thread.Pid}";
+
+    private async Task SignalAsync(long afterMicros)
+    {
+        await mount.Kernel.Scheduler.SleepAsync(afterMicros);
+        bool kills = GetsSignals && MayBeKilled && random.PerMille(30);
+        tree.Trace?.Invoke($"{this} {(kills ? "is killed" : "gets a signal")}");
+        Thread.Signal(kills);
+    }
 
     /// <summary>The relay and the kernel may each have kept a name for a timeout.</summary>
     private long OldestNameMicros(long beganMicros) =>

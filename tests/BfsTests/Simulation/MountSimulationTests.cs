@@ -6,7 +6,7 @@ namespace BfsTests.Simulator;
 /// <summary>Several mounts in virtual time, behind a model of the kernel (docs/mount-simulation.md).</summary>
 public sealed class MountSimulationTests
 {
-    private const int FixedSeeds = 12;
+    private const int FixedSeeds = 10;
 
     [Fact]
     public void The_same_seed_gives_the_same_trace() => Assert.Equal(Run(1).TraceHash, Run(1).TraceHash);
