@@ -6,16 +6,17 @@ namespace BfsTests.Simulator;
 /// <summary>Several mounts in virtual time, behind a model of the kernel (docs/mount-simulation.md).</summary>
 public sealed class MountSimulationTests
 {
-    private const int FixedSeeds = 10;
+    /// <summary>Short runs, each of which fails without some protection (docs/assurance.md).</summary>
+    private static readonly long[] s_seeds = [47, 66, 78, 1494, 1563, 2296, 3707, 8287];
 
     [Fact]
-    public void The_same_seed_gives_the_same_trace() => Assert.Equal(Run(1).TraceHash, Run(1).TraceHash);
+    public void The_same_seed_gives_the_same_trace() => Assert.Equal(Run(66).TraceHash, Run(66).TraceHash);
 
     [Fact]
     public void Fixed_seeds_keep_the_guarantees_while_caches_and_locks_are_in_use()
     {
         Tally total = new();
-        for (long seed = 1; seed <= FixedSeeds; seed++)
+        foreach (long seed in s_seeds)
         {
             total.Add(Run(seed).Tally);
         }

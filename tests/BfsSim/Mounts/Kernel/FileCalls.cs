@@ -165,9 +165,10 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
         while (true)
         {
             Outcome<Page> found = await FaultAsync(thread, file, offset / Page.Bytes);
-            if (found.Failed)
+            // Behind the end but in the last page there is no signal, and the data would never be written.
+            if (found.Failed || offset >= file.Inode.Size)
             {
-                return found.Error;
+                return found.Failed ? found.Error : BehindEnd;
             }
             Page page = found.Value;
             using KernelLock? locked = page.IsDirty ? null : await page.Lock.LockAsync();
