@@ -89,6 +89,38 @@ public sealed class SpaceTakingTests : IDisposable
     }
 
     [Fact]
+    public void A_revoked_client_s_orphan_stays_for_another_client_that_has_it_open()
+    {
+        FileHandle file = _volume.NewFile(Root, "file");
+        _volume.Write(file, 0, [1, 2]);
+        _volume.KeepOpen(file);
+        _volume.AsLimited().KeepOpen(file);
+        _volume.Unlink(Root, "file", file);
+        _volume.Clients[1] = _volume.Clients[1] with { IsRevoked = true };
+        _volume.AsRoot().FinishChores();
+        for (int i = 0; i < 6; i++)
+        {
+            _volume.NextTime += 10_000_000_000;
+            _volume.KeepOpen(file);
+        }
+        Assert.Equal([1, 2], _volume.Read(file, 0, 2).Body);
+    }
+
+    [Fact]
+    public void A_revocation_leaves_the_delegation_inodes_and_locks_of_other_clients()
+    {
+        FileHandle locked = _volume.NewFile(Root, "locked");
+        _volume.LockBytes(locked, 1);
+        _volume.AsLimited().LockBytes(_volume.CreateUnnamed(Root).Handle, 1);
+        FileHandle reserved = Assert.Single(TestVolume.Reserved(_volume.AsRoot().DelegateKnowingAll(1)));
+        _volume.Clients[1] = _volume.Clients[1] with { IsRevoked = true };
+        Assert.Equal(1, _volume.FinishChores());
+        Assert.Equal([Errno.Ok],
+            _volume.Batch(new Change(0, reserved, _volume.Encode(() => _volume.Create(Root, "new")))));
+        Assert.Equal((Errno.Ok, 1L), (_volume.Return().Status, (long)_volume.Service.Volume.Super.Locks));
+    }
+
+    [Fact]
     public void A_revoked_client_loses_its_orphans_reserved_inodes_locks_and_delegation()
     {
         FileHandle locked = _volume.NewFile(Root, "locked");
