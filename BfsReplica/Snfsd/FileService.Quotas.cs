@@ -11,7 +11,7 @@ public sealed partial class FileService
     /// <summary>How far a directory that is not counted yet looks up for its tree.</summary>
     private const int MaxTreeLevels = 32;
 
-    /// <summary>Parents that SetQuota visits to find a limited directory below the new one: 8 for each.</summary>
+    /// <summary>Parents that SetQuota visits to find a limited directory above the new one, or below it.</summary>
     private const int MaxTreeAncestors = 8 * ushort.MaxValue;
 
     /// <summary>From here on it is counted what changes, if there are limits.</summary>
@@ -94,7 +94,7 @@ public sealed partial class FileService
         {
             return inode.IsDirectory ? Errno.ENOENT : Errno.ENOTDIR;
         }
-        if (TreeOf(directory) is > 0 and var around)
+        if (TreeOf(directory, MaxTreeAncestors) is > 0 and var around)
         {
             subject = FileLimits.FirstTree + around;
             return _quotas.OfTree(around).Directory == directory ? Errno.Ok : Errno.EBUSY;
@@ -189,14 +189,14 @@ public sealed partial class FileService
     /// The number of the limited directory to which an inode belongs; 0: none. Directories near its top belong to it
     /// from the start, others and files once they are counted.
     /// </summary>
-    private ushort TreeOf(uint number)
+    private ushort TreeOf(uint number, int maxLevels = MaxTreeLevels)
     {
         ref readonly Inode inode = ref _volume.GetInode(number);
         for (uint steps = 0; _quotas.IsCounting && !_quotas.IsTree(inode.Tree); steps++)
         {
             BfsCore.BfsAssert.That(steps <= _volume.Super.InodeCount);
             if (!inode.IsDirectory || inode.Nlink == 0 || number == FileHandle.Root.Inode
-                || (_volume.Version >= 8 && steps == MaxTreeLevels))
+                || (_volume.Version >= 8 && steps == maxLevels))
             {
                 return 0;
             }

@@ -78,6 +78,14 @@ public sealed class BoundedWorkTests : IDisposable
     }
 
     [Fact]
+    public void No_quota_is_set_deep_in_a_tree_that_is_still_being_counted()
+    {
+        FileHandle top = _volume.NewDirectory(Root, "top"), bottom = Chain(top, 40);
+        Assert.Equal((Errno.Ok, Errno.EBUSY),
+            (_volume.SetQuota(top, null, 0, 100).Status, _volume.SetQuota(bottom, null, 0, 1000).Status));
+    }
+
+    [Fact]
     public void Operations_that_dirty_much_for_few_bytes_are_not_batched()
     {
         FileHandle source = _volume.NewFile(Root, "source"), target = _volume.NewFile(Root, "target");
