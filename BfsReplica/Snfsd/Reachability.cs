@@ -28,10 +28,10 @@ internal sealed class Reachability(Volume volume)
         {
             return number == FileHandle.Root.Inode || MayEnter(client, inode.Parent, owns);
         }
-        // Files of earlier versions know no parent until the first scan has found one.
-        return inode.FirstParent == 0 ? owns || !volume.Super.Parents.WasScanned
-            : MayEnter(client, inode.FirstParent, owns)
-                || (inode.SecondParent != 0 && MayEnter(client, inode.SecondParent, owns));
+        // A name that is not recorded may be the client's: assume so for its own files, and during the first scan.
+        return (inode.HasUnrecordedNames && (owns || !volume.Super.Parents.WasScanned))
+            || (inode.FirstParent != 0 && MayEnter(client, inode.FirstParent, owns))
+            || (inode.SecondParent != 0 && MayEnter(client, inode.SecondParent, owns));
     }
 
     /// <summary>Whether the client may search a directory and all above it.</summary>

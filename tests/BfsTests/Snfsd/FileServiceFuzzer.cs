@@ -191,8 +191,10 @@ internal sealed class FileServiceFuzzer : IDisposable
         bool isReached = _calls.GetAttr(handle).Status == Errno.Ok;
         bool hasPath = handle == FileHandle.Root || HasPath(FileHandle.Root, handle);
         bool knowsAllParents = inode.IsDirectory || (inode.Nlink <= 2 && !HasChores);
-        // Its own files that know no parent yet are not kept from it.
-        Assert.True(isReached == hasPath || (!knowsAllParents && (hasPath || inode.Uid == 1000)),
+        // In doubt it reaches its own files, and no others.
+        bool mayErr = inode.Uid == 1000 ? isReached && !inode.IsDirectory && inode.HasUnrecordedNames
+            : hasPath && !knowsAllParents;
+        Assert.True(isReached == hasPath || mayErr,
             $"inode {handle.Inode} is reached: {isReached}, has a path: {hasPath}");
     }
 

@@ -170,6 +170,37 @@ public sealed class LimitedClientTests : IDisposable
         Assert.Empty(ConsistencyCheck.Run(volume.Service));
     }
 
+    /// <summary>The scan meets the backups first, and a file records two directories only.</summary>
+    [Fact]
+    public void Its_own_file_stays_reachable_after_an_upgrade_although_closed_backups_link_to_it()
+    {
+        using var volume = new TestVolume(ownerUid: 1000, version: 7);
+        FileHandle[] backups = [.. "ab".Select(name => volume.NewDirectory(Root, $"{name}", Closed))];
+        FileHandle home = volume.AsLimited().NewDirectory(Root, "home", Closed), own = volume.NewFile(home, "own");
+        Array.ForEach(backups, backup => volume.AsRoot().Link(own, backup, "own"));
+        volume.Version = 8;
+        Assert.Equal(1, volume.AsLimited().FinishChores());
+        Assert.Equal(Errno.Ok, volume.GetAttr(own).Status);
+        volume.Unlink(home, "own");
+        Assert.Equal(Errno.EACCES, volume.GetAttr(own).Status);
+    }
+
+    [Fact]
+    public void A_linked_file_of_an_earlier_version_stays_reachable_throughout_the_first_scan()
+    {
+        using var volume = new TestVolume(64 << 20, version: 7);
+        FileHandle closed = volume.NewDirectory(Root, "closed", Closed);
+        Assert.All(Enumerable.Range(0, 1500), i => volume.NewFile(closed, $"{i}"));
+        FileHandle file = volume.NewFile(volume.NewDirectory(Root, "open"), "file");
+        volume.Link(file, closed, "file");
+        volume.Version = 8;
+        for (volume.AsLimited(); volume.HasChores; volume.DoChores())
+        {
+            Assert.Equal(Errno.Ok, volume.GetAttr(file).Status);
+        }
+        Assert.Equal(Errno.Ok, volume.GetAttr(file).Status);
+    }
+
     [Fact]
     public void A_mount_that_would_predict_without_these_limits_gets_no_delegation() => Assert.Equal(
         (Errno.EAGAIN, Errno.Ok), (_volume.AsLimited().Delegate().Status, _volume.DelegateKnowingAll(1).Status));
