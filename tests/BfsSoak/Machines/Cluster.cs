@@ -143,6 +143,11 @@ internal sealed partial class Cluster : IDisposable
                 throw new SoakFailure($"replica {replica.Id} has crashed: {crash.Value}");
             }
         }
+        // A mount survives these, and a fault may excuse the EIO that the program got.
+        if (Machines.FirstOrDefault(m => m.RelayLog.Contains("internal error", StringComparison.Ordinal)) is { } client)
+        {
+            throw new SoakFailure($"the relay of machine {client.Name} has logged an internal error");
+        }
     }
 
     public void Dispose() => _watcher?.Dispose();
