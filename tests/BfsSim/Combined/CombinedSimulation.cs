@@ -58,8 +58,10 @@ internal sealed class CombinedSimulation : ISimulation
         _nemesis.End();
         long healed = _world.Events.NowMicros;
         AwaitProgress();
-        // After a reboot of all, logged batches run again only once a view has begun.
-        _ = Probe();
+        // After a reboot of all, logged batches run again only once a view has begun. And a replacement that was
+        // confirmed last may have left too few replicas that vote.
+        Prober.Invoke(RequestKind.Ordered);
+        AwaitWithOperator(() => Prober.IsIdle);
         foreach (Machine machine in Present.Where(m => m.Has(Flaws.Lies | Flaws.LyingDisk)))
         {
             _fleet.Recover(machine);
@@ -179,11 +181,16 @@ internal sealed class CombinedSimulation : ISimulation
             }
             return _world.Admin.IsIdle && Array.TrueForAll(_world.Clients, c => c.IsIdle || !c.IsMember);
         }
-        if (_fleet.MayNeedOperator && !_world.Run(OperatorMicros, Done) && !_fleet.CanRestartCold)
+        AwaitWithOperator(Done);
+    }
+
+    private void AwaitWithOperator(Func<bool> done)
+    {
+        if (_fleet.MayNeedOperator && !_world.Run(OperatorMicros, done) && !_fleet.CanRestartCold)
         {
             RebootAll();
         }
-        Await(Done, "operations did not complete");
+        Await(done, "operations did not complete");
     }
 
     /// <summary>An operator has the liars recovered and reboots all machines, so that they restart together.</summary>

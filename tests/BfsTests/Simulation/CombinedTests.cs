@@ -28,6 +28,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
     [InlineData(4989)] // Replicas agree after a reboot of all, before they have run their logged batches again.
     [InlineData(6167)] // The power fails before a successor's log says that it votes.
     [InlineData(7998)] // A replica that missed a cold restart fetches the new state, and is still in its old view.
+    [InlineData(14553)] // A replacement is confirmed while a replica that missed the cold restart is still silent.
     public void A_seed_that_once_failed_passes(long seed) => Assert.True(Run(seed).Operations > 0);
 
     [Fact]
