@@ -139,7 +139,8 @@ internal sealed partial class FuseSession
             // It was removed during the call, which a local file system answers like this.
             return request.Opcode == FuseOpcode.GetXattr ? Errno.ENODATA : Errno.ENOENT;
         }
-        _repeated.Fails(request.Caller.Pid, request.Node.Packed);
+        bool opens = request.Opcode is FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.OpenDir;
+        _repeated.Fails(request.Caller.Pid, request.Node.Packed, opens);
         KeepTicking();
         return Errno.ESTALE;
     }

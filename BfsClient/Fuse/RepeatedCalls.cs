@@ -4,7 +4,8 @@ namespace BfsClient.Fuse;
 
 /// <summary>
 /// Recognizes system calls that the kernel repeats after ESTALE, which it does once only. Requests do not say so, nor
-/// when a call ends: the repetition is the thread's next chain of lookups, each in the directory that the last found.
+/// when a call ends: the repetition is the thread's next chain of lookups, each in the directory that the last found
+/// or, as the kernel follows ".." without a lookup, in one above it.
 /// </summary>
 internal sealed class RepeatedCalls
 {
@@ -25,13 +26,14 @@ internal sealed class RepeatedCalls
     public bool IsEmpty => _calls.Count == 0;
 
     /// <summary>A request of the thread about this node ends with ESTALE.</summary>
-    public void Fails(uint thread, ulong node)
+    /// <param name="opens">The request opens or creates something.</param>
+    public void Fails(uint thread, ulong node, bool opens)
     {
         if (thread != UnknownThread || !_calls.TryGetValue(thread, out Call? call))
         {
             _calls[thread] = call = new Call();
         }
-        (call.Node, call.Age) = (node, 0);
+        (call.Node, call.Opens, call.Age) = (node, opens, 0);
     }
 
     /// <summary>Whether the thread got ESTALE a moment ago, in this call or an earlier one.</summary>
@@ -48,7 +50,11 @@ internal sealed class RepeatedCalls
         (ulong, ulong) lookup = (parent, NameHash.KeyOf(name));
         (call.Lookup, call.Again) = (lookup, lookup == call.Lookup ? call.Again + 1 : 0);
         call.IsOver = thread != UnknownThread
-            && (call.Again > 0 ? call.Again > MostAgain : !call.GoesOnAnywhere && parent != call.Directory);
+            && (call.Again > 0 ? call.Again > MostAgain : !call.MayGoOnIn(parent));
+        if (call.Searched.Count < MostFound)
+        {
+            call.Searched.Add(parent);
+        }
         (call.Node, call.Directory, call.GoesOnAnywhere) = (parent, 0, false);
         return !call.IsOver;
     }
@@ -88,8 +94,8 @@ internal sealed class RepeatedCalls
     public bool HasFound(uint thread, ulong node) => Repetition(thread)?.IndexOf(node) >= 0;
 
     /// <summary>Whether a repetition has found the node, or starts from it: no cached name has led there.</summary>
-    public bool Reached(uint thread, ulong node) =>
-        Repetition(thread) is { } call && (call.Node == node || call.IndexOf(node) >= 0);
+    public bool Reached(uint thread, ulong node) => Repetition(thread) is { } call
+        && (call.Node == node || call.IndexOf(node) >= 0 || (call.Directory != 0 && call.Searched.Contains(node)));
 
     /// <summary>The thread's call has succeeded.</summary>
     public void End(uint thread)
@@ -119,6 +125,12 @@ internal sealed class RepeatedCalls
     {
         public List<(FileAttributes File, byte[]? Target)> Found { get; } = [];
 
+        /// <summary>The directories of its lookups.</summary>
+        public HashSet<ulong> Searched { get; } = [];
+
+        /// <summary>The call is an open, whose end shows. Others may end at any directory without a request.</summary>
+        public bool Opens { get; set; }
+
         /// <summary>That of the last lookup, or before any of the request that failed.</summary>
         public ulong Node { get; set; }
 
@@ -138,6 +150,9 @@ internal sealed class RepeatedCalls
         public bool IsOver { get; set; }
 
         public int Age { get; set; }
+
+        public bool MayGoOnIn(ulong parent) =>
+            GoesOnAnywhere || parent == Directory || (Directory != 0 && (Opens || Searched.Contains(parent)));
 
         public int IndexOf(ulong node) => Found.FindLastIndex(found => found.File.Handle.Packed == node);
     }

@@ -28,7 +28,7 @@ public static partial class MutantList
         new("names-expire-in-a-stall", "cached names are checked however long a call has waited", OpenGuarantee,
             $"{FuseFiles}FuseSession.Paths.cs", "!_activeAtTick.Any(_active.ContainsKey)", "_activeAtTick.Length >= 0"),
         new("repeat-not-recognized", "a call that is repeated after ESTALE succeeds", OpenGuarantee,
-            $"{FuseFiles}FuseSession.Paths.cs", "_repeated.Fails(request.Caller.Pid, request.Node.Packed);", ""),
+            $"{FuseFiles}FuseSession.Paths.cs", "_repeated.Fails(request.Caller.Pid, request.Node.Packed, opens);", ""),
         new("link-target-not-kept", "a repeated call can follow a link that was swapped again", OpenGuarantee,
             $"{FuseFiles}FuseSession.Paths.cs", "_repeated.Finds(caller.Pid, found.Value, target);",
             "_repeated.Finds(caller.Pid, found.Value, null);"),
