@@ -35,12 +35,17 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
     {
         LockedFile locked = node.Locked!;
         await locked.Exchange.EnterAsync();
-        Errno status = locked.IsLost ? Errno.ELOCKLOST
-            : !_room.Allows(locked, next.Held.Count) ? Errno.ENOLCK
-            : AreLocal(locked) ? SetLocally(node, next)
-            : await AcquireAtReplicasAsync(node, next);
-        EndExchange(locked);
-        return status;
+        try
+        {
+            return locked.IsLost ? Errno.ELOCKLOST
+                : !_room.Allows(locked, next.Held.Count) ? Errno.ENOLCK
+                : AreLocal(locked) ? SetLocally(node, next)
+                : await AcquireAtReplicasAsync(node, next);
+        }
+        finally
+        {
+            EndExchange(locked);
+        }
     }
 
     /// <summary>Replaces a file's locks by a set that adds nothing.</summary>
@@ -49,28 +54,34 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
         LockedFile locked = node.Locked!;
         await locked.Exchange.EnterAsync();
         Errno status = Errno.Ok;
-        if (!_room.Allows(locked, next.Held.Count))
+        try
         {
-            status = Errno.ENOLCK;
+            if (!_room.Allows(locked, next.Held.Count))
+            {
+                status = Errno.ENOLCK;
+            }
+            else if (locked.IsLost)
+            {
+                (locked.Locks, locked.IsLost) = (next, next.Held.Count > 0);
+            }
+            else if (AreLocal(locked))
+            {
+                SetLocally(node, next);
+            }
+            else
+            {
+                // Released whatever the reply: locks that are not renewed expire. Later writes must not carry their token.
+                LockFence fence = locked.Fence;
+                locked.Locks = next;
+                _room.Give(locked, Math.Max(locked.Room, next.Held.Count));
+                status = await ConfirmAsync(node, fence);
+                NoteUnsynced(node);
+            }
         }
-        else if (locked.IsLost)
+        finally
         {
-            (locked.Locks, locked.IsLost) = (next, next.Held.Count > 0);
+            EndExchange(locked);
         }
-        else if (AreLocal(locked))
-        {
-            SetLocally(node, next);
-        }
-        else
-        {
-            // Released whatever the reply: locks that are not renewed expire. Later writes must not carry their token.
-            LockFence fence = locked.Fence;
-            locked.Locks = next;
-            _room.Give(locked, Math.Max(locked.Room, next.Held.Count));
-            status = await ConfirmAsync(node, fence);
-            NoteUnsynced(node);
-        }
-        EndExchange(locked);
         return status == Errno.ELOCKLOST ? Errno.Ok : status;
     }
 

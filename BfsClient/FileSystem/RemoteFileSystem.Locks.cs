@@ -172,10 +172,15 @@ public sealed partial class RemoteFileSystem
     {
         LockedFile locked = node.Locked!;
         await locked.Requests.EnterAsync();
-        Errno status = await ReduceLocksAsync(node, locked.Locks.With(released));
-        locked.Requests.Exit();
-        locked.WakeWaiters();
-        return status;
+        try
+        {
+            return await ReduceLocksAsync(node, locked.Locks.With(released));
+        }
+        finally
+        {
+            locked.Requests.Exit();
+            locked.WakeWaiters();
+        }
     }
 
     private async ValueTask<Errno> ReduceLocksAsync(Node node, ProgramLocks next)
@@ -194,12 +199,19 @@ public sealed partial class RemoteFileSystem
     private async ValueTask<Errno> TryLockAsync(Node node, FileLock wanted, CallToken? call)
     {
         LockedFile locked = node.Locked!;
+        Errno status;
         await locked.Requests.EnterAsync();
-        Errno status = call is { Interrupted: true } ? Errno.EINTR
-            : locked.IsLost ? Errno.ELOCKLOST
-            : locked.Locks.WhatExcludes(wanted) is not null ? Errno.EAGAIN
-            : await AcquireAsync(node, wanted, call);
-        locked.Requests.Exit();
+        try
+        {
+            status = call is { Interrupted: true } ? Errno.EINTR
+                : locked.IsLost ? Errno.ELOCKLOST
+                : locked.Locks.WhatExcludes(wanted) is not null ? Errno.EAGAIN
+                : await AcquireAsync(node, wanted, call);
+        }
+        finally
+        {
+            locked.Requests.Exit();
+        }
         if (status == Errno.Ok && wanted.Kind == LockKind.Shared)
         {
             locked.WakeWaiters();

@@ -27,17 +27,23 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
             return;
         }
         await TakeTurnAsync(file.Handle);
-        FileAttributes newest = file.Node.Known.Newest(current.Value);
-        if (current.Failed)
+        try
         {
-            await InvalidateAsync(file.Handle, leastSize: 0);
+            FileAttributes newest = file.Node.Known.Newest(current.Value);
+            if (current.Failed)
+            {
+                await InvalidateAsync(file.Handle, leastSize: 0);
+            }
+            else if (!view.IsCurrent(newest))
+            {
+                await InvalidateAsync(file.Handle, newest.SizeBytes);
+                view.Invalidated(newest);
+            }
         }
-        else if (!view.IsCurrent(newest))
+        finally
         {
-            await InvalidateAsync(file.Handle, newest.SizeBytes);
-            view.Invalidated(newest);
+            EndTurn(file.Handle);
         }
-        EndTurn(file.Handle);
     }
 
     /// <summary>
@@ -50,8 +56,14 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     public async ValueTask DropAsync(FileHandle file)
     {
         await TakeTurnAsync(file);
-        await InvalidateAsync(file, leastSize: 0);
-        EndTurn(file);
+        try
+        {
+            await InvalidateAsync(file, leastSize: 0);
+        }
+        finally
+        {
+            EndTurn(file);
+        }
     }
 
     public void BeginRead(FileHandle file) => _reads[file.Packed] = _reads.GetValueOrDefault(file.Packed) + 1;
@@ -73,14 +85,20 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     private async ValueTask ExtendInTurnAsync(OpenFile file)
     {
         await TakeTurnAsync(file.Handle);
-        file.Attributes = file.Node.Known.Newest(file.Attributes);
-        if (MayEndEarlier(file))
+        try
         {
-            FileAttributes attributes = file.Attributes;
-            await InvalidateAsync(file.Handle, attributes.SizeBytes);
-            view.Invalidated(attributes);
+            file.Attributes = file.Node.Known.Newest(file.Attributes);
+            if (MayEndEarlier(file))
+            {
+                FileAttributes attributes = file.Attributes;
+                await InvalidateAsync(file.Handle, attributes.SizeBytes);
+                view.Invalidated(attributes);
+            }
         }
-        EndTurn(file.Handle);
+        finally
+        {
+            EndTurn(file.Handle);
+        }
     }
 
     private async ValueTask InvalidateAsync(FileHandle file, ulong leastSize)
