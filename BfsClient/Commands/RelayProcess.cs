@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using BfsClient.FileSystem;
+using BfsClient.Fuse;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
@@ -29,6 +30,10 @@ internal static class RelayProcess
     {
         ClusterConfig config = ClusterFile.Read(plan.Directory.ClusterFile);
         Directory.CreateDirectory(plan.Directory.Clients);
+        if (OperatingSystem.IsLinux())
+        {
+            ZombieRelays.End(plan.Directory, config, plan.MountPoint);
+        }
         (ClientId client, ProcessLock held) = TakeClient(plan, config);
         using (held)
         using (FileSigner signer = FileSigner.ForClient(plan.Directory, config, client))
@@ -54,6 +59,10 @@ internal static class RelayProcess
             };
             using var relay = new Relay(invoker, loop, options) { Warn = warn };
             Check(relay.Mount());
+            if (OperatingSystem.IsLinux() && MountTable.Find(plan.MountPoint) is { } entry)
+            {
+                RunningRelay.NoteDevice(plan.Directory, client, entry.Device);
+            }
             mounted(client);
             MountResult end = Serve(relay, warn);
             RunningRelay.NoteEnded(plan.Directory, client, plan.MountPoint, end.Error);

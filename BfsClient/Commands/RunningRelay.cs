@@ -4,9 +4,10 @@ using BfsCore.Hosting;
 namespace BfsClient.Commands;
 
 /// <summary>
-/// A relay of this machine. Beside its lock lies a note: the mount point, how it has ended, and its mount options.
+/// A relay of this machine. Beside its lock lies a note: the mount point, how it has ended, its mount options, and
+/// the number of its drive's device, which is empty until it is mounted and on Windows.
 /// </summary>
-internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint, string Options)
+internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint, string Options, string Device)
 {
     private const string Died = "the relay died before it had ended in order: what was written last may be lost";
 
@@ -20,7 +21,7 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
             {
                 string[] lines = Lines(directory, client.Id);
                 found.Add(new RunningRelay(client.Id, pid, lines.ElementAtOrDefault(0) ?? "(not yet mounted)",
-                    lines.ElementAtOrDefault(2) ?? ""));
+                    lines.ElementAtOrDefault(2) ?? "", lines.ElementAtOrDefault(3) ?? ""));
             }
         }
         return found;
@@ -28,6 +29,9 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
 
     public static void NoteMounted(ClusterDirectory directory, ClientId client, string mountPoint, string options) =>
         File.WriteAllText(NotePath(directory, client), $"{mountPoint}\n{Died}\n{options}\n");
+
+    public static void NoteDevice(ClusterDirectory directory, ClientId client, string device) =>
+        File.AppendAllText(NotePath(directory, client), $"{device}\n");
 
     /// <param name="error">Empty when all was well.</param>
     public static void NoteEnded(ClusterDirectory directory, ClientId client, string mountPoint, string error) =>

@@ -31,6 +31,19 @@ internal static unsafe class Signals
         }
     }
 
+    /// <summary>Whether a process's first thread has ended and the process is still there.</summary>
+    public static bool IsZombie(int pid)
+    {
+        try
+        {
+            return File.ReadAllText($"/proc/{pid}/stat").Contains(") Z", StringComparison.Ordinal);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Lets go of the standard output, so that whoever reads it sees its end.</summary>
     public static void DetachOutput()
     {

@@ -65,6 +65,10 @@ internal static class UnmountCommand
             : null;
         ClusterConfig? config = directory is not null && File.Exists(directory.ClusterFile)
             ? ClusterFile.Read(directory.ClusterFile) : null;
+        if (config is not null)
+        {
+            ZombieRelays.End(directory!, config, mountPoint);
+        }
         RunningRelay? relay = config is null ? null
             : RunningRelay.All(directory!, config).FirstOrDefault(r => r.MountPoint == mountPoint);
         // Called from within the drive, this process would itself be one that uses it.

@@ -1,0 +1,51 @@
+using System.Diagnostics;
+using BfsClient.Fuse;
+using BfsCore;
+using BfsCore.Hosting;
+
+namespace BfsClient.Commands;
+
+/// <summary>
+/// A relay that is killed during a <see cref="PageInvalidation"/> cannot exit: that thread waits uninterruptibly for a
+/// request that nobody answers now, and keeps the device and the client's lock. Only an abort of the connection helps.
+/// </summary>
+[System.Runtime.Versioning.SupportedOSPlatform("linux")]
+internal static class ZombieRelays
+{
+    private const int PollMillis = 20;
+
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(10);
+
+    /// <summary>Ends those of a mount point, which leaves an ordinary stale mount.</summary>
+    /// <exception cref="CommandException">One stays, and its drive is still mounted there.</exception>
+    public static void End(ClusterDirectory directory, ClusterConfig config, string mountPoint)
+    {
+        foreach (RunningRelay relay in RunningRelay.All(directory, config))
+        {
+            if (relay.MountPoint != mountPoint || relay.Device.Length == 0 || !Signals.IsZombie(relay.Pid))
+            {
+                continue;
+            }
+            // While the relay has the device open, no other drive gets its number.
+            FuseControl.Abort(relay.Device);
+            if (!Progress.While($"ending the killed relay of {mountPoint}", () => AwaitExit(directory, relay))
+                && MountTable.Find(mountPoint)?.Device == relay.Device)
+            {
+                throw new CommandException($"the relay of {mountPoint} (process {relay.Pid}) was killed and cannot "
+                    + $"exit; as root, run: umount -f {mountPoint}");
+            }
+        }
+    }
+
+    private static bool AwaitExit(ClusterDirectory directory, RunningRelay relay)
+    {
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < s_patience; Thread.Sleep(PollMillis))
+        {
+            if (ProcessLock.HolderOf(directory.ClientLock(relay.Client)) != relay.Pid)
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+}
