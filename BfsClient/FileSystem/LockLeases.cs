@@ -70,7 +70,7 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
             }
             else
             {
-                // Released whatever the reply: locks that are not renewed expire. Later writes must not carry their token.
+                // Released whatever the reply: unrenewed locks expire. Later writes must not carry their token.
                 LockFence fence = locked.Fence;
                 locked.Locks = next;
                 _room.Give(locked, Math.Max(locked.Room, next.Held.Count));
