@@ -15,14 +15,17 @@ internal sealed class Fleet(World world, SimRandom random)
     private readonly FaultyReplica?[] _liars = new FaultyReplica?[world.Machines.Length];
     private readonly SeqNum[] _savedWhenFull = new SeqNum[world.Machines.Length];
 
+    /// <summary>The last power failure spared a replica that voted (docs/models.md, "Limits of progress").</summary>
+    private bool _someKeptVotes;
+
     /// <summary>
     /// The protocol promises no progress without an operator: more than f replicas may be silent or refuse to vote, and
     /// too few to restart together (docs/protocol.md, "After a power failure").
     /// </summary>
     public bool MayNeedOperator { get; private set; }
 
-    /// <summary>No operator is needed after all: nobody lies, and 2f+1 sound replicas say that they forgot.</summary>
-    public bool CanRestartCold => !Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring))
+    /// <summary>No operator is needed after all: 2f+1 sound replicas say that they forgot their votes.</summary>
+    public bool CanRestartCold => !_someKeptVotes && !Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring))
         && _machines.Count(m => m.Flaws == Flaws.None && m.IsUp && m.Replica.HasForgotten) >= world.Config.Quorum;
 
     /// <summary>Whether one more flaw at this machine leaves 2f+1 that vote.</summary>
@@ -123,8 +126,9 @@ internal sealed class Fleet(World world, SimRandom random)
         }
         world.Promises.AllowUndoing();
         world.Executions.AllowUndoing();
-        MayNeedOperator = Array.Exists(_machines,
-            m => m.Has(Flaws.Lies | Flaws.Retiring) || !(m.Has(Flaws.Gone) || (victims.Contains(m) && !m.IsSynced)));
+        Machine[] spared = [.. _machines.Where(m => !m.Has(Flaws.Gone) && (!victims.Contains(m) || m.IsSynced))];
+        MayNeedOperator = spared.Length > 0 || Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring));
+        _someKeptVotes = Array.Exists(spared, m => !m.Replica.IsSilent);
         return true;
     }
 
