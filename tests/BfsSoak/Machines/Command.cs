@@ -48,9 +48,9 @@ internal static class Command
 
     public static bool Exists(string program) => !Run("sh", "-c", "command -v \"$0\"", program).Failed;
 
-    /// <summary>Removes a FUSE mount, if there is one, without asking its relay.</summary>
+    /// <summary>Removes a FUSE mount, if there is one, without asking its relay, which may be a zombie.</summary>
     public static void Detach(string mountPoint) => _ = Posix.User == 0
-        ? Run("umount", "--lazy", "--no-canonicalize", "--internal-only", mountPoint)
+        ? Run("umount", "--lazy", "--force", "--no-canonicalize", "--internal-only", mountPoint)
         : Run("fusermount3", "-u", "-z", mountPoint);
 
     /// <summary>
