@@ -31,14 +31,15 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
 
     private KernelThread Thread => process.Thread;
 
-    public async Task ReadAsync(int first, int last)
+    public async Task ReadAsync(int first, int last, bool isSendfile)
     {
         int count = (int)(OffsetOf(last) - OffsetOf(first)) + _scenario.RecordBytes;
-        (Outcome<byte[]> data, long began) =
-            await CallAsync("read", $"{first}-{last}", () => _calls.ReadAsync(Thread, file, OffsetOf(first), count));
+        string call = isSendfile ? "sendfile" : "read";
+        (Outcome<byte[]> data, long began) = await CallAsync(call, $"{first}-{last}",
+            () => _calls.ReadAsync(Thread, file, OffsetOf(first), count, isSendfile));
         for (int record = first; record <= last && !data.Failed; record++)
         {
-            File.CheckRead(new FileRead(opening, Held, began, "read"), record,
+            File.CheckRead(new FileRead(opening, Held, began, call), record,
                 ValueAt(data.Value, OffsetOf(record) - OffsetOf(first)));
         }
     }
@@ -208,6 +209,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         SimulationException.Require(outcome.Error switch
         {
             Errno.Ok or FileCalls.BehindEnd => true,
+            Errno.EIO when name is "close" or "fsync" && File.MayReportLoss(opening.Mount) => true,
             Errno.EIO or Errno.ESTALE => opening.MayFail,
             Errno.EINTR => Thread.IsKilled || (expected == Errno.EINTR && Thread.HasSignal),
             var other => other == expected,

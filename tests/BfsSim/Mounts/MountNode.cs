@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using BfsClient;
 using BfsClient.FileSystem;
 using BfsClient.Fuse;
@@ -22,6 +23,7 @@ internal sealed class MountNode : SimNode
     private readonly FuseSession _session;
     private long _timersAdded;
     private long _lastRequestMicros;
+    private long _lastNamingMicros;
     private bool _isSuspended;
     private Action<string>? _trace;
 
@@ -34,7 +36,7 @@ internal sealed class MountNode : SimNode
         Invoker = new SimInvoker(handler =>
             new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
         _parts = new MountParts(Invoker, options, new Caller(0, 0), NowMicros, After,
-            line => _trace?.Invoke($"relay logs: {line}"));
+            Log);
         Invoker.Client.OperationsLost = () => throw new SimulationException($"{Name} reports a rollback");
         _ = _parts.TrackRollbacks();
         FuseSessionOptions session = new()
@@ -67,6 +69,12 @@ internal sealed class MountNode : SimNode
     /// <summary>Changes that it has answered itself are all at the replicas.</summary>
     public bool IsDrained => !Invoker.MayHaveDelegation
         || (Invoker.Outstanding == 0 && NowMicros() - _lastRequestMicros > 150_000);
+
+    /// <summary>The last request that found it drained.</summary>
+    public long DrainedMicros { get; private set; }
+
+    /// <summary>It has no unsent changes but those of files' content.</summary>
+    public bool AreNamesDrained => IsDrained || _lastNamingMicros < DrainedMicros;
 
     /// <summary>Files and requests that the relay still has.</summary>
     public int Leftovers => _session.OpenFiles + _session.ActiveRequests + _parts.Files.NodesInUse;
@@ -123,7 +131,14 @@ internal sealed class MountNode : SimNode
         Invoker.Client.Tick(now);
         while (Kernel.Connection.Read() is { } request)
         {
+            DrainedMicros = IsDrained ? now.MonotonicMicros : DrainedMicros;
             _lastRequestMicros = now.MonotonicMicros;
+            if (MemoryMarshal.Read<FuseInHeader>(request).Opcode is FuseOpcode.Create or FuseOpcode.Mkdir
+                or FuseOpcode.Symlink or FuseOpcode.Link or FuseOpcode.Rename or FuseOpcode.Rename2
+                or FuseOpcode.Unlink or FuseOpcode.Rmdir)
+            {
+                _lastNamingMicros = now.MonotonicMicros;
+            }
             _session.Receive(request);
         }
         while (_timers.TryPeek(out _, out var due) && due.Micros <= now.MonotonicMicros)
@@ -147,6 +162,17 @@ internal sealed class MountNode : SimNode
             await Kernel.InvalidatePagesAsync(file.Packed, (long)leastSize);
             After(TimeSpan.Zero, done.Set);
             WakeUpSoon();
+        }
+    }
+
+    /// <summary>The relay survives its own exceptions, and only logs them.</summary>
+    private void Log(string line)
+    {
+        _trace?.Invoke($"relay logs: {line}");
+        if (line.StartsWith("internal error", StringComparison.Ordinal))
+        {
+            // Not thrown here, where the relay might catch it.
+            Kernel.Scheduler.Spawn(Task.FromException(new SimulationException($"{Name} logs an {line}")));
         }
     }
 

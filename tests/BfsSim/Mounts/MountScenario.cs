@@ -26,6 +26,19 @@ internal enum Step
     Search,
 }
 
+/// <summary>A phase that is steered to a state which random timing seldom reaches.</summary>
+internal enum Episode
+{
+    /// <summary>All mounts are busy, and one is cut off for seconds in the middle of its calls.</summary>
+    Dropout,
+
+    /// <summary>The programs of the other mounts exit, and one keeps the delegation for over a minute.</summary>
+    LongDelegation,
+
+    /// <summary>A mount is suspended while it holds the delegation, with or without unsent writes.</summary>
+    StalledDelegation,
+}
+
 /// <summary>
 /// Everything that a seed decides before the first event. Each seed leaves out many kinds of steps and faults, so that
 /// the others meet often.
@@ -67,7 +80,34 @@ internal sealed record MountScenario
     /// <summary>The replicas and the network.</summary>
     public required SimOptions Cluster { get; init; }
 
-    public static MountScenario Draw(SimRandom random)
+    /// <summary>Those that phases are drawn from; if there are none, phases and faults are independent.</summary>
+    public Episode[] Episodes { get; init; } = [];
+
+    /// <summary>The programs of this mount open files for reading only.</summary>
+    public int? ReadingMount { get; init; }
+
+    /// <summary>Of the reads, how many are sendfile(2), which goes by the size that the kernel has cached.</summary>
+    public int SendfilesPerMille { get; init; }
+
+    /// <summary>The pause after a step that was skipped. Without one, skipping may use up a phase at once.</summary>
+    public int BackoffMicros { get; init; }
+
+    /// <summary>Every fifth seed has episodes.</summary>
+    public static MountScenario Draw(long seed, SimRandom random) =>
+        seed % 5 == 0 ? Draw(random).WithEpisodes(random) : Draw(random);
+
+    public override string ToString() =>
+        $"{Mounts.Count} mounts ({string.Join("; ", Mounts.Select(Describe))}) with {Processes} processes each, "
+        + $"{Phases} phases, steps {string.Join("; ", Steps.Distinct().Select(s => string.Join(' ', s)))}, names "
+        + $"{string.Join(' ', Names)}, files "
+        + $"{string.Join(' ', Disciplines)}, records of {RecordBytes} bytes every {StrideBytes}, thinking for up to "
+        + $"{LongestThinkMicros} us; per mille: maps {MapsPerMille}, truncations {TruncationsPerMille}, signals "
+        + $"{SignalsPerMille}, stalls {StallsPerMille}, faults {FaultsPerMille}, idle {IdlePerMille}, loss "
+        + $"{Cluster.LossPerMille}; delays of {Cluster.ShortestDelayMicros} + {Cluster.DelaySpreadMicros} us"
+        + (Episodes.Length == 0 ? "" : $"; episodes {string.Join(' ', Episodes)}, sendfile {SendfilesPerMille} per "
+            + $"mille{(ReadingMount is { } reading ? $", mount {reading} only reads" : "")}");
+
+    private static MountScenario Draw(SimRandom random)
     {
         int mounts = random.Choose(2, 2, 3), recordBytes = random.Choose(64, 1024, 4096);
         int leftOutPerMille = random.Choose(300, 700, 850, 1000);
@@ -99,14 +139,21 @@ internal sealed record MountScenario
         };
     }
 
-    public override string ToString() =>
-        $"{Mounts.Count} mounts ({string.Join("; ", Mounts.Select(Describe))}) with {Processes} processes each, "
-        + $"{Phases} phases, steps {string.Join("; ", Steps.Distinct().Select(s => string.Join(' ', s)))}, names "
-        + $"{string.Join(' ', Names)}, files "
-        + $"{string.Join(' ', Disciplines)}, records of {RecordBytes} bytes every {StrideBytes}, thinking for up to "
-        + $"{LongestThinkMicros} us; per mille: maps {MapsPerMille}, truncations {TruncationsPerMille}, signals "
-        + $"{SignalsPerMille}, stalls {StallsPerMille}, faults {FaultsPerMille}, idle {IdlePerMille}, loss "
-        + $"{Cluster.LossPerMille}; delays of {Cluster.ShortestDelayMicros} + {Cluster.DelaySpreadMicros} us";
+    private MountScenario WithEpisodes(SimRandom random)
+    {
+        int? reading = random.PerMille(500) ? Mounts.Count - 1 : null;
+        return this with
+        {
+            Episodes = [.. Enumerable.Range(0, random.Choose(1, 1, 3))
+                .Select(_ => random.Choose(Enum.GetValues<Episode>()))],
+            ReadingMount = reading,
+            Steps = [.. Steps.Select<Step[], Step[]>((steps, i) =>
+                i == reading ? [Step.Visit, Step.Visit, Step.Lock, Step.Open]
+                : steps.Length == 1 ? steps : [.. steps, Step.Open, Step.Write, Step.Write])],
+            SendfilesPerMille = random.Choose(0, 500),
+            BackoffMicros = 20_000,
+        };
+    }
 
     private static string Describe(MountOptions options) =>
         options.Synchronous ? "sync" : $"timeouts {options.AttributeMillis} ms";

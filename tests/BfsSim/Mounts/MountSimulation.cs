@@ -38,7 +38,7 @@ internal sealed class MountSimulation : ISimulation, IReplicaObserver
     public MountSimulation(long seed)
     {
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
-        var scenario = MountScenario.Draw(_random.Fork());
+        var scenario = MountScenario.Draw(seed, _random.Fork());
         _tree = new SharedTree(scenario, _events, _random.Fork());
         _scheduler = NewScheduler(stallsPerMille: 0);
         _network = new VirtualNetwork(scenario.Cluster, _random.Fork(), _events);
@@ -124,7 +124,7 @@ internal sealed class MountSimulation : ISimulation, IReplicaObserver
         Phases phases = new(_mounts, _tree, _network, _scheduler, _random.Fork(), mount => _programs.Exists(p =>
             p.Process.Mount == mount && p.Process.Descriptors.Exists(file => file.Held is not null)));
         List<Task> running = [.. _mounts.SelectMany(mount => Enumerable.Range(0, _tree.Scenario.Processes)
-            .Select(_ => NewProgram(mount, () => phases.TurnAsync(mount.Index)).RunAsync()))];
+            .Select(_ => RunProgramsAsync(mount, phases)))];
         running.ForEach(_scheduler.Spawn);
         Task directing = phases.RunAsync();
         _scheduler.Spawn(ReclaimAsync(directing));
@@ -142,6 +142,15 @@ internal sealed class MountSimulation : ISimulation, IReplicaObserver
         {
             await _scheduler.SleepAsync(Second / 10);
         }
+    }
+
+    private async Task RunProgramsAsync(MountNode mount, Phases phases)
+    {
+        do
+        {
+            await NewProgram(mount, () => phases.TurnAsync(mount.Index)).RunAsync();
+        }
+        while (await phases.AdmitAsync(mount.Index));
     }
 
     private RandomProgram NewProgram(MountNode mount, Func<Task<bool>>? turn = null)

@@ -14,14 +14,24 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
 
     private readonly WaitQueue[] _paused = [.. mounts.Select(mount => new WaitQueue(mount.Kernel.Scheduler))];
     private int? _only;
+
+    /// <summary>The programs of all other mounts have to exit.</summary>
+    private int? _alone;
     private int _stepsLeft;
     private bool _isOver;
 
-    /// <summary>Waits until a program of a mount may take a step; false when the run is over.</summary>
+    /// <summary>Waits until a program of a mount may take a step; false if it has to exit.</summary>
     public async Task<bool> TurnAsync(int mount)
     {
-        await _paused[mount].UntilAsync(() => _isOver || (_stepsLeft > 0 && (_only ?? mount) == mount));
-        _stepsLeft--;
+        await _paused[mount].UntilAsync(() => !MayRun(mount) || (_stepsLeft > 0 && (_only ?? mount) == mount));
+        _stepsLeft -= MayRun(mount) ? 1 : 0;
+        return MayRun(mount);
+    }
+
+    /// <summary>Waits until a mount may start a program again; false when the run is over.</summary>
+    public async Task<bool> AdmitAsync(int mount)
+    {
+        await _paused[mount].UntilAsync(() => _isOver || MayRun(mount));
         return !_isOver;
     }
 
@@ -29,6 +39,11 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
     {
         for (int phase = 0; phase < tree.Scenario.Phases; phase++)
         {
+            if (tree.Scenario.Episodes.Length > 0 && random.PerMille(700))
+            {
+                await RunAsync(random.Choose(tree.Scenario.Episodes));
+                continue;
+            }
             if (random.PerMille(tree.Scenario.FaultsPerMille / 2))
             {
                 await StrikeAsync(working: Task.CompletedTask);
@@ -46,6 +61,81 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         }
         _isOver = true;
         Array.ForEach(_paused, programs => programs.WakeAll());
+    }
+
+    private bool MayRun(int mount) => !_isOver && (_alone ?? mount) == mount;
+
+    private async Task RunAsync(Episode episode)
+    {
+        MountNode writer = random.Choose([.. mounts.Where(mount => mount.Index != tree.Scenario.ReadingMount)]);
+        tree.Trace?.Invoke($"episode: {episode}");
+        await (episode switch
+        {
+            Episode.Dropout => DropOutAsync(mounts[random.Below(mounts.Count)]),
+            Episode.LongDelegation => DelegateForLongAsync(writer),
+            _ => StallDelegationAsync(writer),
+        });
+    }
+
+    /// <summary>Longer than names are cached, too short to cost a lock or a removed file.</summary>
+    private async Task DropOutAsync(MountNode mount)
+    {
+        Task working = await BeginWorkAsync(only: null);
+        if (!mount.Invoker.MayHaveDelegation)
+        {
+            await CutOffAsync("mounts cut off for seconds", [mount.Address], random.Between(5, 7) * Second);
+        }
+        await working;
+        // Retransmissions have backed off; a second dropout must not prolong the first.
+        await scheduler.SleepAsync(3 * Second);
+    }
+
+    private async Task DelegateForLongAsync(MountNode mount)
+    {
+        await WorkAsync(null);
+        LeaveAlone(mount.Index);
+        _only = mount.Index;
+        await WorkSlowlyAsync(mount);
+        LeaveAlone(null);
+    }
+
+    private async Task StallDelegationAsync(MountNode mount)
+    {
+        LeaveAlone(mount.Index);
+        // The delegation is granted again ten seconds after a recall.
+        await scheduler.SleepAsync(11 * Second);
+        await WorkAsync(mount.Index);
+        Task working = await BeginWorkAsync(mount.Index);
+        if (random.PerMille(500))
+        {
+            await working;
+            await scheduler.SleepAsync(random.Below(4 * Second));
+        }
+        await UntilAsync(() => mount.AreNamesDrained);
+        if (!mount.IsDrained)
+        {
+            tree.Tally.Add("absences with unsent writes");
+            tree.Files.ToList().ForEach(file => file.DoubtWrites(mount.Absences, mount.DrainedMicros));
+        }
+        LeaveAlone(null);
+        await BeAbsentAsync(mount, working);
+    }
+
+    private void LeaveAlone(int? mount)
+    {
+        _alone = mount;
+        Array.ForEach(_paused, programs => programs.WakeAll());
+    }
+
+    /// <summary>Returns in the middle of the work, with the task of the rest.</summary>
+    private async Task<Task> BeginWorkAsync(int? only)
+    {
+        Task working = WorkAsync(only);
+        for (int left = random.Below(_stepsLeft); _stepsLeft > left;)
+        {
+            await scheduler.SleepAsync(Second / 2000);
+        }
+        return working;
     }
 
     /// <summary>Ends when the steps are taken or the time is up: programs may wait for one that pauses.</summary>
@@ -100,6 +190,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
                 await CutOffAsync("replicas cut off", [random.Below(4)], random.Choose(1, 10) * Second);
                 break;
             default:
+                await UntilAsync(() => mount.IsDrained);
                 await BeAbsentAsync(mount, working);
                 break;
         }
@@ -116,11 +207,10 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
 
     /// <summary>
     /// A mount sleeps or is cut off for longer than the replicas wait, while the others work. It has no unsent changes
-    /// under a delegation then: the manual lets those be refused, which the checks do not model.
+    /// of names then: the manual lets those be refused, which the checks do not model.
     /// </summary>
     private async Task BeAbsentAsync(MountNode mount, Task working)
     {
-        await UntilAsync(() => mount.IsDrained);
         bool sleeps = mount.Invoker.MayHaveDelegation || random.PerMille(500);
         Note(sleeps ? "mounts suspended" : "mounts cut off for long", mount.Name);
         mount.Absences.Begin(tree.NowMicros);
@@ -142,6 +232,11 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         if (sleeps)
         {
             mount.Resume();
+        }
+        if (tree.Scenario.Episodes.Length > 0 && random.PerMille(700))
+        {
+            // Its late changes arrive while the others pause with their locks.
+            await scheduler.SleepAsync(4 * Second);
         }
         await WorkAsync(null);
     }

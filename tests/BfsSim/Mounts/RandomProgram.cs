@@ -8,7 +8,7 @@ namespace BfsSim.Mounts;
 /// Takes random steps for as long as the run lasts. It holds one lock at a time, so programs cannot deadlock; if its
 /// process is killed, another one goes on.
 /// </summary>
-/// <param name="turn">Waits until this mount's programs may take a step; false when the run is over.</param>
+/// <param name="turn">Waits until this mount's programs may take a step; false if it has to exit.</param>
 internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom random, Func<Task<bool>> turn)
 {
     private const int MostDescriptors = 3, LastRecord = FileHistory.Records - 1, LongPauseMicros = 40_000_000;
@@ -38,7 +38,9 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         {
             try
             {
-                await StepAsync(random.Choose(_scenario.Steps[mount.Index]));
+                Task step = StepAsync(random.Choose(_scenario.Steps[mount.Index]));
+                await (step.IsCompletedSuccessfully && _scenario.BackoffMicros > 0
+                    ? mount.Kernel.Scheduler.SleepAsync(_scenario.BackoffMicros) : step);
                 if (Process.Descriptors.Find(file => file.Held is not null) is { } created)
                 {
                     await UseLockAsync(created);
@@ -119,8 +121,8 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
     private Descriptor? AnyDescriptor() =>
         Process.Descriptors.Count == 0 ? null : Process.Descriptors[random.Below(Process.Descriptors.Count)];
 
-    private Task<Descriptor?> OpenAsync() =>
-        Process.OpenAsync(random.Choose(tree.Paths), random.PerMille(750) ? OpenFlags.ReadWrite : OpenFlags.ReadOnly);
+    private Task<Descriptor?> OpenAsync() => Process.OpenAsync(random.Choose(tree.Paths),
+        random.PerMille(750) && mount.Index != _scenario.ReadingMount ? OpenFlags.ReadWrite : OpenFlags.ReadOnly);
 
     /// <summary>Opens a file, reads it, may change it, and closes it.</summary>
     private async Task VisitAsync()
@@ -227,7 +229,8 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
     private Task ReadAsync(Descriptor file, int first, int last) =>
         file.File.Discipline == Discipline.Appends ? file.ReadAppendedAsync()
         : random.PerMille(_scenario.MapsPerMille) ? LoadAsync(file, first, last)
-        : file.ReadAsync(random.PerMille(700) ? first : random.Between(first, last), last);
+        : file.ReadAsync(random.PerMille(700) ? first : random.Between(first, last), last,
+            isSendfile: random.PerMille(_scenario.SendfilesPerMille));
 
     private static async Task LoadAsync(Descriptor file, int first, int last)
     {

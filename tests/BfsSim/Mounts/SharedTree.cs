@@ -43,6 +43,9 @@ internal sealed class SharedTree(MountScenario scenario, EventQueue events, SimR
         .. ((SharedPath[])[new(Link), new(LinkedDirectory, true), new(Directory, true)])
             .Where(path => path.Name.Current is not null)];
 
+    /// <summary>All that were ever opened.</summary>
+    public IEnumerable<FileHistory> Files => _files.Values.Select(node => node.Content).OfType<FileHistory>();
+
     /// <summary>A number that was not given out before: for names, processes and the values of writes.</summary>
     public int Unique() => ++_unique;
 

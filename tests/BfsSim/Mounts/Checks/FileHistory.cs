@@ -30,6 +30,9 @@ internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long b
     /// <summary>It began after its lock had gone to somebody else: the replicas must refuse it.</summary>
     public bool IsFenced { get; } = under is { IsLost: true };
 
+    /// <summary>Its mount may not have sent it before it stalled with the delegation: it may be refused.</summary>
+    public bool IsInDoubt { get; set; }
+
     /// <summary>Whether the other one is sure to have taken effect later.</summary>
     public bool Precedes(FileWrite other) => SyncedMicros < other.BeganMicros
         || (by?.Mount == other.By?.Mount && EndedMicros < other.BeganMicros) || under?.Order < other.Under?.Order;
@@ -73,10 +76,22 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
         {
             SimulationException.Require(!write.IsFenced,
                 $"no error after a lost lock: {write} to {this} was reported as stored");
-            write.SyncedMicros = nowMicros;
+            write.SyncedMicros = write.IsInDoubt ? long.MaxValue : nowMicros;
         }
         by.Unsynced.Clear();
     }
+
+    /// <summary>A mount stalls with the delegation. What it has closed since a moment may be unsent.</summary>
+    public void DoubtWrites(Absences mount, long sinceMicros)
+    {
+        foreach (FileWrite write in WritesOf(mount).Where(w => w.SyncedMicros >= sinceMicros))
+        {
+            (write.IsInDoubt, write.SyncedMicros) = (true, long.MaxValue);
+        }
+    }
+
+    /// <summary>Refused writes are reported also to descriptors that are opened later.</summary>
+    public bool MayReportLoss(Absences mount) => WritesOf(mount).Any(w => w.IsInDoubt);
 
     /// <param name="value">0 also if the file ends before the record.</param>
     public void CheckRead(FileRead read, int record, long value)
@@ -93,8 +108,14 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
             {
                 problem = $"stale data {WhyVisible(later, read, record)}: {seen} instead of {later}";
             }
+            else if (read.Under is { MayBeLost: false } held && seen.By is { } writer && writer.Mount != read.By.Mount
+                && value != 0 && held.Covers(record) && held.Seen.GetValueOrDefault(record, value) != value)
+            {
+                problem = $"a change by another mount during a lock: {seen}";
+            }
             else
             {
+                read.Under?.Seen[record] = value;
                 tally.Add("records read and checked");
                 return;
             }
@@ -118,6 +139,9 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
     }
 
     public override string ToString() => $"file {number} ({discipline})";
+
+    private IEnumerable<FileWrite> WritesOf(Absences mount) =>
+        _writes.SelectMany(writes => writes).Where(w => w.By?.Mount == mount);
 
     /// <summary>The guarantee by which a read must see a write or a later one; null if there is none.</summary>
     private static string? WhyVisible(FileWrite write, FileRead read, int record)

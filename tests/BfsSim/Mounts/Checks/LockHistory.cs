@@ -21,6 +21,9 @@ internal sealed class HeldLock(Opening by, bool isExclusive, int first, int last
     /// <summary>Another program has got a lock that excludes it.</summary>
     public bool IsLost { get; set; }
 
+    /// <summary>By record, the value that was last read under it.</summary>
+    public Dictionary<int, long> Seen { get; } = [];
+
     public bool Covers(int record) => record >= first && record <= last;
 
     public bool Excludes(HeldLock other) => (isExclusive || other.IsExclusive) && first <= other.Last

@@ -15,7 +15,9 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
     public Task<Outcome<long>> StatAsync(KernelThread thread, KernelFile file) =>
         inodes.RefreshAsync(thread, file.Inode, Stale.All);
 
-    public async Task<Outcome<byte[]>> ReadAsync(KernelThread thread, KernelFile file, long offset, int count)
+    /// <param name="isSendfile">It goes to the pages without checking the attributes (fuse_splice_read).</param>
+    public async Task<Outcome<byte[]>> ReadAsync(KernelThread thread, KernelFile file, long offset, int count,
+        bool isSendfile = false)
     {
         Inode inode = file.Inode;
         if (file.BypassesPages)
@@ -25,7 +27,7 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
                 Bytes(new FuseReadIn { FileHandle = file.Handle, Offset = (ulong)offset, Size = (uint)count }));
             return reply.Failed ? reply.Error : reply.Body;
         }
-        if (await inodes.RefreshAsync(thread, inode, Stale.Size, file) is { Failed: true } refused)
+        if (!isSendfile && await inodes.RefreshAsync(thread, inode, Stale.Size, file) is { Failed: true } refused)
         {
             return refused.Error;
         }
