@@ -60,6 +60,26 @@ public sealed class MountHistoryTests
     }
 
     [Fact]
+    public void An_unsent_write_may_be_missing_but_must_not_appear_during_a_lock()
+    {
+        Opening sleeper = Open(_there);
+        Write(sleeper, 6);
+        _file.EndSync(sleeper, succeeded: true, ++_now);
+        long drained = ++_now;
+        Write(sleeper, 7);
+        _file.EndSync(sleeper, succeeded: true, ++_now);
+        _file.DoubtWrites(_there, drained);
+        _there.Begin(++_now);
+        Opening reader = Open(_here);
+        HeldLock held = Lock(reader);
+        AssertRefused("after close and open", () => Read(reader, 0, held));
+        Read(reader, 6, held);
+        AssertRefused("during a lock", () => Read(reader, 7, held));
+        _file.Locks.Release(held);
+        Read(reader, 7, Lock(reader));
+    }
+
+    [Fact]
     public void A_name_may_lead_to_either_file_only_while_it_changes()
     {
         (DriveNode old, DriveNode fresh, NameHistory name) = (new(), new(), new("a"));
