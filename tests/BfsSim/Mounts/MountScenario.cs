@@ -86,6 +86,9 @@ internal sealed record MountScenario
     /// <summary>The programs of this mount open files for reading only.</summary>
     public int? ReadingMount { get; init; }
 
+    /// <summary>In dropouts the first mount repeats this change, while the others open the path.</summary>
+    public Step? RacedChange { get; init; }
+
     /// <summary>Of the reads, how many are sendfile(2), which goes by the size that the kernel has cached.</summary>
     public int SendfilesPerMille { get; init; }
 
@@ -105,7 +108,7 @@ internal sealed record MountScenario
         + $"{SignalsPerMille}, stalls {StallsPerMille}, faults {FaultsPerMille}, idle {IdlePerMille}, loss "
         + $"{Cluster.LossPerMille}; delays of {Cluster.ShortestDelayMicros} + {Cluster.DelaySpreadMicros} us"
         + (Episodes.Length == 0 ? "" : $"; episodes {string.Join(' ', Episodes)}, sendfile {SendfilesPerMille} per "
-            + $"mille{(ReadingMount is { } reading ? $", mount {reading} only reads" : "")}");
+            + $"mille{(ReadingMount is { } reading ? $", mount {reading} only reads, races with {RacedChange}" : "")}");
 
     private static MountScenario Draw(SimRandom random)
     {
@@ -152,6 +155,8 @@ internal sealed record MountScenario
                 : steps.Length == 1 ? steps : [.. steps, Step.Open, Step.Write, Step.Write])],
             SendfilesPerMille = random.Choose(0, 500),
             BackoffMicros = 20_000,
+            RacedChange = reading is null ? null
+                : random.Choose(Step.Replace, Step.SwapLink, Step.SwapLinkedDirectory, Step.ExchangeDirectory),
         };
     }
 

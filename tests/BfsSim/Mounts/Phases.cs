@@ -12,6 +12,9 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
 {
     private const long Second = 1_000_000;
 
+    /// <summary>After a dropout retransmissions have backed off: the next one must not prolong it.</summary>
+    private const long RecoveryMicros = 3 * Second;
+
     private readonly WaitQueue[] _paused = [.. mounts.Select(mount => new WaitQueue(mount.Kernel.Scheduler))];
     private int? _only;
 
@@ -71,24 +74,41 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         tree.Trace?.Invoke($"episode: {episode}");
         await (episode switch
         {
+            Episode.Dropout when tree.Scenario.RacedChange is { } change => RaceAsync(change, mounts[^1]),
             Episode.Dropout => DropOutAsync(mounts[random.Below(mounts.Count)]),
             Episode.LongDelegation => DelegateForLongAsync(writer),
             _ => StallDelegationAsync(writer),
         });
     }
 
-    /// <summary>Longer than names are cached, too short to cost a lock or a removed file.</summary>
     private async Task DropOutAsync(MountNode mount)
     {
         Task working = await BeginWorkAsync(only: null);
-        if (!mount.Invoker.MayHaveDelegation)
-        {
-            await CutOffAsync("mounts cut off for seconds", [mount.Address], random.Between(5, 7) * Second);
-        }
+        await CutOffForSecondsAsync(mount);
         await working;
-        // Retransmissions have backed off; a second dropout must not prolong the first.
-        await scheduler.SleepAsync(3 * Second);
+        await scheduler.SleepAsync(RecoveryMicros);
     }
+
+    /// <summary>A path keeps changing while a slow machine opens it, before a dropout and right after it.</summary>
+    private async Task RaceAsync(Step change, MountNode slow)
+    {
+        (tree.Race, slow.Kernel.Scheduler.IsOverloaded) = (change, true);
+        await WorkAsync(null);
+        Task working = await BeginWorkAsync(only: null);
+        await CutOffForSecondsAsync(slow);
+        await working;
+        for (int waiting = slow.Invoker.Outstanding; waiting > 0 && slow.Invoker.Outstanding >= waiting;)
+        {
+            await scheduler.SleepAsync(Second / 1000);
+        }
+        await WorkAsync(null);
+        (tree.Race, slow.Kernel.Scheduler.IsOverloaded) = (null, false);
+        await scheduler.SleepAsync(RecoveryMicros);
+    }
+
+    /// <summary>Longer than names are cached, too short to cost a lock or a removed file.</summary>
+    private Task CutOffForSecondsAsync(MountNode mount) => mount.Invoker.MayHaveDelegation ? Task.CompletedTask
+        : CutOffAsync("mounts cut off for seconds", [mount.Address], random.Between(5, 7) * Second);
 
     private async Task DelegateForLongAsync(MountNode mount)
     {

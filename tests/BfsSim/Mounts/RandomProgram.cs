@@ -38,7 +38,8 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         {
             try
             {
-                Task step = StepAsync(random.Choose(_scenario.Steps[mount.Index]));
+                Task step = tree.Race is { } change
+                    ? RaceAsync(change) : StepAsync(random.Choose(_scenario.Steps[mount.Index]));
                 await (step.IsCompletedSuccessfully && _scenario.BackoffMicros > 0
                     ? mount.Kernel.Scheduler.SleepAsync(_scenario.BackoffMicros) : step);
                 if (Process.Descriptors.Find(file => file.Held is not null) is { } created)
@@ -106,6 +107,30 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
             Step.Search => SearchAsync(),
             _ => AnyDescriptor() is { } file ? UseAsync(file, step) : OpenAsync(),
         };
+    }
+
+    private async Task RaceAsync(Step change)
+    {
+        SharedPath path = change switch
+        {
+            Step.SwapLink => new(tree.Link),
+            Step.SwapLinkedDirectory => new(tree.LinkedDirectory, IsDirectory: true),
+            Step.ExchangeDirectory => new(tree.Directory, IsDirectory: true),
+            _ => new(random.Choose(tree.Names)),
+        };
+        if (mount.Index == 0)
+        {
+            await StepAsync(change);
+        }
+        else if (random.PerMille(300))
+        {
+            // Caches the first name of the path without the rest.
+            await Process.SucceedAsync("list", "", (calls, thread) => calls.ListAsync(thread, ""));
+        }
+        else if (await Process.OpenAsync(path, OpenFlags.ReadOnly) is { } file)
+        {
+            await file.CloseAsync();
+        }
     }
 
     private Task UseAsync(Descriptor file, Step step) => step switch

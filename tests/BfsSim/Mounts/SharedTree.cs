@@ -43,6 +43,9 @@ internal sealed class SharedTree(MountScenario scenario, EventQueue events, SimR
         .. ((SharedPath[])[new(Link), new(LinkedDirectory, true), new(Directory, true)])
             .Where(path => path.Name.Current is not null)];
 
+    /// <summary>The change that the first mount is repeating while the others open the path; null if none.</summary>
+    public Step? Race { get; set; }
+
     /// <summary>All that were ever opened.</summary>
     public IEnumerable<FileHistory> Files => _files.Values.Select(node => node.Content).OfType<FileHistory>();
 

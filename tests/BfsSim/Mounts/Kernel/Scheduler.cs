@@ -15,6 +15,9 @@ internal sealed class Scheduler(EventQueue events, SimRandom random, int stallsP
     /// <summary>As jiffies, it stands still while the machine is suspended.</summary>
     public long NowMicros => (_suspendedAtMicros ?? events.NowMicros) - _suspendedMicros;
 
+    /// <summary>Every other time that a thread could run, it has to wait.</summary>
+    public bool IsOverloaded { get; set; }
+
     public async void Spawn(Task thread)
     {
         try
@@ -53,7 +56,8 @@ internal sealed class Scheduler(EventQueue events, SimRandom random, int stallsP
         _due.Clear();
     }
 
-    private long Latency() => 1 + random.Below(random.PerMille(stallsPerMille) ? random.Choose(2_000, 20_000) : 40);
+    private long Latency() =>
+        1 + random.Below(random.PerMille(IsOverloaded ? 500 : stallsPerMille) ? random.Choose(2_000, 20_000) : 40);
 
     private void After(long micros, Action action) => events.After(micros, () =>
     {
