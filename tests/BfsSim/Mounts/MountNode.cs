@@ -18,6 +18,7 @@ namespace BfsSim.Mounts;
 internal sealed class MountNode : SimNode
 {
     private readonly PriorityQueue<Action, (long Micros, long Order)> _timers = new();
+    private readonly EventQueue _events;
     private readonly NodePort _port;
     private readonly MountParts _parts;
     private readonly FuseSession _session;
@@ -31,7 +32,7 @@ internal sealed class MountNode : SimNode
         EventQueue events, KernelModel kernel, SimRandom random)
         : base(config.N + index, events, random, clockSkewMillis: 0)
     {
-        (Index, Options, Kernel) = (index, options, kernel);
+        (Index, Options, Kernel, _events) = (index, options, kernel, events);
         _port = new NodePort(network, this, config.N);
         Invoker = new SimInvoker(handler =>
             new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
@@ -70,7 +71,7 @@ internal sealed class MountNode : SimNode
     public bool IsDrained => !Invoker.MayHaveDelegation
         || (Invoker.Outstanding == 0 && NowMicros() - _lastRequestMicros > 150_000);
 
-    /// <summary>The last request that found it drained.</summary>
+    /// <summary>When a request last found it drained, by the simulation's clock.</summary>
     public long DrainedMicros { get; private set; }
 
     /// <summary>It has no unsent changes but those of files' content.</summary>
@@ -131,13 +132,13 @@ internal sealed class MountNode : SimNode
         Invoker.Client.Tick(now);
         while (Kernel.Connection.Read() is { } request)
         {
-            DrainedMicros = IsDrained ? now.MonotonicMicros : DrainedMicros;
+            DrainedMicros = IsDrained ? _events.NowMicros : DrainedMicros;
             _lastRequestMicros = now.MonotonicMicros;
             if (MemoryMarshal.Read<FuseInHeader>(request).Opcode is FuseOpcode.Create or FuseOpcode.Mkdir
                 or FuseOpcode.Symlink or FuseOpcode.Link or FuseOpcode.Rename or FuseOpcode.Rename2
                 or FuseOpcode.Unlink or FuseOpcode.Rmdir)
             {
-                _lastNamingMicros = now.MonotonicMicros;
+                _lastNamingMicros = _events.NowMicros;
             }
             _session.Receive(request);
         }
