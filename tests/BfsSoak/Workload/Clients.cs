@@ -65,7 +65,6 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         int id = int.Parse(AddedClient().Match(said).Groups[1].Value, CultureInfo.InvariantCulture);
         _guests++;
         Mount mount = Attach(Enroll($"g{id}", id, guest: true));
-        run.History.Add("soak", Step.Guest, mount.Name);
         Employ(mount);
         return $"added client {id} as mount {mount.Name}{revoked}";
     }

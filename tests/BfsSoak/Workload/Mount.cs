@@ -20,6 +20,10 @@ internal sealed class Mount
         (_run, Client, Name) = (run, client, name);
         client.Machine.Insist("mount", client.MountArguments);
         run.History.Add("soak", Step.Mounted, name, $"{(client.IsSquashed ? Client.Nobody : Posix.User)}");
+        if (client.IsGuest)
+        {
+            run.History.Add("soak", Step.Guest, name);
+        }
         _worker = Command.Start(run.CommandLine("worker", name, client.MountPoint), line =>
         {
             _finished |= line == Worker.Finish;
