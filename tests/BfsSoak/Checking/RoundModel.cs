@@ -81,7 +81,7 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
         {
             "EIO" or "ESTALE" or "EFAULT" => Excuse.CutOff | Excuse.Rollback | Excuse.Full,
             "ENOENT" or "EEXIST" => Excuse.Rollback,
-            "EPERM" when line.Entry.Word(1) == "link" => Excuse.Guest,
+            "EPERM" or "EACCES" when line.Entry.Word(1) == "link" => Excuse.Guest,
             "ENOSPC" => Excuse.Full,
             "FAILED" => Excuse.Rollback | Excuse.Full,
             _ => Excuse.None,
