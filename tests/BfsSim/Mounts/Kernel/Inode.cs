@@ -43,7 +43,7 @@ internal sealed class Inode(ulong node, Scheduler scheduler)
     /// <summary>Attributes that were requested before the connection's counter had this value are discarded.</summary>
     public long Version { get; set; }
 
-    /// <summary>A truncation or an extending write is under way: all attributes are discarded.</summary>
+    /// <summary>A truncation or an extending write is in flight: all attributes are discarded.</summary>
     public bool IsSizeUnstable { get; set; }
 
     public ulong Lookups { get; set; }
@@ -62,7 +62,7 @@ internal sealed class Inode(ulong node, Scheduler scheduler)
 
     public SortedDictionary<string, Dentry> Children { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Names whose first lookup is under way.</summary>
+    /// <summary>Names whose first lookup is in flight.</summary>
     public HashSet<string> InLookup { get; } = [];
 
     /// <summary>Of a directory, its only dentry.</summary>

@@ -48,7 +48,7 @@ internal sealed class InodeCache
 
     public bool HasPassed(long deadlineMicros) => deadlineMicros <= _scheduler.NowMicros;
 
-    /// <summary>Replies that are under way are outdated, and so are these attributes.</summary>
+    /// <summary>Replies that are in flight are outdated, and so are these attributes.</summary>
     public void Invalidate(Inode inode, Stale stale)
     {
         inode.Version = ++_version;
