@@ -26,7 +26,10 @@ internal static class Cli
         MembershipClient.FollowAsync(directory, known).GetAwaiter().GetResult();
 
     /// <summary>One line for people who watch.</summary>
-    public static void Say(string line) => Console.Out.WriteLine(line);
+    public static void Say(string line) => Console.Out.WriteLine(UserText.Message(line));
+
+    /// <summary>The same on the error stream.</summary>
+    public static void Warn(string line) => Console.Error.WriteLine(UserText.Message(line));
 
     /// <summary>A replica's number as an argument, checked against the cluster.</summary>
     public static ReplicaId Replica(ClusterConfig config, string text) =>

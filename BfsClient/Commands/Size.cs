@@ -1,34 +1,49 @@
 using System.Globalization;
+using System.Text.RegularExpressions;
 
 namespace BfsClient.Commands;
 
-/// <summary>Sizes as people write them: 1048576, 512M, 16G, 1T (powers of 1024).</summary>
-internal static class Size
+/// <summary>
+/// Sizes as people write them: 1048576, 512M, 16GB, 1.5T, 500 MiB. All units are powers of 1024, so that 16G and 16GB
+/// are the same size, the one that df -h shows.
+/// </summary>
+internal static partial class Size
 {
-    private const string Units = "KMGT";
+    private const string Units = "KMGTP";
 
-    /// <returns>Bytes; null when it is no such size.</returns>
+    /// <returns>Bytes, rounded up; null when it is no such size.</returns>
     public static long? Parse(string text)
     {
-        string number = text.Trim().ToUpperInvariant();
-        number = number.EndsWith("IB", StringComparison.Ordinal) ? number[..^2] : number;
-        int unit = number.Length == 0 ? -1 : Units.IndexOf(number[^1], StringComparison.Ordinal);
-        number = unit < 0 ? number : number[..^1];
-        int shift = 10 * (unit + 1);
-        return long.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out long value) && value > 0
-            && value <= long.MaxValue >> shift
-            ? value << shift
+        Match size = Syntax().Match(text.Trim().ToUpperInvariant());
+        if (!decimal.TryParse(size.Groups["number"].ValueSpan, NumberStyles.AllowDecimalPoint,
+            CultureInfo.InvariantCulture, out decimal number))
+        {
+            return null;
+        }
+        int shift = size.Groups["unit"].ValueSpan is [var unit]
+            ? 10 * (Units.IndexOf(unit, StringComparison.Ordinal) + 1) : 0;
+        // A fraction of a byte is a forgotten unit.
+        return number > 0 && number <= long.MaxValue >> shift && (shift > 0 || decimal.IsInteger(number))
+            ? (long)Math.Ceiling(number * (1L << shift))
             : null;
     }
 
+    /// <summary>What to say when <see cref="Parse"/> refuses an option's value.</summary>
+    public static string Refusal(string option, string text) =>
+        $"{option} '{text}' is no size; use for example 500M, 16GB or 1.5T";
+
+    /// <summary>Whether a word is a unit alone, as the second of "500 MB".</summary>
+    public static bool IsUnit(string word) => word is [>= 'A', ..] && Parse("1" + word) is not null;
+
+    /// <summary>In the largest unit that fits, to two decimals.</summary>
     public static string Text(long bytes)
     {
-        int unit = -1;
-        while (unit + 1 < Units.Length && bytes >= 1024 && bytes % 1024 == 0)
-        {
-            bytes /= 1024;
-            unit++;
-        }
-        return unit < 0 ? $"{bytes} bytes" : $"{bytes} {Units[unit]}iB";
+        int power = Math.Min((int)long.Log2(bytes) / 10, Units.Length);
+        decimal number = Math.Round((decimal)bytes / (1L << (10 * power)), 2);
+        return power == 0 ? $"{bytes} bytes"
+            : string.Create(CultureInfo.InvariantCulture, $"{number:0.##} {Units[power - 1]}iB");
     }
+
+    [GeneratedRegex(@"^(?<number>[0-9.]+)\s*(((?<unit>[KMGTP])I?|I)?B|(?<unit>[KMGTP])I?|BYTES?)?\z")]
+    private static partial Regex Syntax();
 }
