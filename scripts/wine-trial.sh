@@ -12,7 +12,8 @@ Usage: scripts/wine-trial.sh [--client DIR] [--files N] [--saves N] [--keep]
 
 Installs Wine, publishes bfs.exe, mounts B: with it from four local replicas, and has Windows' programs work there: cmd copies a
 tree to the drive and back, a .NET program saves files as editors do, and meanwhile the primary is killed. A Linux mount
-of the same drive must then have the same files. What is not real is Dokan's driver: tests/dokan takes its place.
+of the same drive must then have the same files. Each new file is asked for the parts of its security descriptor, and
+"bfs mount" must leave none of its caller's pipes open. What is not real is Dokan's driver: tests/dokan takes its place.
 
   --client DIR the folder with bfs.exe (default: a new one, of the present source)
   --files N    how many files the tree has (default: 200)
@@ -99,6 +100,7 @@ else
 fi
 dokan=$BFS_ROOT/tests/dokan
 x86_64-w64-mingw32-gcc-win32 -O2 -shared -static -o "$scratch/dokan2.dll" "$dokan/dokan2.c" -lws2_32 -lpthread
+x86_64-w64-mingw32-gcc-win32 -O2 -o "$scratch/capture.exe" "$dokan/capture.c"
 # shellcheck disable=SC2046
 gcc -O2 -o "$scratch/bridge" "$dokan/bridge.c" $(pkg-config --cflags --libs fuse3)
 dotnet publish "$dokan/editor" -c Release -r win-x64 --self-contained --artifacts-path "$scratch/build" -o "$scratch/editor" \
@@ -116,7 +118,10 @@ make_prefixes
 in_wine mounts "$scratch/bfs-win-x64/bfs.exe" mount B: >"$scratch/mount.log" 2>&1 && fail "B: was mounted without Dokan"
 grep -q 'install Dokany 2' "$scratch/mount.log" || fail "without Dokan it says: $(cat "$scratch/mount.log")"
 mv "$scratch/dokan2.dll" "$scratch/bfs-win-x64/"
-in_wine mounts "$scratch/bfs-win-x64/bfs.exe" mount B: >"$scratch/mount.log" 2>&1 || fail "$(cat "$scratch/mount.log")"
+windows=Z:${scratch//\//\\}
+in_wine mounts "$scratch/capture.exe" "\"$windows\\bfs-win-x64\\bfs.exe\" mount B:" >"$scratch/mount.log" 2>&1 ||
+  fail "$(cat "$scratch/mount.log")"
+grep -q '^mounted B:' "$scratch/mount.log" || fail "its caller reads: $(cat "$scratch/mount.log")"
 cat "$scratch/mount.log"
 "$scratch/bridge" "$scratch/b" "$port" >"$scratch/bridge.log" 2>&1 &
 for _ in $(seq 100); do mountpoint -q "$scratch/b" && break; sleep 0.1; done
@@ -127,7 +132,6 @@ in_wine uses "$scratch/editor/editor.exe" 'B:\' "$saves" >"$scratch/editor.log" 
 editor=$!
 (sleep 5; kill -9 "$(cat "$BFS_HOME/replica-0/replica.pid")") &
 killer=$!
-windows=Z:${scratch//\//\\}
 in_wine uses cmd /c "xcopy /e /i /q $windows\\files B:\\files && xcopy /e /i /q B:\\files $windows\\back" \
   >"$scratch/copy.log" 2>&1 || fail "copying: $(tail -3 "$scratch/copy.log")"
 wait "$killer" || fail "the primary was not there to be killed"

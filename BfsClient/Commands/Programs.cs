@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using BfsClient.Windows;
 using BfsCore.Hosting.Recovery;
 
 namespace BfsClient.Commands;
@@ -89,11 +90,17 @@ internal static class Programs
     {
         if (OperatingSystem.IsWindows())
         {
+            HandleInheritance.Disable();
             // It opens its log itself, and has a console of its own, which nobody sees.
             return Process.Start(new ProcessStartInfo(command.First(), command.Skip(1))
             {
+                // All three or none: Windows would pass the numbers of the others, which the child does not have.
+                RedirectStandardInput = pipeOutput,
                 RedirectStandardOutput = pipeOutput,
+                RedirectStandardError = pipeOutput,
                 CreateNoWindow = true,
+                // A working directory cannot be deleted or renamed.
+                WorkingDirectory = Environment.SystemDirectory,
             }) ?? throw new CommandException($"cannot start {command.First()}");
         }
         // setsid does not fork here, since a new process leads no group: the process is the one that was started.

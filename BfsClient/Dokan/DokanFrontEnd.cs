@@ -28,15 +28,14 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     /// <summary>What is open is named up to so many.</summary>
     private const int MaxNamed = 5;
 
-    /// <summary>A call that takes longer is prolonged by <see cref="DokanOperations"/>.</summary>
-    private static readonly TimeSpan s_timeout = TimeSpan.FromMinutes(1);
-
     /// <summary>What Windows needs to free a letter before it can be assigned again.</summary>
     private static readonly TimeSpan s_beforeAnotherMount = TimeSpan.FromSeconds(1);
 
     private readonly SleepWatch _sleep = new(loop, sleepBeat ?? TimeSpan.FromSeconds(5));
     private DokanNet.Dokan? _library;
     private volatile DokanInstance? _instance;
+    private volatile RawArguments? _rawArguments;
+    private DokanOperations? _calls;
     private volatile string _mountedOn = "";
     private volatile bool _isToEnd;
     private bool _isMounting;
@@ -66,11 +65,12 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
         string label = options.Mount.Source[..Math.Min(options.Mount.Source.Length, MaxLabel)];
         return new DokanFrontEnd(loop, files, options.MountPoint, options.Mount.ReadOnly, front =>
             new DokanOperations(loop, files, new Volume(label, options.VolumeSerial),
-                new SecurityText(user.Uid, owner.Value),
+                new SecurityText(user.Uid, Descriptors.TextOf(owner)),
                 info => options.Mount.AllowOther || requestors.MayUse(info))
             {
                 WhenMounted = front.OnMounted,
                 WhenUnmounted = front.OnUnmounted,
+                Failures = new FailureLog(warn),
             })
         {
             Warn = warn,
@@ -135,7 +135,9 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     public void Dispose()
     {
         _isToEnd = true;
+        _calls?.Abandon();
         _instance?.Dispose();
+        GC.KeepAlive(_rawArguments);
         _library?.Dispose();
         _library = null;
     }
@@ -143,7 +145,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     private void BeginToMount()
     {
         _isMounting = true;
-        DokanOperations calls = operations(this);
+        DokanOperations calls = _calls = operations(this);
         // Windows uses the drive while it is mounted, and this thread answers.
         new Thread(() => Mount(calls)) { IsBackground = true }.Start();
     }
@@ -158,12 +160,18 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
                 _instance.Dispose();
                 Thread.Sleep(s_beforeAnotherMount);
             }
-            _instance = new DokanInstanceBuilder(_library!).ConfigureOptions(o =>
+            DokanInstance instance = new DokanInstanceBuilder(_library!).ConfigureOptions(o =>
             {
                 o.MountPoint = mountPoint;
-                o.Options = DokanOptions.MountManager | (isReadOnly ? DokanOptions.WriteProtection : 0);
-                o.TimeOut = s_timeout;
+                // The library fetches requests with one thread per processor, and each waits for the replicas in turn.
+                // Requests that stay in the driver meanwhile cannot extend their timeout, so it is the longest; with
+                // batching, the first free thread fetches all of them and starts a thread for each.
+                o.Options = DokanOptions.MountManager | DokanOptions.AllowIpcBatching
+                    | (isReadOnly ? DokanOptions.WriteProtection : 0);
+                o.TimeOut = TimeSpan.FromMilliseconds(DokanOperations.TimeoutMillis);
             }).Build(calls);
+            _rawArguments = new RawArguments(instance);
+            _instance = instance;
             if (_isToEnd)
             {
                 // Somebody unmounted the drive while it was being mounted again.

@@ -1,5 +1,7 @@
+using System.ComponentModel;
 using System.Runtime.Versioning;
 using System.Security.AccessControl;
+using BfsClient.FileSystem;
 using BfsClient.Windows;
 using BfsCore.Hosting;
 using DokanNet;
@@ -23,14 +25,20 @@ internal sealed record Volume(string Label, uint Serial);
 internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, Volume volume, SecurityText security,
     Func<DokanFileInfo, bool> mayUse) : IDokanOperations2
 {
-    private const int MorePatienceMillis = 60_000;
+    /// <summary>The longest timeout that the driver accepts, for a new request and for each extension.</summary>
+    public const int TimeoutMillis = 300_000;
+
+    /// <summary>ERROR_IO_DEVICE</summary>
+    private const int DeviceError = 1117;
 
     /// <summary>Some programs, among them Windows' own, only work on what has this name.</summary>
     private const string FileSystemName = "NTFS";
 
+    private volatile bool _isAbandoned;
+
     /// <summary>
-    /// How long a call waits before it asks for more time. Dokan gives calls up after its timeout, 15 s at least, or
-    /// the second time it looks after the machine has slept: it looks every 5 s.
+    /// How long a call waits before it extends its timeout. After the machine has slept it may be overdue, and the
+    /// driver fails it the second time that it looks, which it does every 5 s.
     /// </summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(2);
 
@@ -40,20 +48,29 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     /// <summary>The drive is gone, whoever unmounted it; called on a thread of Dokan's.</summary>
     public Action? WhenUnmounted { get; init; }
 
+    /// <summary>Takes internal errors of calls, on the loop's thread.</summary>
+    public FailureLog? Failures { get; init; }
+
     /// <summary>Listings are whole before they are handed over.</summary>
     public int DirectoryListingTimeoutResetIntervalMs => 0;
+
+    /// <summary>The loop runs no more: calls fail, as Dokan's library cannot end while one waits.</summary>
+    public void Abandon() => _isAbandoned = true;
 
     public Status CreateFile(ReadOnlyNativeMemory<char> fileNamePtr, DokanNet.FileAccess access, FileShare share,
         FileMode mode, FileOptions options, WinAttributes attributes, ref DokanFileInfo info)
     {
-        if (!mayUse(info))
+        var rights = (AccessRights)(uint)access;
+        if (IsRetryOnParent(rights) || !mayUse(info))
         {
             return Status.AccessDenied;
         }
         string path = fileNamePtr.ToString();
-        bool directory = info.IsDirectory;
-        Opening opening = Ask(info, () => files.OpenAsync(path, (AccessRights)(uint)access, mode, attributes,
-            (options & FileOptions.DeleteOnClose) != 0, directory));
+        CreateOptions how = (RawArguments.Options & CreateOptions.NonDirectory)
+            | (info.IsDirectory ? CreateOptions.Directory : 0)
+            | (options.HasFlag(FileOptions.WriteThrough) ? CreateOptions.WriteThrough : 0)
+            | (options.HasFlag(FileOptions.DeleteOnClose) ? CreateOptions.DeleteOnClose : 0);
+        Opening opening = Ask(info, () => files.OpenAsync(path, rights, mode, attributes, how));
         if (opening.File is null)
         {
             return StatusOf(opening.Status);
@@ -91,7 +108,8 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     public Status ReadFile(ReadOnlyNativeMemory<char> fileNamePtr, NativeMemory<byte> buffer, out int bytesRead,
         long offset, ref DokanFileInfo info)
     {
-        Answer<int> read = Ask(info, file => files.ReadAsync(file, offset, buffer.GetMemoryManager().Memory));
+        bool isPaging = info.PagingIo;
+        Answer<int> read = Ask(info, file => files.ReadAsync(file, offset, buffer.GetMemoryManager().Memory, isPaging));
         bytesRead = read.Value;
         return StatusOf(read.Status);
     }
@@ -140,8 +158,11 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
         Ask(info, file => files.SetAttributesAsync(file, attributes));
 
     public Status SetFileTime(ReadOnlyNativeMemory<char> fileNamePtr, DateTime? creationTime, DateTime? lastAccessTime,
-        DateTime? lastWriteTime, ref DokanFileInfo info) =>
-            Ask(info, file => files.SetTimesAsync(file, lastAccessTime, lastWriteTime));
+        DateTime? lastWriteTime, ref DokanFileInfo info)
+    {
+        bool? keepsWriteTime = RawArguments.KeepsWriteTime;
+        return Ask(info, file => files.SetTimesAsync(file, lastAccessTime, lastWriteTime, keepsWriteTime));
+    }
 
     public Status DeleteFile(ReadOnlyNativeMemory<char> fileNamePtr, ref DokanFileInfo info) =>
         MarkForDeletion(info);
@@ -198,7 +219,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
         if (text.Status == NtStatus.Success)
         {
             descriptor = info.IsDirectory ? new DirectorySecurity() : new FileSecurity();
-            descriptor.SetSecurityDescriptorSddlForm(text.Value, sections & ~AccessControlSections.Audit);
+            descriptor.SetSecurityDescriptorBinaryForm(Descriptors.Select(text.Value, sections));
         }
         return StatusOf(text.Status);
     }
@@ -206,12 +227,15 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     public Status SetFileSecurity(ReadOnlyNativeMemory<char> fileNamePtr, FileSystemSecurity descriptor,
         AccessControlSections sections, ref DokanFileInfo info)
     {
-        if ((sections & AccessControlSections.Access) == 0)
+        if (sections.HasFlag(AccessControlSections.Access))
         {
-            return Status.NotImplemented;
+            string list = descriptor.GetSecurityDescriptorSddlForm(AccessControlSections.Access);
+            return Ask(info, file => files.SetSecurityAsync(file, list, security));
         }
-        string text = descriptor.GetSecurityDescriptorSddlForm(AccessControlSections.Access);
-        return Ask(info, file => files.SetSecurityAsync(file, text, security));
+        // Owner and group cannot be changed; labels, attributes and audit rules are accepted and not kept.
+        Answer<string> text = Ask(info, file => files.SecurityAsync(file, security));
+        return text.Status != NtStatus.Success || Descriptors.HaveSameOwners(text.Value, descriptor, sections)
+            ? StatusOf(text.Status) : Status.AccessDenied;
     }
 
     public Status Mounted(ReadOnlyNativeMemory<char> mountPoint, ref DokanFileInfo info)
@@ -233,6 +257,14 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
         streams = [];
         return Status.NotImplemented;
     }
+
+    /// <summary>
+    /// When an open with the right to delete is refused, Dokan's library asks for these rights on the parent. If that
+    /// succeeds, the program is told of success, and gets a handle without a context. The first answer has already
+    /// considered the parent; and programs do not ask for so little, as CreateFile always adds other rights.
+    /// </summary>
+    private static bool IsRetryOnParent(AccessRights rights) =>
+        (rights & ~AccessRights.ReadData) == AccessRights.DeleteChild;
 
     private Status Find(string pattern, out IEnumerable<FindFileInformation> found, in DokanFileInfo info)
     {
@@ -267,7 +299,11 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
         loop.Post(Start);
         while (!answer.Task.Wait(Patience))
         {
-            info.TryResetTimeout(MorePatienceMillis);
+            if (_isAbandoned)
+            {
+                throw new Win32Exception(DeviceError);
+            }
+            info.TryResetTimeout(TimeoutMillis);
         }
         return answer.Task.Result;
 
@@ -277,11 +313,20 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
             {
                 answer.SetResult(await call());
             }
-#pragma warning disable CA1031 // Who asked gets it; the drive goes on.
+#pragma warning disable CA1031 // A bug fails its own call only; DokanNet makes a status of the exception.
             catch (Exception e)
 #pragma warning restore CA1031
             {
-                answer.SetException(e);
+                answer.SetException(new Win32Exception(DeviceError));
+                // Thrown from here it would end the process before the relay has said why.
+                loop.Post(() =>
+                {
+                    if (e is UntrustedStateException)
+                    {
+                        throw e;
+                    }
+                    Failures?.Note("a call of Windows fails with an I/O error", e);
+                });
             }
         }
     }

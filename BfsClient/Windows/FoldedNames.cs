@@ -71,8 +71,9 @@ internal sealed class FoldedNames(IFileOperations files, Caller caller, Func<lon
 
         public long FollowUntil { get; set; }
 
+        /// <remarks>If the directory is as it was listed, followed changes were lost in a power failure.</remarks>
         public bool Counts(long ctime, long now) =>
-            !_outdated && (ctime == ctimeNanos || (_followed && now < FollowUntil));
+            !_outdated && (_followed ? ctime != ctimeNanos && now < FollowUntil : ctime == ctimeNanos);
 
         public void Add(string name, in FileAttributes attributes, bool settled)
         {

@@ -14,6 +14,12 @@ internal sealed class OpenedFile
     /// <summary>For reading and writing; null if that was not asked for.</summary>
     public OpenFile? Data { get; init; }
 
+    /// <summary>See <see cref="CreateOptions.WriteThrough"/>.</summary>
+    public bool WritesThrough { get; set; }
+
+    /// <summary>See <see cref="KeptWriteTimes"/>.</summary>
+    public bool KeepsWriteTime { get; set; }
+
     /// <summary>
     /// The program has closed its handle. Windows may still read and write pages until the file is closed.
     /// </summary>

@@ -12,50 +12,120 @@ internal sealed partial class WindowsFileSystem
     /// <summary>What may be written before it is to be asked again how much room there is.</summary>
     private long _roomBytes;
 
+    /// <summary>Held from asking for a file's size until the write that depends on it is queued.</summary>
+    private readonly AsyncMutex _atEnd = new();
+
     /// <summary>Bytes read; none at the end of the file and after it.</summary>
-    public async ValueTask<Answer<int>> ReadAsync(OpenedFile file, long offset, Memory<byte> destination)
-    {
-        if (file.Data is null || offset < 0)
-        {
-            return file.Data is null ? NtStatus.AccessDenied : NtStatus.InvalidParameter;
-        }
-        Outcome<int> read = await _files.ReadAsync(file.Data, (ulong)offset, destination, null);
-        return read.Failed ? NtStatuses.Of(read.Error) : read.Value;
-    }
+    /// <param name="isPaging">Windows reads pages of a mapped file.</param>
+    public async ValueTask<Answer<int>> ReadAsync(OpenedFile file, long offset, Memory<byte> destination,
+        bool isPaging = false) =>
+        offset < 0 ? NtStatus.InvalidParameter
+        : file.Data is not null ? await ReadAsync(file.Data, offset, destination)
+        : isPaging ? await PageAsync(file, OpenMode.Read, open => ReadAsync(open, offset, destination))
+        : NtStatus.AccessDenied;
 
     /// <param name="offset">Counts unless it is written to the end.</param>
     /// <param name="isPaging">Windows writes whole pages of a mapped file: these never make it longer.</param>
     /// <returns>Bytes written.</returns>
     public async ValueTask<Answer<int>> WriteAsync(OpenedFile file, long offset, ReadOnlyMemory<byte> data, bool toEnd,
-        bool isPaging)
+        bool isPaging) =>
+        offset < 0 && !toEnd ? NtStatus.InvalidParameter
+        : file.Data is { IsWritable: true } ? await WriteAsync(file, file.Data, offset, data, toEnd, isPaging)
+        : isPaging ? await PageAsync(file, OpenMode.Write, open => WriteAsync(file, open, offset, data, toEnd, true))
+        : NtStatus.AccessDenied;
+
+    /// <summary>An fsync of a file or a directory.</summary>
+    public async ValueTask<NtStatus> FlushAsync(OpenedFile file) =>
+        NtStatuses.Of(file.Data is not null ? await SyncAsync(file.Data)
+            : file.IsDirectory ? await SyncDirectoryAsync(file.File) : Errno.Ok);
+
+    /// <summary>
+    /// The pages of a file are shared by all its mappings, and Windows moves them through any one handle, whatever
+    /// rights that has.
+    /// </summary>
+    private async ValueTask<Answer<int>> PageAsync(OpenedFile file, OpenMode mode,
+        Func<OpenFile, ValueTask<Answer<int>>> transfer)
     {
-        if (file.Data is null || (offset < 0 && !toEnd))
+        Outcome<OpenFile> open = await _files.OpenAsync(_caller, file.File, mode);
+        if (open.Failed)
         {
-            return file.Data is null ? NtStatus.AccessDenied : NtStatus.InvalidParameter;
+            return NtStatuses.Of(open.Error);
         }
-        if (toEnd || isPaging)
+        Answer<int> bytes = await transfer(open.Value);
+        _files.Release(open.Value);
+        return bytes;
+    }
+
+    private async ValueTask<Answer<int>> ReadAsync(OpenFile open, long offset, Memory<byte> destination)
+    {
+        Outcome<int> read = await _files.ReadAsync(open, (ulong)offset, destination, null);
+        return read.Failed ? NtStatuses.Of(read.Error) : read.Value;
+    }
+
+    private async ValueTask<Answer<int>> WriteAsync(OpenedFile file, OpenFile open, long offset,
+        ReadOnlyMemory<byte> data, bool toEnd, bool isPaging)
+    {
+        Outcome<int> written = toEnd || isPaging
+            ? await QueueBySizeAsync(file, open, offset, data, toEnd, isPaging)
+            : await QueueAsync(open, offset, data, file.KeepsWriteTime, appends: false);
+        // No cleanup follows that would wait for the data.
+        bool isLastCall = file.IsCleanedUp || open != file.Data;
+        Errno error = written.Failed ? written.Error
+            : file.WritesThrough ? await SyncAsync(open)
+            : isLastCall || !await HasRoomAsync(written.Value) ? await WriteBackAsync(open)
+            : Errno.Ok;
+        return error != Errno.Ok ? NtStatuses.Of(error) : written.Value;
+    }
+
+    private async ValueTask<Outcome<int>> QueueBySizeAsync(OpenedFile file, OpenFile open, long offset,
+        ReadOnlyMemory<byte> data, bool toEnd, bool isPaging)
+    {
+        await _atEnd.EnterAsync();
+        try
         {
-            Outcome<long> size = await SizeAsync(file);
+            Outcome<long> size = await SizeAsync(open);
             if (size.Failed)
             {
-                return NtStatuses.Of(size.Error);
+                return size.Error;
             }
             offset = toEnd ? size.Value : offset;
             data = isPaging ? data[..(int)Math.Clamp(size.Value - offset, 0, data.Length)] : data;
+            bool keepsTime = isPaging ? _open.Any(o => o.KeepsWriteTime && o.File == file.File) : file.KeepsWriteTime;
+            return await QueueAsync(open, offset, data, keepsTime, toEnd);
         }
+        finally
+        {
+            _atEnd.Exit();
+        }
+    }
+
+    private async ValueTask<Outcome<int>> QueueAsync(OpenFile open, long offset, ReadOnlyMemory<byte> data,
+        bool keepsTime, bool appends)
+    {
         if (data.Length == 0)
         {
             return 0;
         }
-        Errno error = await _files.WriteAsync(file.Data, (ulong)offset, data.Span, keepSetId: false, appends: toEnd);
-        error = error == Errno.Ok && !await HasRoomAsync(data.Length) ? await _files.FlushAsync(file.Data) : error;
-        return error != Errno.Ok ? NtStatuses.Of(error) : data.Length;
+        await _times.BeforeChangeAsync(open.Handle, keepsTime);
+        Errno error = await _files.WriteAsync(open, (ulong)offset, data.Span, keepSetId: false, appends);
+        return error != Errno.Ok ? error : data.Length;
     }
 
-    /// <summary>An fsync of a file or a directory.</summary>
-    public async ValueTask<NtStatus> FlushAsync(OpenedFile file) =>
-        NtStatuses.Of(file.Data is not null ? await _files.FsyncAsync(file.Data)
-            : file.IsDirectory ? await SyncDirectoryAsync(file.File) : Errno.Ok);
+    /// <summary>Waits until the replicas have the file's data and its time.</summary>
+    private async ValueTask<Errno> WriteBackAsync(OpenFile open)
+    {
+        Errno timeError = await _times.RestoreAsync(open.Handle);
+        Errno error = await _files.FlushAsync(open);
+        return error != Errno.Ok ? error : timeError;
+    }
+
+    /// <summary>Waits until their disks have both.</summary>
+    private async ValueTask<Errno> SyncAsync(OpenFile open)
+    {
+        Errno timeError = await _times.RestoreAsync(open.Handle);
+        Errno error = await _files.FsyncAsync(open);
+        return error != Errno.Ok ? error : timeError;
+    }
 
     private async ValueTask<Errno> SyncDirectoryAsync(FileHandle directory)
     {
@@ -71,12 +141,18 @@ internal sealed partial class WindowsFileSystem
 
     public async ValueTask<NtStatus> SetLengthAsync(OpenedFile file, long bytes)
     {
-        if (file.Data is null || bytes < 0)
+        if (file.Data is not { IsWritable: true } open)
         {
-            return file.Data is null ? NtStatus.AccessDenied : NtStatus.InvalidParameter;
+            return NtStatus.AccessDenied;
         }
+        if (bytes < 0)
+        {
+            return NtStatus.InvalidParameter;
+        }
+        await _times.BeforeChangeAsync(file.File, file.KeepsWriteTime);
         var change = new AttributeChange(SetAttrMask.Size, 0, 0, 0, (ulong)bytes, 0, 0);
-        return NtStatuses.Of((await _files.SetAttrAsync(_caller, file.File, change, file.Data)).Error);
+        Errno error = (await _files.SetAttrAsync(_caller, file.File, change, open)).Error;
+        return NtStatuses.Of(error == Errno.Ok && file.WritesThrough ? await SyncAsync(open) : error);
     }
 
     /// <summary>
@@ -85,18 +161,18 @@ internal sealed partial class WindowsFileSystem
     /// </summary>
     public async ValueTask<NtStatus> SetAllocationAsync(OpenedFile file, long bytes)
     {
-        Outcome<long> size = file.Data is null ? Errno.EACCES : await SizeAsync(file);
+        Outcome<long> size = file.Data is null ? Errno.EACCES : await SizeAsync(file.Data);
         return size.Failed ? NtStatuses.Of(size.Error) : bytes < size.Value ? await SetLengthAsync(file, bytes)
             : NtStatus.Success;
     }
 
-    private async ValueTask<Outcome<long>> SizeAsync(OpenedFile file)
+    private async ValueTask<Outcome<long>> SizeAsync(OpenFile open)
     {
-        if (_files.TryGetOwnSize(file.Data!, out FileAttributes own))
+        if (_files.TryGetOwnSize(open, out FileAttributes own))
         {
             return (long)own.SizeBytes;
         }
-        Outcome<FileAttributes> now = await _files.GetAttrAsync(_caller, file.File);
+        Outcome<FileAttributes> now = await _files.GetAttrAsync(_caller, open.Handle);
         return now.Failed ? now.Error : (long)now.Value.SizeBytes;
     }
 

@@ -9,8 +9,6 @@ internal readonly record struct FoundFile(string Name, FileDetails Details);
 // Searching, renaming, deleting.
 internal sealed partial class WindowsFileSystem
 {
-    private const uint Search = 1;
-
     /// <summary>What has a name of this pattern in a directory.</summary>
     public async ValueTask<Answer<List<FoundFile>>> FindAsync(OpenedFile directory, string pattern)
     {
@@ -26,7 +24,7 @@ internal sealed partial class WindowsFileSystem
             Outcome<Place> one = await _walk.FindAsync(route, pattern);
             if (!one.Failed)
             {
-                found.Add(new FoundFile(one.Value.Name, FileDetails.Of(one.Value.Target, one.Value.IsLink)));
+                found.Add(new FoundFile(one.Value.Name, DetailsOf(one.Value.Target, one.Value.IsLink)));
             }
             return one.Error is Errno.Ok or Errno.ENOENT or Errno.EINVAL ? found : NtStatuses.Of(one.Error);
         }
@@ -40,7 +38,7 @@ internal sealed partial class WindowsFileSystem
         {
             Place place = await _walk.FollowAsync(route, name, entry);
             Outcome<FileAttributes> now = await _files.GetAttrAsync(_caller, place.Target.Handle);
-            found[at] = new FoundFile(name, FileDetails.Of(now.Failed ? place.Target : now.Value, place.IsLink));
+            found[at] = new FoundFile(name, DetailsOf(now.Failed ? place.Target : now.Value, place.IsLink));
         }
         return found;
 
@@ -54,7 +52,7 @@ internal sealed partial class WindowsFileSystem
             {
                 unclear.Add((found.Count, name, entry));
             }
-            found.Add(new FoundFile(name, FileDetails.Of(entry, isLink: false)));
+            found.Add(new FoundFile(name, DetailsOf(entry, isLink: false)));
         }
     }
 
@@ -69,18 +67,14 @@ internal sealed partial class WindowsFileSystem
             return NtStatus.CannotDelete;
         }
         Outcome<FileAttributes> parent = await _files.GetAttrAsync(_caller, file.Parent.Here.Handle);
-        Outcome<FileAttributes> now = await _files.GetAttrAsync(_caller, file.Place.Entry.Handle);
+        Outcome<FileAttributes> now = await LookupAgainAsync(file);
         if (parent.Failed || now.Failed)
         {
             return NtStatuses.Of(parent.Failed ? parent.Error : now.Error);
         }
-        bool isSticky = (parent.Value.Mode & ModeBits.Sticky) != 0 && _caller.Uid != 0
-            && _caller.Uid != now.Value.Uid && _caller.Uid != parent.Value.Uid;
-        return isSticky || !May(parent.Value, Write | Search) ? NtStatus.AccessDenied
-            : FileDetails.IsReadOnly(now.Value) ? NtStatus.CannotDelete
-            : (now.Value.Mode & ModeBits.TypeMask) == ModeBits.Directory && now.Value.Names > 0
-                ? NtStatus.DirectoryNotEmpty
-            : NtStatus.Success;
+        NtStatus refusal = await _permissions.RefusalToDeleteAsync(parent.Value, now.Value);
+        bool hasEntries = (now.Value.Mode & ModeBits.TypeMask) == ModeBits.Directory && now.Value.Names > 0;
+        return refusal == NtStatus.Success && hasEntries ? NtStatus.DirectoryNotEmpty : refusal;
     }
 
     /// <summary>Gives a file another name, perhaps in another directory ([MS-FSA] section 2.1.5.15.11).</summary>
@@ -91,6 +85,10 @@ internal sealed partial class WindowsFileSystem
         if (parent.Failed || file.IsRoot || parent.Value.Name.Length == 0)
         {
             return parent.Failed ? StatusOfPath(parent.Error) : NtStatus.AccessDenied;
+        }
+        if (await LookupAgainAsync(file) is { Failed: true } gone)
+        {
+            return NtStatuses.Of(gone.Error);
         }
         (Route route, string name) = parent.Value;
         Outcome<Place> there = await _walk.FindAsync(route, name);
@@ -122,10 +120,13 @@ internal sealed partial class WindowsFileSystem
         }
         if (error == Errno.Ok)
         {
-            foreach (OpenedFile other in _open.Where(o => o.Parent.Here.Handle == from && o.Place.Name == oldName))
+            foreach (OpenedFile other in _open.Where(o => o.Parent.Here.Handle == from && o.Place.Name == oldName
+                && o.Place.Entry.Handle == file.Place.Entry.Handle))
             {
                 (other.Parent, other.Place) = (route, other.Place with { Name = name });
             }
+            // MOVEFILE_WRITE_THROUGH
+            error = file.WritesThrough ? await SyncDirectoryAsync(to) : error;
         }
         return StatusOfName(error);
     }
@@ -153,13 +154,21 @@ internal sealed partial class WindowsFileSystem
         return error;
     }
 
+    /// <summary>What has the name of an open file; ENOENT if another machine has given it to another file.</summary>
+    private async ValueTask<Outcome<FileAttributes>> LookupAgainAsync(OpenedFile file)
+    {
+        Outcome<FileAttributes> now =
+            await _files.LookupAsync(_caller, file.Parent.Here.Handle, WindowsName.ToBytes(file.Place.Name));
+        return now.Failed || now.Value.Handle == file.Place.Entry.Handle ? now : Errno.ENOENT;
+    }
+
     /// <summary>Removes the name, unless somebody else has given it to another file since.</summary>
     private async ValueTask<Errno> RemoveAsync(OpenedFile file)
     {
         FileHandle parent = file.Parent.Here.Handle;
         byte[]? name = WindowsName.ToBytes(file.Place.Name);
-        Outcome<FileAttributes> now = await _files.LookupAsync(_caller, parent, name);
-        if (now.Failed || now.Value.Handle != file.Place.Entry.Handle)
+        Outcome<FileAttributes> now = await LookupAgainAsync(file);
+        if (now.Failed)
         {
             return now.Error is Errno.ENOENT or Errno.ESTALE ? Errno.Ok : now.Error;
         }

@@ -8,8 +8,6 @@ internal sealed partial class WindowsFileSystem
 {
     private const uint NewFile = 0x1A4;
     private const uint NewDirectory = 0x1ED;
-    private const uint Read = 4;
-    private const uint Write = 2;
 
     /// <summary>How often a name may come and go between looking for it and opening it.</summary>
     private const int MaxRaces = 8;
@@ -19,10 +17,11 @@ internal sealed partial class WindowsFileSystem
     /// [MS-FSA] section 2.1.5.1 have them.
     /// </summary>
     /// <param name="path">From the root, with backslashes.</param>
-    /// <param name="wantsDirectory">Only a directory will do, and one is made.</param>
     public async ValueTask<Opening> OpenAsync(string path, AccessRights access, FileMode mode,
-        System.IO.FileAttributes attributes = 0, bool deleteOnClose = false, bool wantsDirectory = false)
+        System.IO.FileAttributes attributes = 0, CreateOptions options = 0)
     {
+        bool wantsDirectory = options.HasFlag(CreateOptions.Directory);
+        bool deleteOnClose = options.HasFlag(CreateOptions.DeleteOnClose);
         Outcome<(Route Route, string Name)> parent = await _walk.FindParentAsync(path);
         if (parent.Failed)
         {
@@ -42,9 +41,10 @@ internal sealed partial class WindowsFileSystem
                 return new Opening(StatusOfName(place.Error));
             }
             Opening opening = !place.Failed
-                ? await OpenAsync(route, place.Value, access, mode, isReadOnly, deleteOnClose, wantsDirectory)
+                ? await OpenAsync(route, place.Value, access, mode, isReadOnly, options)
                 : mode is FileMode.Open or FileMode.Truncate ? new Opening(NtStatus.ObjectNameNotFound)
                 : deleteOnClose && isReadOnly ? new Opening(NtStatus.CannotDelete)
+                : deleteOnClose && Permissions.IsProtected(route.Here) ? new Opening(NtStatus.AccessDenied)
                 : await MakeAsync(route, name, isReadOnly, wantsDirectory);
             // Somebody else made or removed it in between.
             bool raced = place.Failed
@@ -54,6 +54,7 @@ internal sealed partial class WindowsFileSystem
             {
                 if (opening.File is not null)
                 {
+                    opening.File.WritesThrough = options.HasFlag(CreateOptions.WriteThrough);
                     _open.Add(opening.File);
                 }
                 return opening;
@@ -67,7 +68,7 @@ internal sealed partial class WindowsFileSystem
     public async ValueTask CleanupAsync(OpenedFile file, bool delete)
     {
         file.IsCleanedUp = true;
-        Errno error = file.Data is null ? Errno.Ok : await _files.FlushAsync(file.Data);
+        Errno error = file.Data is null ? Errno.Ok : await WriteBackAsync(file.Data);
         error = delete ? await RemoveAsync(file) : error;
         if (error != Errno.Ok)
         {
@@ -91,6 +92,7 @@ internal sealed partial class WindowsFileSystem
         {
             Close(file);
         }
+        _times.Clear();
     }
 
     private async ValueTask<Opening> MakeAsync(Route parent, string name, bool isReadOnly, bool wantsDirectory)
@@ -125,19 +127,31 @@ internal sealed partial class WindowsFileSystem
     }
 
     private async ValueTask<Opening> OpenAsync(Route parent, Place place, AccessRights access, FileMode mode,
-        bool isReadOnly, bool deleteOnClose, bool wantsDirectory)
+        bool isReadOnly, CreateOptions options)
     {
         bool empties = mode is FileMode.Create or FileMode.Truncate;
         bool writes = empties || (access & AccessRights.AnyWrite) != 0;
-        bool reads = (access & AccessRights.AnyRead & ~AccessRights.MaximumAllowed) != 0;
+        bool reads = (access & AccessRights.AnyRead) != 0;
         var file = new OpenedFile { Parent = parent, Place = place };
-        NtStatus refusal = mode == FileMode.CreateNew ? NtStatus.ObjectNameCollision
+        NtStatus refusal =
+            file.IsDirectory && options.HasFlag(CreateOptions.NonDirectory) ? NtStatus.FileIsADirectory
+            : mode == FileMode.CreateNew ? NtStatus.ObjectNameCollision
             : file.IsDirectory ? (empties ? NtStatus.FileIsADirectory : NtStatus.Success)
-            : wantsDirectory ? NtStatus.NotADirectory
-            : RefusalOf(place, reads, writes, deleteOnClose);
-        if (refusal != NtStatus.Success || (deleteOnClose && file.IsThroughLink))
+            : options.HasFlag(CreateOptions.Directory) ? NtStatus.NotADirectory
+            : await RefusalToUseAsync(place.Target, reads, writes);
+        if (refusal == NtStatus.Success && options.HasFlag(CreateOptions.DeleteOnClose))
         {
-            return new Opening(refusal != NtStatus.Success ? refusal : NtStatus.CannotDelete);
+            refusal = file.IsRoot || file.IsThroughLink ? NtStatus.CannotDelete
+                : await _permissions.RefusalToDeleteAsync(parent.Here, place.Entry);
+        }
+        if (refusal != NtStatus.Success)
+        {
+            return new Opening(refusal);
+        }
+        if (access.HasFlag(AccessRights.MaximumAllowed) && (place.Target.Mode & ModeBits.TypeMask) == ModeBits.Regular)
+        {
+            reads = reads || await _permissions.MayReadAsync(place.Target);
+            writes = writes || await _permissions.MayWriteAsync(place.Target);
         }
         if (file.IsDirectory || !(reads || writes))
         {
@@ -151,6 +165,10 @@ internal sealed partial class WindowsFileSystem
         {
             return new Opening(NtStatuses.Of(data.Error));
         }
+        if (empties)
+        {
+            _times.Discard(file.File);
+        }
         if (empties && isReadOnly)
         {
             await SetModeAsync(place.Target.Handle, place.Target.Mode & ~FileDetails.AnyWrite);
@@ -159,20 +177,15 @@ internal sealed partial class WindowsFileSystem
             Existed: true);
     }
 
-    private NtStatus RefusalOf(in Place place, bool reads, bool writes, bool deleteOnClose)
-    {
-        uint wanted = (reads ? Read : 0) | (writes ? Write : 0);
-        return (place.Target.Mode & ModeBits.TypeMask) switch
+    private async ValueTask<NtStatus> RefusalToUseAsync(FileAttributes file, bool reads, bool writes) =>
+        (file.Mode & ModeBits.TypeMask) switch
         {
-            _ when wanted == 0 && !deleteOnClose => NtStatus.Success,
+            _ when !reads && !writes => NtStatus.Success,
             ModeBits.Regular =>
-                !May(place.Target, wanted) || (writes && FileDetails.IsReadOnly(place.Target)) ? NtStatus.AccessDenied
-                : deleteOnClose && FileDetails.IsReadOnly(place.Target) ? NtStatus.CannotDelete
-                : NtStatus.Success,
-            _ when wanted == 0 => NtStatus.Success,
+                (reads && !await _permissions.MayReadAsync(file)) || (writes && !await _permissions.MayWriteAsync(file))
+                    ? NtStatus.AccessDenied : NtStatus.Success,
             // A link that leads nowhere can be renamed and deleted.
             ModeBits.Symlink => NtStatus.ObjectPathNotFound,
             _ => NtStatus.AccessDenied,
         };
-    }
 }

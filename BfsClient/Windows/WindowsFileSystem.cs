@@ -26,6 +26,8 @@ internal sealed partial class WindowsFileSystem
     private readonly Caller _caller;
     private readonly FoldedNames _folded;
     private readonly PathWalk _walk;
+    private readonly Permissions _permissions;
+    private readonly KeptWriteTimes _times;
     private readonly HashSet<OpenedFile> _open = [];
 
     /// <param name="caller">Whom everybody on this machine is on the drive.</param>
@@ -35,6 +37,8 @@ internal sealed partial class WindowsFileSystem
         (_files, _caller) = (files, caller);
         _folded = new FoldedNames(files, caller, nowMicros);
         _walk = new PathWalk(files, caller, _folded);
+        _permissions = new Permissions(files, caller);
+        _times = new KeptWriteTimes(files, caller);
     }
 
     /// <summary>Told of what a program was not told any more: a path, and the error.</summary>
@@ -47,7 +51,7 @@ internal sealed partial class WindowsFileSystem
     public async ValueTask<Answer<FileDetails>> DetailsAsync(OpenedFile file)
     {
         Outcome<FileAttributes> now = await _files.GetAttrAsync(_caller, file.File);
-        return now.Failed ? NtStatuses.Of(now.Error) : FileDetails.Of(now.Value, file.Place.IsLink);
+        return now.Failed ? NtStatuses.Of(now.Error) : DetailsOf(now.Value, file.Place.IsLink);
     }
 
     /// <summary>
@@ -65,8 +69,13 @@ internal sealed partial class WindowsFileSystem
     }
 
     /// <summary>Times that are null stay as they are. When a file was made cannot be changed on the drive.</summary>
-    public async ValueTask<NtStatus> SetTimesAsync(OpenedFile file, DateTime? accessed, DateTime? written)
+    /// <param name="keepsWriteTime">
+    /// Whether later writes through this handle leave the time alone; setting it implies that.
+    /// </param>
+    public async ValueTask<NtStatus> SetTimesAsync(OpenedFile file, DateTime? accessed, DateTime? written,
+        bool? keepsWriteTime = null)
     {
+        file.KeepsWriteTime = keepsWriteTime ?? file.KeepsWriteTime;
         // The last call of a program that copies a file: the last one, too, that can tell it of an error.
         Errno error = file.Data is null ? Errno.Ok : await _files.FlushAsync(file.Data);
         SetAttrMask mask = (accessed is null ? 0 : SetAttrMask.Atime) | (written is null ? 0 : SetAttrMask.Mtime);
@@ -77,7 +86,13 @@ internal sealed partial class WindowsFileSystem
         var change =
             new AttributeChange(mask, 0, 0, 0, 0, FileTime.ToNanos(accessed ?? default),
             FileTime.ToNanos(written ?? default));
-        return NtStatuses.Of((await _files.SetAttrAsync(_caller, file.File, change)).Error);
+        error = (await _files.SetAttrAsync(_caller, file.File, change)).Error;
+        if (error == Errno.Ok && written is not null)
+        {
+            file.KeepsWriteTime = true;
+            _times.Discard(file.File);
+        }
+        return NtStatuses.Of(error);
     }
 
     public async ValueTask<Answer<string>> SecurityAsync(OpenedFile file, SecurityText text)
@@ -106,6 +121,8 @@ internal sealed partial class WindowsFileSystem
         long Bytes(ulong blocks) => (long)(blocks * drive.BlockBytes);
     }
 
+    private FileDetails DetailsOf(in FileAttributes file, bool isLink) => FileDetails.Of(_times.Apply(file), isLink);
+
     private async ValueTask<NtStatus> SetModeAsync(FileHandle file, uint mode)
     {
         var change = new AttributeChange(SetAttrMask.Mode, mode & ModeBits.Permissions, 0, 0, 0, 0, 0);
@@ -122,11 +139,4 @@ internal sealed partial class WindowsFileSystem
 
     private static NtStatus StatusOfName(Errno error) =>
         error == Errno.EINVAL ? NtStatus.ObjectNameInvalid : NtStatuses.Of(error);
-
-    /// <summary>
-    /// Read 4, write 2, execute 1. The replicas check each operation too, but Windows wants to know when a file is
-    /// opened.
-    /// </summary>
-    private bool May(in FileAttributes file, uint wanted) =>
-        ModeBits.Grant(file.Mode, file.Uid, _caller.Uid, file.Gid == _caller.Gid, wanted);
 }

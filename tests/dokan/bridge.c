@@ -19,7 +19,7 @@
 
 enum { FILE_OPEN = 1, FILE_CREATE, FILE_OPEN_IF, FILE_OVERWRITE, FILE_OVERWRITE_IF };
 enum { ATTRIBUTES = 0x80, WRITE_ATTRIBUTES = 0x100, READ_RIGHTS = 0x120089, WRITE_RIGHTS = 0x120116, DELETE_RIGHTS = 0x110080 };
-enum { DIRECTORY_FILE = 1, READ_ONLY = 1, NORMAL = 0x80, IS_DIRECTORY = 0x10 };
+enum { DIRECTORY_FILE = 1, NON_DIRECTORY_FILE = 0x40, READ_ONLY = 1, NORMAL = 0x80, IS_DIRECTORY = 0x10 };
 
 static int connection;
 static char *body;
@@ -161,13 +161,13 @@ static uint32_t rights(int flags) {
 }
 
 static int openFile(const char *path, struct fuse_file_info *file) {
-  return create(path, rights(file->flags), file->flags & O_TRUNC ? FILE_OVERWRITE : FILE_OPEN, 0, &file->fh);
+  return create(path, rights(file->flags), file->flags & O_TRUNC ? FILE_OVERWRITE : FILE_OPEN, NON_DIRECTORY_FILE, &file->fh);
 }
 
 static int createFile(const char *path, mode_t mode, struct fuse_file_info *file) {
   (void)mode;
   uint32_t disposition = file->flags & O_EXCL ? FILE_CREATE : file->flags & O_TRUNC ? FILE_OVERWRITE_IF : FILE_OPEN_IF;
-  return create(path, rights(file->flags), disposition, 0, &file->fh);
+  return create(path, rights(file->flags), disposition, NON_DIRECTORY_FILE, &file->fh);
 }
 
 static int readFile(const char *path, char *to, size_t bytes, off_t at, struct fuse_file_info *file) {
@@ -213,7 +213,7 @@ static int removeAny(const char *path, uint32_t options) {
   return error;
 }
 
-static int removeFile(const char *path) { return removeAny(path, 0); }
+static int removeFile(const char *path) { return removeAny(path, NON_DIRECTORY_FILE); }
 static int removeDirectory(const char *path) { return removeAny(path, DIRECTORY_FILE); }
 
 static int makeDirectory(const char *path, mode_t mode) {

@@ -16,6 +16,7 @@ enum {
   SHARING_VIOLATION = (Status)0xC0000043,
   DELETE_PENDING = (Status)0xC0000056,
   CANNOT_DELETE = (Status)0xC0000121,
+  IO_DEVICE_ERROR = (Status)0xC0000185,
 };
 
 typedef struct { /* DOKAN_FILE_INFO */

@@ -17,8 +17,9 @@
 #define API __attribute__((visibility("default")))
 #endif
 
-enum { DIRECTORY_FILE = 1, DELETE_ON_CLOSE = 0x1000, READ_ONLY = 1, IS_DIRECTORY = 16 };
+enum { DIRECTORY_FILE = 1, NON_DIRECTORY_FILE = 0x40, BACKUP_INTENT = 0x4000, DELETE_ON_CLOSE = 0x1000, READ_ONLY = 1, IS_DIRECTORY = 16 };
 enum { READ_DATA = 1, WRITE_DATA = 2, APPEND_DATA = 4, EXECUTE = 0x20, DELETE_RIGHT = 0x10000 };
+enum { LIST_DIRECTORY = 1, DELETE_CHILD = 0x40, ATTRIBUTES_RIGHT = 0x80, SYNCHRONIZE_RIGHT = 0x100000, MAXIMUM_RIGHTS = 0x2000000 };
 enum { SUPERSEDE, OPEN, CREATE, OPEN_IF, OVERWRITE, OVERWRITE_IF };
 
 typedef void (*Closed)(void *, uint8_t timedOut);
@@ -46,7 +47,6 @@ static pthread_cond_t closed = PTHREAD_COND_INITIALIZER;
 static Drive *drive; /* a process of the tests has one at a time */
 static File *files;
 static char complaints[4096];
-static int64_t timeoutMillis;
 
 static void complain(const char *what) {
   pthread_mutex_lock(&mutex);
@@ -57,20 +57,83 @@ static void complain(const char *what) {
   pthread_mutex_unlock(&mutex);
 }
 
-/* ---- time: a call that takes longer than the driver waits loses the drive ---- */
+/*
+ * ---- threads and time ----
+ * The library fetches requests with one thread per processor, and that thread serves the request. Other requests queue in the
+ * driver, where their timeout runs and cannot be extended. With batching, a thread that has answered fetches all that are queued,
+ * and the additional ones get temporary threads.
+ */
 
-static __thread int64_t deadline;
+enum { PROCESSORS = 2, BATCHING = 1 << 12, MIN_TIMEOUT = 15000, MAX_TIMEOUT = 300000 };
+
+typedef struct Call { struct Call *next; int64_t deadline; int fetched, onFetchingThread, extended; } Call;
+
+static __thread Call current;
+static Call *calls; /* oldest first */
+static int idleThreads;
+static int64_t timeoutMillis, skippedMillis;
+static pthread_cond_t callsChanged = PTHREAD_COND_INITIALIZER;
 
 static int64_t now(void) {
   struct timespec t;
   clock_gettime(CLOCK_MONOTONIC, &t);
-  return t.tv_sec * 1000 + t.tv_nsec / 1000000;
+  return t.tv_sec * 1000 + t.tv_nsec / 1000000 + skippedMillis;
 }
 
-static void begin(void) { deadline = now() + timeoutMillis; }
+static void begin(void) {
+  pthread_mutex_lock(&mutex);
+  current = (Call){ .deadline = now() + timeoutMillis, .fetched = idleThreads > 0, .onFetchingThread = idleThreads > 0 };
+  idleThreads -= current.fetched;
+  Call **last = &calls;
+  while (*last) last = &(*last)->next;
+  *last = &current;
+  while (!current.fetched) pthread_cond_wait(&callsChanged, &mutex);
+  pthread_mutex_unlock(&mutex);
+}
 
 static void checkTime(void) {
-  if (now() > deadline) complain("a call outlasted its time: the driver unmounts the drive");
+  if (now() > current.deadline) complain("a call has timed out: its program gets an error, though it may still be executed");
+}
+
+static void end(void) {
+  checkTime();
+  pthread_mutex_lock(&mutex);
+  Call **at = &calls, *next = 0;
+  while (*at != &current) at = &(*at)->next;
+  *at = current.next;
+  for (Call *c = calls; c && (!next || drive->options->options & BATCHING); c = c->next) {
+    if (!c->fetched) next = c;
+    c->fetched = 1;
+  }
+  if (next) next->onFetchingThread = current.onFetchingThread;
+  else idleThreads += current.onFetchingThread;
+  pthread_cond_broadcast(&callsChanged);
+  pthread_mutex_unlock(&mutex);
+}
+
+/* How many calls have a thread, or else wait in the driver. */
+API int32_t DrvCalls(int32_t fetched) {
+  int32_t n = 0;
+  pthread_mutex_lock(&mutex);
+  for (Call *c = calls; c; c = c->next) n += c->fetched == fetched;
+  pthread_mutex_unlock(&mutex);
+  return n;
+}
+
+/* Advances the driver's clock, and waits until each call that has a thread has extended its timeout or ended. */
+API void DrvSkip(int32_t millis) {
+  pthread_mutex_lock(&mutex);
+  skippedMillis += millis;
+  for (Call *c = calls; c; c = c->next) c->extended = 0;
+  for (Call *c = calls; c;) {
+    if (!c->fetched || c->extended) {
+      c = c->next;
+      continue;
+    }
+    pthread_cond_wait(&callsChanged, &mutex);
+    c = calls;
+  }
+  pthread_mutex_unlock(&mutex);
 }
 
 /* ---- names ---- */
@@ -145,14 +208,13 @@ API uint32_t DokanVersion(void) { return 231; }
 API uint32_t DokanDriverVersion(void) { return 400; }
 
 API Status DokanNtStatusFromWin32(int32_t error) {
-  return error == 5 ? ACCESS_DENIED : error == 87 ? INVALID_PARAMETER : (Status)0xC0000001;
+  return error == 5 ? ACCESS_DENIED : error == 87 ? INVALID_PARAMETER : error == 1117 ? IO_DEVICE_ERROR : (Status)0xC0000001;
 }
 
 static Info newInfo(void) { return (Info){ .options = drive->options, .process = 4242 }; }
 
 static void *tellMounted(void *nothing) {
   Info info = newInfo();
-  begin();
   drive->call->mounted(drive->options->mountPoint, &info);
   return nothing;
 }
@@ -173,7 +235,9 @@ API int32_t DokanCreateFileSystem(Options *options, Operations *call, void **han
   *handle = drive;
   complaints[0] = 0;
   files = 0; /* what a test that failed left open */
-  timeoutMillis = options->timeoutMillis < 15000 ? 15000 : options->timeoutMillis;
+  timeoutMillis = options->timeoutMillis;
+  timeoutMillis = timeoutMillis < MIN_TIMEOUT ? MIN_TIMEOUT : timeoutMillis > MAX_TIMEOUT ? MAX_TIMEOUT : timeoutMillis;
+  idleThreads = PROCESSORS;
   if (getenv("DOKAN_STANDIN_PORT")) serve(atoi(getenv("DOKAN_STANDIN_PORT")));
   pthread_t thread; /* Dokan's calls come from threads that .NET did not make. */
   pthread_create(&thread, 0, tellMounted, 0);
@@ -200,7 +264,14 @@ static void unmount(Drive *d) {
   }
 }
 
-API void DokanCloseHandle(Drive *d) { unmount(d); }
+/* The library waits for its threads. */
+API void DokanCloseHandle(Drive *d) {
+  unmount(d);
+  pthread_mutex_lock(&mutex);
+  while (calls) pthread_cond_wait(&callsChanged, &mutex);
+  pthread_mutex_unlock(&mutex);
+}
+
 API int32_t DokanIsFileSystemRunning(Drive *d) { return d && d->running; }
 
 API uint32_t DokanWaitForFileSystemClosed(Drive *d, uint32_t millis) {
@@ -238,7 +309,11 @@ API int32_t DokanUnmount(Char letter) { return letter ? DokanRemoveMountPoint(0)
 API int32_t DokanResetTimeout(uint32_t millis, Info *info) {
   (void)info;
   checkTime();
-  deadline = now() + (millis > 300000 ? 300000 : millis);
+  pthread_mutex_lock(&mutex);
+  current.deadline = now() + (millis > MAX_TIMEOUT ? MAX_TIMEOUT : millis);
+  current.extended = 1;
+  pthread_cond_broadcast(&callsChanged);
+  pthread_mutex_unlock(&mutex);
   return 1;
 }
 
@@ -273,32 +348,64 @@ API void DokanMapKernelToUserCreateFileFlags(uint32_t access, uint32_t attribute
 /* ---- what Windows has the driver do ---- */
 
 API const char *DrvComplaints(void) { return complaints; }
-API void DrvSetTimeout(int32_t millis) { timeoutMillis = millis; }
 
 static int succeeded(Status s, uint32_t disposition) {
   int mayExist = disposition == SUPERSEDE || disposition == OPEN_IF || disposition == OVERWRITE_IF;
   return s >= 0 || (s == NAME_COLLISION && mayExist);
 }
 
-/* Explorer and programs that replace files ask for a descriptor, first for its length, and give it to another file. .NET makes
- * descriptors on Windows only. */
+#ifdef _WIN32
+/* Asks for parts of a descriptor, first for their length, and gives them back to the file. */
+static void checkParts(Handle *h, uint32_t parts) {
+  enum { OWNER = 1, GROUP = 2, LIST = 4 };
+  uint32_t needed = 0;
+  union { SECURITY_DESCRIPTOR_RELATIVE head; char bytes[2048]; } d;
+  Status s = drive->call->getSecurity(h->file->name, &parts, &d, 0, &needed, &h->info);
+  if (s != BUFFER_OVERFLOW || !needed || needed > sizeof d) return complain("a descriptor without a length");
+  s = drive->call->getSecurity(h->file->name, &parts, &d, needed, &needed, &h->info);
+  if (s != SUCCESS || !IsValidSecurityDescriptor(&d)) return complain("an invalid descriptor");
+  if (!d.head.Owner != !(parts & OWNER) || !d.head.Group != !(parts & GROUP) || d.head.Sacl ||
+      !(d.head.Control & SE_DACL_PRESENT) != !(parts & LIST))
+    complain("a descriptor with other parts than were asked for");
+  if (drive->call->setSecurity(h->file->name, &parts, &d, needed, &h->info) != SUCCESS) complain("a file refuses its own descriptor");
+  if (parts != OWNER || !d.head.Owner) return;
+  SID *owner = (SID *)(d.bytes + d.head.Owner);
+  ++*GetSidSubAuthority(owner, owner->SubAuthorityCount - 1);
+  if (drive->call->setSecurity(h->file->name, &parts, &d, needed, &h->info) == SUCCESS) complain("a file pretends to change its owner");
+}
+#endif
+
+/* Explorer and CopyFile ask for single parts too: audit rules (8), label, attributes, scope. .NET has descriptors on Windows only. */
 static void checkSecurity(Handle *h) {
 #ifdef _WIN32
-  enum { OWNER_GROUP_AND_LIST = 7, LIST = 4 };
-  uint32_t what = OWNER_GROUP_AND_LIST, needed = 0;
-  char descriptor[2048];
+  static const uint32_t parts[] = { 7, 1, 2, 4, 8, 0x10, 0x20, 0x40, 0x17 };
   begin();
-  Status s = drive->call->getSecurity(h->file->name, &what, descriptor, 0, &needed, &h->info);
-  if (s != BUFFER_OVERFLOW || !needed || needed > sizeof descriptor) complain("a descriptor without a length");
-  s = drive->call->getSecurity(h->file->name, &what, descriptor, sizeof descriptor, &needed, &h->info);
-  if (s != SUCCESS || !IsValidSecurityDescriptor(descriptor)) complain("a descriptor that is none");
-  what = LIST;
-  s = drive->call->setSecurity(h->file->name, &what, descriptor, needed, &h->info);
-  if (s != SUCCESS) complain("a file refuses its own descriptor");
-  checkTime();
+  for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) checkParts(h, parts[i]);
+  end();
 #else
   (void)h;
 #endif
+}
+
+/* The path without its last name: empty for a name in the root. */
+static Char *parentOf(const Char *name) {
+  Char *parent = copy(name), *last = parent;
+  for (Char *c = parent; *c; c++)
+    if (*c == '\\' && c[1]) last = c;
+  *last = 0;
+  return parent;
+}
+
+/* The library repeats a refused open that wants to delete on the parent. If that succeeds so does the open, but the context that
+ * the file system has set is not kept. */
+static Status retryOnParent(Handle *h, uint32_t attributes, uint32_t disposition, uint32_t options) {
+  Char *parent = parentOf(h->file->name);
+  Info info = h->info;
+  uint32_t access = DELETE_CHILD | (h->access & (ATTRIBUTES_RIGHT | MAXIMUM_RIGHTS) ? LIST_DIRECTORY : 0);
+  Status s = drive->call->create(parent, 0, access, attributes, h->share, disposition, (options | BACKUP_INTENT) & ~NON_DIRECTORY_FILE, &info);
+  free(parent);
+  if (info.context) complain("the parent of a refused file was opened: nothing will free its context");
+  return s == SUCCESS ? SUCCESS : ACCESS_DENIED;
 }
 
 /* created: whether the file was not there before. */
@@ -322,7 +429,8 @@ API Status DrvCreate(const Char *name, uint32_t access, uint32_t attributes, uin
   if (asked) {
     begin();
     s = drive->call->create(f->name, 0, access, attributes, share, disposition, options, &h->info);
-    checkTime();
+    if (s == ACCESS_DENIED && deletes(access)) s = retryOnParent(h, attributes, disposition, options);
+    end();
   }
   int opened = asked && succeeded(s, disposition);
   if (asked && !opened && h->info.context) complain("a context is left of a create that failed: nothing will free it");
@@ -343,16 +451,37 @@ API Status DrvCreate(const Char *name, uint32_t access, uint32_t attributes, uin
   return opened ? SUCCESS : s;
 }
 
+/* Before a rename Windows opens the target's directory. The library first opens and closes the target itself, with the same
+ * rights and the same Info. */
+API Status DrvOpenTargetDirectory(const Char *target, Handle **out) {
+  uint32_t access = WRITE_DATA | SYNCHRONIZE_RIGHT;
+  int32_t created;
+  Info info = newInfo();
+  begin();
+  if (drive->call->create(target, 0, access, 0, 3, OPEN, BACKUP_INTENT, &info) >= 0) {
+    drive->call->cleanup(target, &info);
+    drive->call->close(target, &info);
+  }
+  end();
+  Char *parent = parentOf(target);
+  Status s = DrvCreate(*parent ? parent : (Char[]){ '\\', 0 }, access, 0, 3, OPEN, BACKUP_INTENT | DIRECTORY_FILE, out, &created);
+  free(parent);
+  return s;
+}
+
 #define CALL(h, status)                                                     \
   begin();                                                                  \
   Status s = (status);                                                      \
-  checkTime();                                                              \
+  end();                                                                    \
   if (s == NAME_COLLISION && !(h)->info.context) complain("context lost");
 
-API Status DrvRead(Handle *h, void *buffer, uint32_t bytes, uint32_t *done, int64_t offset) {
+/* paging: pages of a mapped file, which come through any of the file's handles. */
+API Status DrvRead(Handle *h, void *buffer, uint32_t bytes, uint32_t *done, int64_t offset, int32_t paging) {
   *done = 0;
   if (h->file->isDirectory) return INVALID_PARAMETER;
-  CALL(h, drive->call->read(h->file->name, buffer, bytes, done, offset, &h->info))
+  Info info = h->info;
+  info.pagingIo = paging != 0;
+  CALL(h, drive->call->read(h->file->name, buffer, bytes, done, offset, &info))
   if (*done > bytes) complain("more was read than asked for");
   return s == SUCCESS && !*done && bytes ? END_OF_FILE : s;
 }
@@ -361,10 +490,10 @@ API Status DrvRead(Handle *h, void *buffer, uint32_t bytes, uint32_t *done, int6
 API Status DrvWrite(Handle *h, const void *data, uint32_t bytes, uint32_t *done, int64_t offset, int32_t paging) {
   *done = 0;
   if (h->file->isDirectory) return INVALID_PARAMETER;
-  h->info.writeToEnd = offset == -1;
-  h->info.pagingIo = paging != 0;
-  CALL(h, drive->call->write(h->file->name, data, bytes, done, offset, &h->info))
-  h->info.writeToEnd = h->info.pagingIo = 0;
+  Info info = h->info;
+  info.writeToEnd = offset == -1;
+  info.pagingIo = paging != 0;
+  CALL(h, drive->call->write(h->file->name, data, bytes, done, offset, &info))
   if (s == SUCCESS && !paging && *done != bytes) complain("less was written than given, without an error");
   return s;
 }
@@ -383,8 +512,11 @@ API Status DrvDetails(Handle *h, Details *details) {
 /* FileBasicInformation: the library sets attributes, then times. Zeros leave as it is. */
 API Status DrvSetBasic(Handle *h, const Basic *b) {
   uint64_t times[3] = { b->created, b->accessed, b->written };
-  CALL(h, drive->call->setAttributes(h->file->name, b->attributes, &h->info))
-  return s != SUCCESS ? s : drive->call->setTimes(h->file->name, times, times + 1, times + 2, &h->info);
+  begin();
+  Status s = drive->call->setAttributes(h->file->name, b->attributes, &h->info);
+  if (s == SUCCESS) s = drive->call->setTimes(h->file->name, times, times + 1, times + 2, &h->info);
+  end();
+  return s;
 }
 
 API Status DrvSetEnd(Handle *h, int64_t bytes) {
@@ -421,11 +553,13 @@ API Status DrvFind(Handle *h, const Char *pattern, Found *to, int32_t room, int3
 /* FileDispositionInformation. */
 API Status DrvSetDelete(Handle *h, int32_t pending) {
   Details details = { 0 };
-  CALL(h, drive->call->details(h->file->name, &details, &h->info))
-  if (s == SUCCESS && pending && details.basic.attributes & READ_ONLY) return CANNOT_DELETE;
+  begin();
+  Status s = drive->call->details(h->file->name, &details, &h->info);
   h->info.deletePending = pending != 0;
-  s = h->info.isDirectory ? drive->call->deleteDirectory(h->file->name, &h->info) : drive->call->deleteFile(h->file->name, &h->info);
+  s = s == SUCCESS && pending && details.basic.attributes & READ_ONLY ? CANNOT_DELETE
+      : h->info.isDirectory ? drive->call->deleteDirectory(h->file->name, &h->info) : drive->call->deleteFile(h->file->name, &h->info);
   h->info.deletePending = 0;
+  end();
   if (s == SUCCESS) h->file->deletePending = pending;
   return s;
 }
@@ -460,7 +594,7 @@ API void DrvCleanup(Handle *h) {
   pthread_mutex_unlock(&mutex);
   begin();
   drive->call->cleanup(h->file->name, &h->info);
-  checkTime();
+  end();
   pthread_mutex_lock(&mutex);
   count(h, -1);
   h->cleanedUp = 1;
@@ -472,7 +606,7 @@ API void DrvClose(Handle *h) {
   if (!h->cleanedUp) DrvCleanup(h);
   begin();
   drive->call->close(h->file->name, &h->info);
-  checkTime();
+  end();
   if (h->info.context) complain("a context is left of a closed file");
   pthread_mutex_lock(&mutex);
   release(h->file);

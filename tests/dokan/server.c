@@ -32,7 +32,7 @@ static Reply handle(const Request *q, Char *name, char *body) {
     break;
   case ASK_CLOSE: DrvClose(h); break;
   case ASK_READ:
-    r.status = DrvRead(h, body, q->length, &done, q->offset);
+    r.status = DrvRead(h, body, q->length, &done, q->offset, 0);
     r.bytes = done;
     break;
   case ASK_WRITE:

@@ -29,6 +29,7 @@ internal sealed class DokanDrive : IDisposable
     {
         Load();
         _here = new FileSystemFixture(service: _drive.As(0));
+        Assert.Equal(Errno.Ok, _here.Wait(_here.Files.StartAsync()));
         var owner = new AttributeChange(SetAttrMask.Mode, 0x3FF, 0, 0, 0, 0, 0);
         Assert.Equal(Errno.Ok,
             _here.Wait(_here.Files.SetAttrAsync(FileSystemFixture.Root, FileHandle.Root, owner)).Error);
@@ -43,6 +44,7 @@ internal sealed class DokanDrive : IDisposable
             {
                 WhenMounted = front.OnMounted,
                 WhenUnmounted = front.OnUnmounted,
+                Failures = new FailureLog(Warnings.Add),
                 Patience = patience ?? TimeSpan.FromSeconds(2),
             }, sleepBeat)
         {
@@ -87,6 +89,40 @@ internal sealed class DokanDrive : IDisposable
         done.Task.Wait();
     }
 
+    /// <summary>What root does with a name in the root directory, past Windows.</summary>
+    public void AsRoot<T>(string name, Func<RemoteFileSystem, FileHandle, ValueTask<T>> call)
+    {
+        Task done = null!;
+        OnLoop(() => done = CallAsync());
+        done.Wait();
+
+        async Task CallAsync() => await call(_here.Files, (await _here.Files.LookupAsync(FileSystemFixture.Root,
+            FileHandle.Root, Encoding.UTF8.GetBytes(name))).Value.Handle);
+    }
+
+    /// <summary>Gives what has a name in the root directory to root.</summary>
+    public void GiveAway(string name, uint mode) => AsRoot(name, (files, file) => files.SetAttrAsync(
+        FileSystemFixture.Root, file,
+        new AttributeChange(SetAttrMask.Uid | SetAttrMask.Gid | SetAttrMask.Mode, mode, 0, 0, 0, 0, 0)));
+
+    /// <summary>The replicas answer what was asked while they were held.</summary>
+    public void Answer(bool holdAgain = false) => OnLoop(() =>
+    {
+        Invoker.Held = holdAgain;
+        Invoker.ExecuteAll();
+    });
+
+    /// <summary>As a relay ends, whatever is in progress.</summary>
+    public void EndRelay()
+    {
+        if (_thread.IsAlive)
+        {
+            OnLoop(() => _ends = true);
+            _thread.Join();
+        }
+        _front.Dispose();
+    }
+
     /// <summary>Opens a file, does something with it and closes it; the last status counts.</summary>
     public static NtStatus Use(string path, uint access, Disposition disposition, Func<nint, NtStatus> use,
         uint options = 0)
@@ -122,14 +158,13 @@ internal sealed class DokanDrive : IDisposable
 
     public void Dispose()
     {
-        Assert.True(_front.TryUnmount(lazy: false, out string error), error);
-        while (_front.IsServing)
+        if (_thread.IsAlive)
         {
-            Thread.Sleep(1);
+            Answer();
+            Assert.True(_front.TryUnmount(lazy: false, out string error), error);
+            SpinWait.SpinUntil(() => !_front.IsServing);
         }
-        OnLoop(() => _ends = true);
-        _thread.Join();
-        _front.Dispose();
+        EndRelay();
         _here.Dispose();
         _drive.Dispose();
         Assert.Empty(Lost);

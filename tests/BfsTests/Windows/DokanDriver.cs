@@ -12,8 +12,12 @@ internal static unsafe partial class DokanDriver
     public const uint Read = 0x12_0089;
     public const uint Write = 0x12_0116;
     public const uint Delete = 0x11_0080;
+    public const uint ReadAttributes = 0x80;
+    public const uint MaximumAllowed = 0x200_0000;
     public const uint ShareAll = 7;
     public const uint DirectoryFile = 1;
+    public const uint WriteThrough = 2;
+    public const uint NonDirectoryFile = 0x40;
     public const uint DeleteOnClose = 0x1000;
     public const uint FindDataBytes = 592;
 
@@ -59,8 +63,19 @@ internal static unsafe partial class DokanDriver
     [LibraryImport(Library, EntryPoint = "DrvRefuse")]
     public static partial void Refuse(int error);
 
-    [LibraryImport(Library, EntryPoint = "DrvSetTimeout")]
-    public static partial void SetTimeout(int millis);
+    /// <summary>The driver's clock jumps; returns when the calls that have a thread have asked for more time.</summary>
+    [LibraryImport(Library, EntryPoint = "DrvSkip")]
+    public static partial void Skip(int millis);
+
+    /// <summary>How many calls a thread of the library has fetched, or how many wait in the driver.</summary>
+    [LibraryImport(Library, EntryPoint = "DrvCalls")]
+    public static partial int Calls([MarshalAs(UnmanagedType.Bool)] bool fetched);
+
+    [LibraryImport(Library, EntryPoint = "DrvOpenTargetDirectory", StringMarshalling = StringMarshalling.Utf16)]
+    public static partial NtStatus OpenTargetDirectory(string target, out nint handle);
+
+    [LibraryImport(Library, EntryPoint = "DrvFlush")]
+    public static partial NtStatus Flush(nint handle);
 
     public static NtStatus Create(string path, uint access, Disposition disposition, out nint handle,
         uint share = ShareAll,
@@ -74,12 +89,12 @@ internal static unsafe partial class DokanDriver
         return status;
     }
 
-    public static NtStatus ReadFile(nint handle, long offset, Span<byte> data, out int read)
+    public static NtStatus ReadFile(nint handle, long offset, Span<byte> data, out int read, bool paging = false)
     {
         uint done;
         fixed (byte* to = data)
         {
-            NtStatus status = (NtStatus)DrvRead(handle, to, (uint)data.Length, &done, offset);
+            NtStatus status = (NtStatus)DrvRead(handle, to, (uint)data.Length, &done, offset, paging ? 1 : 0);
             read = (int)done;
             return status;
         }
@@ -190,7 +205,7 @@ internal static unsafe partial class DokanDriver
         nint* handle, int* created);
 
     [LibraryImport(Library)]
-    private static partial uint DrvRead(nint handle, byte* data, uint bytes, uint* done, long offset);
+    private static partial uint DrvRead(nint handle, byte* data, uint bytes, uint* done, long offset, int paging);
 
     [LibraryImport(Library)]
     private static partial uint DrvWrite(nint handle, byte* data, uint bytes, uint* done, long offset, int paging);

@@ -55,22 +55,65 @@ public class DokanTests
         Assert.Equal(new string('a', 4096) + new string('b', 904), Text("\\mapped"));
     }
 
-    /// <summary>
-    /// Replicas that choose a new primary, or a machine that slept: the drive must not be lost over it.
-    /// </summary>
+    /// <summary>The library has two threads here: the other programs' requests wait in the driver.</summary>
     [Fact]
-    public void CallsThatOutlastTheDriversTimeoutAreWaitedFor()
+    public void RequestsWithoutAThreadSurviveAnOutageOfMinutes()
     {
-        using DokanDrive drive = new(TimeSpan.FromMilliseconds(100));
-        SetTimeout(1000);
-        drive.OnLoop(() => drive.Invoker.Held = true);
-        using Timer later = new(_ => drive.OnLoop(() =>
+        using DokanDrive drive = new(TimeSpan.FromMilliseconds(5));
+        Task<NtStatus>[] programs = StallPrograms(drive);
+        SkipMinutes(4);
+        drive.Answer();
+        Assert.All(programs, p => Assert.Equal(NtStatus.Success, p.Result));
+    }
+
+    [Fact]
+    public void TheFirstFreeThreadFetchesAllRequestsWhichThenWaitAsLongAsItTakes()
+    {
+        using DokanDrive drive = new(TimeSpan.FromMilliseconds(5));
+        Task<NtStatus>[] programs = StallPrograms(drive);
+        while (Calls(fetched: true) + Calls(fetched: false) == programs.Length)
         {
-            drive.Invoker.Held = false;
-            drive.Invoker.ExecuteAll();
-        }), null, 2500, Timeout.Infinite);
-        Save("\\late", "text");
-        Assert.Equal("text", Text("\\late"));
+            drive.OnLoop(() => drive.Invoker.Pending.Take(1).ToList().ForEach(_ => drive.Invoker.Execute(0)));
+            Thread.Sleep(10);
+        }
+        int queued = Calls(fetched: false);
+        SkipMinutes(20);
+        drive.Answer();
+        Assert.All(programs, p => Assert.Equal(NtStatus.Success, p.Result));
+        Assert.Equal(0, queued);
+    }
+
+    [Fact]
+    public async Task ARelayEndsThoughCallsWaitForTheReplicas()
+    {
+        using DokanDrive drive = new(TimeSpan.FromMilliseconds(5));
+        Task<NtStatus>[] programs = StallPrograms(drive);
+        await OnThread(() =>
+        {
+            drive.EndRelay();
+            return true;
+        }).WaitAsync(TimeSpan.FromMinutes(1), TestContext.Current.CancellationToken);
+        Assert.All(await Task.WhenAll(programs), status => Assert.Equal(NtStatus.IoDeviceError, status));
+    }
+
+    private static Task<NtStatus>[] StallPrograms(DokanDrive drive)
+    {
+        drive.OnLoop(() => drive.Invoker.Held = true);
+        Task<NtStatus>[] programs = [.. Enumerable.Range(0, 10).Select(i =>
+            OnThread(() => Create($"\\{i}", Read, Disposition.Create, out _, options: DirectoryFile)))];
+        Assert.True(SpinWait.SpinUntil(() => Calls(fetched: false) == programs.Length - 2, 60_000));
+        return programs;
+    }
+
+    private static Task<T> OnThread<T>(Func<T> call) =>
+        Task.Factory.StartNew(call, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+    private static void SkipMinutes(int minutes)
+    {
+        for (int i = 0; i < 2 * minutes; i++)
+        {
+            Skip(30_000);
+        }
     }
 
     /// <summary>
@@ -185,6 +228,7 @@ public class DokanTests
             // Mostly what the name says, or directories would soon have all names.
             bool directory = path.EndsWith("dir", StringComparison.OrdinalIgnoreCase) != (random.Next(50) == 0);
             uint options = (directory ? DirectoryFile : 0) | (random.Next(10) == 0 ? DeleteOnClose : 0);
+            options |= !directory && random.Next(2) == 0 ? NonDirectoryFile : 0;
             uint attributes = random.Next(50) == 0 ? 1u : 0x80;
             if (model.Find(path).Parent is { DeletePending: true }
                 || model.Find(path).Node is { DeletePending: true, Handles.Count: 0 })
@@ -246,10 +290,12 @@ public class DokanTests
                     node.IsReadOnly = readOnly;
                     Assert.Equal(NtStatus.Success, Details(real, out Entry set));
                     Assert.Equal(written, set.Written);
+                    WindowsModel.SetWritten(handle, written);
                     break;
                 default:
                     Expect($"details {node.Path}", NtStatus.Success, Details(real, out Entry details));
                     Assert.Equal((AttributesOf(node), node.Data.Length), (details.Attributes, details.Length));
+                    Assert.True((node.Written ?? details.Written) == details.Written, log.ToString());
                     break;
             }
         }
@@ -292,6 +338,8 @@ public class DokanTests
             found.Select(f => (f.Name, f.Attributes, f.Length)).OrderBy(c => c.Name, StringComparer.Ordinal));
         foreach (WindowsModel.Node child in directory.Children.Values)
         {
+            Assert.True(child.Written is null || child.Written == found.Single(f => f.Name == child.Name).Written,
+                child.Path);
             if (child.IsDirectory)
             {
                 Compare(child);

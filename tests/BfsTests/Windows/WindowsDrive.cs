@@ -21,6 +21,7 @@ internal sealed class WindowsDrive : IDisposable
         _drive = new SnfsdDrive(sizeBytes);
         _here = new FileSystemFixture(service: _drive.As(0));
         _there = new FileSystemFixture(service: _drive.As(1), attributeMicros: 0);
+        Assert.Equal(Errno.Ok, _here.Wait(_here.Files.StartAsync()));
         // The root belongs to whoever made the cluster.
         var owner = new AttributeChange(SetAttrMask.Uid | SetAttrMask.Gid, 0, User, User, 0, 0, 0);
         Assert.Equal(Errno.Ok,
@@ -42,7 +43,8 @@ internal sealed class WindowsDrive : IDisposable
     public Opening TryOpen(string path, FileMode mode = FileMode.Open, AccessRights access = ReadWrite,
         bool directory = false,
         System.IO.FileAttributes attributes = 0, bool deleteOnClose = false) =>
-        Wait(Files.OpenAsync(path, access, mode, attributes, deleteOnClose, directory));
+        Wait(Files.OpenAsync(path, access, mode, attributes,
+            (directory ? CreateOptions.Directory : 0) | (deleteOnClose ? CreateOptions.DeleteOnClose : 0)));
 
     public OpenedFile Open(string path, FileMode mode = FileMode.Open, AccessRights access = ReadWrite,
         bool directory = false)

@@ -124,6 +124,39 @@ public class WindowsFileSystemTests
     }
 
     [Fact]
+    public void AFileThatLinuxHasReplacedStaysUsableAndItsNameIsLeftAlone()
+    {
+        using WindowsDrive drive = new();
+        drive.Write("\\a", "old");
+        OpenedFile file = drive.Open("\\a");
+        drive.MakeOnLinux("b", "new");
+        Assert.Equal(Errno.Ok, drive.OnLinux((f, c) =>
+            f.RenameAsync(c, FileHandle.Root, "b"u8, FileHandle.Root, "a"u8, RenameFlags.None)));
+        Assert.Equal(2, drive.Wait(drive.Files.WriteAsync(file, -1, "er"u8.ToArray(), true, false)).Value);
+        byte[] data = new byte[5];
+        drive.Wait(drive.Files.ReadAsync(file, 0, data));
+        Assert.Equal("older"u8, data);
+        Assert.Equal(NtStatus.ObjectNameNotFound, drive.Wait(drive.Files.MoveAsync(file, "\\c", false)));
+        Assert.Equal(NtStatus.ObjectNameNotFound, drive.Wait(drive.Files.MayDeleteAsync(file)));
+        drive.Close(file);
+        Assert.Equal(["a"], drive.Names("\\"));
+        Assert.Empty(drive.Lost);
+    }
+
+    [Fact]
+    public void ConcurrentAppendsDoNotOverwriteEachOther()
+    {
+        using WindowsDrive drive = new();
+        string start = new('0', 62_000);
+        drive.MakeOnLinux("log", start);
+        OpenedFile[] files = [drive.Open("\\log"), drive.Open("\\log"), drive.Open("\\log")];
+        drive.Client.Wait(Task.WhenAll(files.Select(file =>
+            drive.Files.WriteAsync(file, -1, "line"u8.ToArray(), toEnd: true, isPaging: false).AsTask())));
+        Array.ForEach(files, file => drive.Close(file));
+        Assert.Equal("linelineline", drive.ReadOnLinux("log")[start.Length..]);
+    }
+
+    [Fact]
     public void WhatCannotBeDeletedSaysSoBefore()
     {
         using WindowsDrive drive = new();

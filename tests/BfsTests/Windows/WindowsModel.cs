@@ -26,6 +26,9 @@ internal sealed class WindowsModel
         public List<Handle> Handles { get; } = [];
         public bool DeletePending { get; set; }
 
+        /// <summary>A file's last write time, while it is one that was set.</summary>
+        public long? Written { get; set; }
+
         /// <summary>
         /// "File System Behavior in the Microsoft Windows Environment": names keep their case, which does not
         /// distinguish them.
@@ -39,6 +42,7 @@ internal sealed class WindowsModel
 
     public sealed record Handle(Node Node, uint Access, uint Share, bool DeleteOnClose)
     {
+        public bool HasSetTime { get; set; }
         public bool Reads => (Access & ReadRights) != 0;
         public bool Writes => (Access & WriteRights) != 0;
         public bool Deletes => (Access & DeleteRight) != 0;
@@ -76,6 +80,7 @@ internal sealed class WindowsModel
             status = parent is null ? NtStatus.ObjectPathNotFound
                 : directory && empties ? NtStatus.InvalidParameter
                 : node is null ? CheckNew(disposition, deleteOnClose && readOnly)
+                : node.IsDirectory && (options & NonDirectoryFile) != 0 ? NtStatus.FileIsADirectory
                 : CheckExisting(node, wanted, disposition, directory, empties);
         }
         if (status != NtStatus.Success)
@@ -95,7 +100,7 @@ internal sealed class WindowsModel
         }
         else if (empties)
         {
-            (node.Data, node.IsReadOnly) = ([], readOnly);
+            (node.Data, node.IsReadOnly, node.Written) = ([], readOnly, null);
         }
         node.Handles.Add(handle = wanted with { Node = node });
         return NtStatus.Success;
@@ -149,8 +154,13 @@ internal sealed class WindowsModel
             Array.Resize(ref all, Math.Max(all.Length, (int)at + length));
             data.AsSpan(0, length).CopyTo(all.AsSpan((int)at));
             file.Data = all;
+            file.Written = (paging ? file.Handles.Any(h => h.HasSetTime) : handle.HasSetTime) ? file.Written : null;
         }
     }
+
+    /// <summary>[MS-FSA] 2.1.5.15.2: changes through a handle that has set the time do not update it.</summary>
+    public static void SetWritten(Handle handle, long time) =>
+        (handle.HasSetTime, handle.Node.Written) = (true, handle.Node.IsDirectory ? null : time);
 
     /// <summary>[MS-FSA] 2.1.5.15.4, FileEndOfFileInformation.</summary>
     public static void SetEnd(Handle handle, int bytes)
@@ -158,6 +168,7 @@ internal sealed class WindowsModel
         byte[] data = handle.Node.Data;
         Array.Resize(ref data, bytes);
         handle.Node.Data = data;
+        handle.Node.Written = handle.HasSetTime ? handle.Node.Written : null;
     }
 
     /// <summary>[MS-FSA] 2.1.5.15.3, FileDispositionInformation.</summary>
@@ -202,7 +213,7 @@ internal sealed class WindowsModel
     public static void Close(Handle handle)
     {
         Node node = handle.Node;
-        node.Handles.Remove(handle);
+        node.Handles.RemoveAll(h => ReferenceEquals(h, handle));
         node.DeletePending |= handle.DeleteOnClose;
         if (node.DeletePending && node.Handles.Count == 0)
         {

@@ -1,0 +1,69 @@
+using System.Reflection;
+using System.Runtime.InteropServices;
+using BfsClient.Windows;
+using DokanNet;
+
+namespace BfsClient.Dokan;
+
+/// <summary>
+/// Arguments that Dokan's library passes and DokanNet drops. Two entries of the library's table of callbacks
+/// (DOKAN_OPERATIONS) are replaced by ones that record them for the calling thread and then call DokanNet's.
+/// </summary>
+internal sealed unsafe class RawArguments
+{
+    /// <summary>In place of a time: the handle's writes leave the time alone ([MS-FSCC] section 2.4.7).</summary>
+    private const long StopUpdating = -1;
+    private const long ResumeUpdating = -2;
+
+    private const int CreateEntry = 0;
+    private const int SetTimesEntry = 10;
+
+    [ThreadStatic]
+    private static CreateOptions s_options;
+
+    [ThreadStatic]
+    private static long s_writeTime;
+
+    // The library calls these for as long as the drive is mounted.
+    private readonly CreateCall _create;
+    private readonly SetTimesCall _setTimes;
+
+    public RawArguments(DokanInstance instance)
+    {
+        // DokanNet has no public way to the table. Its version is pinned, and every test of DokanTests comes by here.
+        var memory = (SafeHandle)typeof(DokanInstance)
+            .GetProperty("DokanOperations", BindingFlags.Instance | BindingFlags.NonPublic)!.GetValue(instance)!;
+        nint* table = (nint*)memory.DangerousGetHandle();
+        (nint create, nint setTimes) = (table[CreateEntry], table[SetTimesEntry]);
+        _create = (name, security, access, attributes, share, disposition, options, info) =>
+        {
+            s_options = (CreateOptions)options;
+            return ((delegate* unmanaged<nint, nint, uint, uint, uint, uint, uint, nint, uint>)create)(name, security,
+                access, attributes, share, disposition, options, info);
+        };
+        _setTimes = (name, created, accessed, written, info) =>
+        {
+            s_writeTime = *written;
+            // DokanNet refuses the whole call for a time of -2.
+            long* times = stackalloc long[] { Plain(*created), Plain(*accessed), Plain(*written) };
+            return ((delegate* unmanaged<nint, long*, long*, long*, nint, uint>)setTimes)(name, times, times + 1,
+                times + 2, info);
+        };
+        table[CreateEntry] = Marshal.GetFunctionPointerForDelegate(_create);
+        table[SetTimesEntry] = Marshal.GetFunctionPointerForDelegate(_setTimes);
+
+        static long Plain(long time) => time is StopUpdating or ResumeUpdating ? 0 : time;
+    }
+
+    private delegate uint CreateCall(nint name, nint security, uint access, uint attributes, uint share,
+        uint disposition, uint options, nint info);
+
+    private delegate uint SetTimesCall(nint name, long* created, long* accessed, long* written, nint info);
+
+    /// <summary>Of the CreateFile that this thread serves.</summary>
+    public static CreateOptions Options => s_options;
+
+    /// <summary>What the SetFileTime that this thread serves says about later writes, if anything.</summary>
+    public static bool? KeepsWriteTime =>
+        s_writeTime switch { StopUpdating => true, ResumeUpdating => false, _ => null };
+}

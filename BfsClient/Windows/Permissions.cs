@@ -1,0 +1,33 @@
+using BfsClient.FileSystem;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Windows;
+
+/// <summary>
+/// What the replicas will allow. They check each operation, but Windows needs the answer earlier: writes are sent in
+/// the background, and a file is deleted when it is closed, which cannot fail.
+/// </summary>
+internal sealed class Permissions(IFileOperations files, Caller caller)
+{
+    /// <summary>Immutable or append-only: neither it nor, in a directory, any name can be deleted.</summary>
+    public static bool IsProtected(in FileAttributes file) => (file.Flags & AttributeFlags.Protection) != 0;
+
+    public async ValueTask<bool> MayReadAsync(FileAttributes file) => await MayAsync(file, AccessMask.Read);
+
+    /// <summary>Windows' read-only attribute binds root too.</summary>
+    public async ValueTask<bool> MayWriteAsync(FileAttributes file) =>
+        !FileDetails.IsReadOnly(file) && !IsProtected(file) && await MayAsync(file, AccessMask.Write);
+
+    /// <summary>Why a file's name cannot be removed from its directory, apart from entries that it may have.</summary>
+    public async ValueTask<NtStatus> RefusalToDeleteAsync(FileAttributes directory, FileAttributes file) =>
+        IsProtected(directory) || IsProtected(file)
+            || !FileRules.MayRemove(caller.Uid, directory.Mode, directory.Uid, file.Uid)
+            || !await MayAsync(directory, AccessMask.Write | AccessMask.Execute) ? NtStatus.AccessDenied
+        : FileDetails.IsReadOnly(file) ? NtStatus.CannotDelete
+        : NtStatus.Success;
+
+    private async ValueTask<bool> MayAsync(FileAttributes file, uint wanted) =>
+        (file.Flags & AttributeFlags.HasAccessList) != 0 && file.Uid != caller.Uid
+            ? await files.AccessAsync(caller, file.Handle, wanted) == Errno.Ok
+            : ModeBits.Grant(file.Mode, file.Uid, caller.Uid, file.Gid == caller.Gid, wanted);
+}

@@ -1,0 +1,214 @@
+using BfsClient.Windows;
+using BfsCore.FileProtocol;
+using BfsTests.Fuse;
+using static BfsTests.Windows.DokanDrive;
+using static BfsTests.Windows.DokanDriver;
+
+namespace BfsTests.Windows;
+
+/// <summary>Requests of Windows' own functions, to which Dokan's library adds or of which DokanNet drops.</summary>
+#pragma warning disable CA1416 // See DokanDrive.
+[Collection("Dokan")]
+public class DokanRequestTests
+{
+    private const uint Mode755 = 0x1ED;
+    private const long Year2001 = 126_444_736_000_000_000;
+
+    private static NtStatus Try(string path, uint access, uint options = 0) =>
+        Use(path, access, Disposition.Open, _ => NtStatus.Success, options);
+
+    private static void MakeDirectory(string path) =>
+        Assert.Equal(NtStatus.Success, Use(path, Read, Disposition.Create, _ => NtStatus.Success, DirectoryFile));
+
+    private static nint Open(string path, uint access, uint options = 0)
+    {
+        Assert.Equal(NtStatus.Success, Create(path, access, Disposition.Open, out nint handle, options: options));
+        return handle;
+    }
+
+    private static long WriteTime(string path)
+    {
+        Entry entry = default;
+        Assert.Equal(NtStatus.Success, Use(path, ReadAttributes, Disposition.Open, h => Details(h, out entry)));
+        return entry.Written;
+    }
+
+    [Fact]
+    public void ARefusedOpenThatWantsToDeleteStaysRefused()
+    {
+        using DokanDrive drive = new();
+        MakeDirectory("\\private");
+        Save("\\private\\x", "");
+        drive.GiveAway("private", 0x1C0);
+        Save("\\locked", "");
+        Use("\\locked", Write, Disposition.Open, h => SetBasic(h, attributes: 1, written: 0));
+        Assert.Equal(NtStatus.AccessDenied, Try("\\locked", Read | Write | Delete));
+        Assert.Equal(NtStatus.AccessDenied, Try("\\private\\x", Delete));
+        Assert.Equal(NtStatus.AccessDenied,
+            Use("\\locked", Write | Delete, Disposition.OpenIf, _ => NtStatus.Success, DeleteOnClose));
+    }
+
+    [Theory]
+    [InlineData("mode")]
+    [InlineData("sticky")]
+    [InlineData("access list")]
+    [InlineData("append-only")]
+    public void WhatADirectoryKeepsIsNotReportedAsDeleted(string reason)
+    {
+        using DokanDrive drive = new();
+        MakeDirectory("\\theirs");
+        MakeDirectory("\\theirs\\d");
+        Save("\\theirs\\f", "");
+        drive.GiveAway("theirs", reason == "mode" ? Mode755 : 0x1FF);
+        if (reason == "access list")
+        {
+            drive.AsRoot("theirs", (files, file) => files.SetExtendedAsync(FileSystemFixture.Root, file,
+                "system.posix_acl_access"u8, ExtendedChange.Set,
+                Snfsd.TestVolume.Acl((2, WindowsDrive.User, 5), 7)));
+        }
+        else if (reason == "append-only")
+        {
+            drive.AsRoot("theirs", (files, file) =>
+                files.ProtectAsync(FileSystemFixture.Root, file, AttributeFlags.IsAppendOnly));
+        }
+        else if (reason == "sticky")
+        {
+            // The root directory is sticky.
+            Save("\\f", "");
+            MakeDirectory("\\d");
+            drive.GiveAway("f", Mode755);
+            drive.GiveAway("d", Mode755);
+        }
+        foreach (string name in (string[])["\\f", "\\d"])
+        {
+            string path = (reason == "sticky" ? "" : "\\theirs") + name;
+            Assert.Equal(NtStatus.AccessDenied, Try(path, Delete, DeleteOnClose));
+            Assert.Equal(NtStatus.AccessDenied, Use(path, Delete, Disposition.Open, h => SetDelete(h, true)));
+        }
+        Assert.Equal(NtStatus.CannotDelete, Try("\\", Delete, DeleteOnClose));
+    }
+
+    /// <summary>DeleteFile, del and fopen.</summary>
+    [Fact]
+    public void AFolderIsNotOpenedAsAFile()
+    {
+        using DokanDrive drive = new();
+        MakeDirectory("\\empty");
+        Assert.Equal(NtStatus.FileIsADirectory,
+            Use("\\empty", Delete, Disposition.Open, h => SetDelete(h, true), NonDirectoryFile));
+        Assert.Equal(NtStatus.FileIsADirectory, Try("\\empty", Delete, NonDirectoryFile | DeleteOnClose));
+        Assert.Equal(NtStatus.FileIsADirectory, Try("\\empty", Read, NonDirectoryFile));
+        Assert.Equal(["empty"], Names("\\"));
+        Assert.Equal(NtStatus.Success, Try("\\empty", Delete, DeleteOnClose));
+        Assert.Empty(Names("\\"));
+    }
+
+    /// <param name="time">-1 keeps the time that the file has.</param>
+    [Theory]
+    [InlineData(Year2001 + 1)]
+    [InlineData(-1)]
+    public void ATimeThatIsSetThroughAHandleOutlastsItsWrites(long time)
+    {
+        using DokanDrive drive = new();
+        Save("\\f", "");
+        Use("\\f", Write, Disposition.Open, h => SetBasic(h, 0, Year2001));
+        long expected = Math.Max(time, Year2001);
+        nint handle = Open("\\f", Read | Write);
+        Assert.Equal(NtStatus.Success, SetBasic(handle, 0, time));
+        Assert.Equal(NtStatus.Success, WriteFile(handle, 0, "hello"u8));
+        Assert.Equal(expected, WriteTime("\\f"));
+        Assert.Equal(NtStatus.Success, Flush(handle));
+        Assert.Equal(NtStatus.Success, SetEnd(handle, 4));
+        Cleanup(handle);
+        Assert.Equal(NtStatus.Success, WriteFile(handle, 0, "Hello"u8, paging: true));
+        Close(handle);
+        long stored = 0;
+        drive.AsRoot("f", async (files, file) =>
+            stored = (await files.GetAttrAsync(FileSystemFixture.Root, file)).Value.MtimeNanos);
+        Assert.Equal((expected, "Hell"), (FileTime.FromNanos(stored).ToFileTimeUtc(), Text("\\f")));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void TheTimeAdvancesWithAnotherHandlesWriteOrAfterMinusTwo(bool otherHandle)
+    {
+        using DokanDrive drive = new();
+        Save("\\f", "");
+        nint handle = Open("\\f", Write), other = Open("\\f", Write);
+        SetBasic(handle, 0, Year2001);
+        WriteFile(handle, 0, "one"u8);
+        Assert.Equal(NtStatus.Success, otherHandle ? NtStatus.Success : SetBasic(handle, 0, -2));
+        WriteFile(otherHandle ? other : handle, 0, "two"u8);
+        Close(other);
+        Close(handle);
+        Assert.True(WriteTime("\\f") > Year2001);
+    }
+
+    [Theory]
+    [InlineData(0x1B6, NtStatus.Success, NtStatus.Success)]
+    [InlineData(0x1A4, NtStatus.Success, NtStatus.AccessDenied)]
+    [InlineData(0x180, NtStatus.AccessDenied, NtStatus.AccessDenied)]
+    internal void MaximumAllowedGetsWhatTheModeGrants(uint mode, NtStatus reading, NtStatus writing)
+    {
+        using DokanDrive drive = new();
+        Save("\\f", "text");
+        drive.GiveAway("f", mode);
+        nint handle = Open("\\f", MaximumAllowed);
+        (NtStatus, NtStatus, NtStatus) results =
+            (ReadFile(handle, 0, new byte[4], out _), WriteFile(handle, 0, "T"u8), SetEnd(handle, 1));
+        Close(handle);
+        Assert.Equal((reading, writing, writing), results);
+    }
+
+    [Fact]
+    public void PagesGoThroughHandlesWithoutTheRightToData()
+    {
+        using DokanDrive drive = new();
+        Save("\\f", "plain");
+        int read = 0;
+        Assert.Equal(NtStatus.Success,
+            Use("\\f", ReadAttributes, Disposition.Open, h => ReadFile(h, 0, new byte[4096], out read, paging: true)));
+        Assert.Equal(NtStatus.Success, Use("\\f", Read, Disposition.Open, h => WriteFile(h, 0, "PAGED!"u8, true)));
+        Assert.Equal((5, "PAGED"), (read, Text("\\f")));
+        drive.GiveAway("f", 0x1A4);
+        Assert.Equal(NtStatus.AccessDenied, Use("\\f", Read, Disposition.Open, h => WriteFile(h, 0, "no"u8, true)));
+    }
+
+    [Fact]
+    public void WriteThroughWaitsForTheDisks()
+    {
+        using DokanDrive drive = new();
+        Save("\\f", "");
+        int durable = drive.Invoker.Durable;
+        Assert.Equal(NtStatus.Success, Use("\\f", Write, Disposition.Open, h => WriteFile(h, 0, "1"u8), WriteThrough));
+        Assert.True(drive.Invoker.Durable > durable);
+    }
+
+    [Fact]
+    public void AnEditorReplacesAFileWhoseDirectoryWindowsHasOpened()
+    {
+        using DokanDrive drive = new();
+        Save("\\plain", "old");
+        Save("\\new.tmp", "newer");
+        nint handle = Open("\\new.tmp", Delete);
+        Assert.Equal(NtStatus.Success, OpenTargetDirectory("\\plain", out nint directory));
+        Assert.Equal(NtStatus.Success, Move(handle, "\\plain", replace: true));
+        Close(directory);
+        Close(handle);
+        Assert.Equal("newer", Text("\\plain"));
+    }
+
+    [Fact]
+    public void AnInternalErrorFailsItsCallAndIsLogged()
+    {
+        using DokanDrive drive = new();
+        Save("\\f", "text");
+        drive.AsRoot("f", (files, _) =>
+            new ValueTask<Action?>(files.Changed = () => throw new InvalidOperationException()));
+        Assert.Equal(NtStatus.IoDeviceError, Use("\\f", Write, Disposition.Open, h => SetBasic(h, 0, Year2001)));
+        drive.AsRoot("f", (files, _) => new ValueTask<Action?>(files.Changed = null));
+        Assert.Contains("internal error", Assert.Single(drive.Warnings), StringComparison.Ordinal);
+        Assert.Equal("text", Text("\\f"));
+    }
+}
