@@ -48,6 +48,9 @@ internal sealed record MountScenario
     private static readonly Step[] s_jobs = [Step.Replace, Step.Replace, Step.Create, Step.Visit, Step.SwapLink,
         Step.SwapLinkedDirectory, Step.ExchangeDirectory];
 
+    private static readonly Step[] s_racedChanges =
+        [Step.Replace, Step.SwapLink, Step.SwapLinkedDirectory, Step.ExchangeDirectory];
+
     public required IReadOnlyList<MountOptions> Mounts { get; init; }
     public required int Processes { get; init; }
     public required int Phases { get; init; }
@@ -95,9 +98,9 @@ internal sealed record MountScenario
     /// <summary>The pause after a step that was skipped. Without one, skipping may use up a phase at once.</summary>
     public int BackoffMicros { get; init; }
 
-    /// <summary>Every fifth seed has episodes.</summary>
-    public static MountScenario Draw(long seed, SimRandom random) =>
-        seed % 5 == 0 ? Draw(random).WithEpisodes(random) : Draw(random);
+    /// <summary>Every fifth seed has episodes of all kinds, and every tenth many dropouts.</summary>
+    public static MountScenario Draw(long seed, SimRandom random) => seed % 5 == 0 ? Draw(random).WithEpisodes(random)
+        : seed % 10 == 9 ? Draw(random).WithDropouts(random) : Draw(random);
 
     public override string ToString() =>
         $"{Mounts.Count} mounts ({string.Join("; ", Mounts.Select(Describe))}) with {Processes} processes each, "
@@ -155,10 +158,21 @@ internal sealed record MountScenario
                 : steps.Length == 1 ? steps : [.. steps, Step.Open, Step.Write, Step.Write])],
             SendfilesPerMille = random.Choose(0, 500),
             BackoffMicros = 20_000,
-            RacedChange = reading is null ? null
-                : random.Choose(Step.Replace, Step.SwapLink, Step.SwapLinkedDirectory, Step.ExchangeDirectory),
+            RacedChange = reading is null ? null : random.Choose(s_racedChanges),
         };
     }
+
+    /// <summary>A dropout stops each process in one call only, so it takes many to stop one at every point.</summary>
+    private MountScenario WithDropouts(SimRandom random) => this with
+    {
+        Episodes = [Episode.Dropout],
+        Phases = 2 * Phases,
+        Processes = 4,
+        ReadingMount = Mounts.Count - 1,
+        Steps = [.. Steps.SkipLast(1), [Step.Visit]],
+        BackoffMicros = 20_000,
+        RacedChange = random.Choose(s_racedChanges),
+    };
 
     private static string Describe(MountOptions options) =>
         options.Synchronous ? "sync" : $"timeouts {options.AttributeMillis} ms";
