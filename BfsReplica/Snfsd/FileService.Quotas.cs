@@ -94,12 +94,17 @@ public sealed partial class FileService
         {
             return inode.IsDirectory ? Errno.ENOENT : Errno.ENOTDIR;
         }
-        if (TreeOf(directory, MaxTreeAncestors) is > 0 and var around)
+        int steps = MaxTreeAncestors;
+        if (TreeOf(directory, ref steps) is not { } around)
+        {
+            return Errno.ELOOP;
+        }
+        if (around > 0)
         {
             subject = FileLimits.FirstTree + around;
             return _quotas.OfTree(around).Directory == directory ? Errno.Ok : Errno.EBUSY;
         }
-        int steps = MaxTreeAncestors;
+        steps = MaxTreeAncestors;
         for (ulong at = _quotas.Next(subject); at != ulong.MaxValue; at = _quotas.Next(at + 1))
         {
             ref readonly Quota other = ref _quotas.Get(at);
@@ -189,21 +194,53 @@ public sealed partial class FileService
     /// The number of the limited directory to which an inode belongs; 0: none. Directories near its top belong to it
     /// from the start, others and files once they are counted.
     /// </summary>
-    private ushort TreeOf(uint number, int maxLevels = MaxTreeLevels)
+    private ushort TreeOf(uint number)
+    {
+        int levels = MaxTreeLevels;
+        return TreeOf(number, ref levels) ?? 0;
+    }
+
+    /// <summary>The same however deep a directory lies; null if the steps do not suffice.</summary>
+    private ushort? TreeOf(uint number, ref int stepsLeft)
     {
         ref readonly Inode inode = ref _volume.GetInode(number);
         for (uint steps = 0; _quotas.IsCounting && !_quotas.IsTree(inode.Tree); steps++)
         {
             BfsCore.BfsAssert.That(steps <= _volume.Super.InodeCount);
-            if (!inode.IsDirectory || inode.Nlink == 0 || number == FileHandle.Root.Inode
-                || (_volume.Version >= 8 && steps == maxLevels))
+            if (!inode.IsDirectory || inode.Nlink == 0 || number == FileHandle.Root.Inode)
             {
                 return 0;
+            }
+            if (_volume.Version >= 8 && --stepsLeft < 0)
+            {
+                return null;
             }
             number = inode.Parent;
             inode = ref _volume.GetInode(number);
         }
         return inode.Tree;
+    }
+
+    /// <summary>
+    /// EXDEV if a rename crosses the border of a limited directory. What may be or contain another one must not get in
+    /// unnoticed, below the levels that <see cref="TreeOf(uint)"/> visits.
+    /// </summary>
+    private Errno CheckSameTree(uint from, uint to, uint moved, uint exchanged)
+    {
+        if (!MayContainTree(moved) && (exchanged == 0 || !MayContainTree(exchanged)))
+        {
+            return TreeOf(from) == TreeOf(to) ? Errno.Ok : Errno.EXDEV;
+        }
+        return TreeOf(from, ref _budget.Ancestors) is not { } left
+            || TreeOf(to, ref _budget.Ancestors) is not { } entered ? Errno.ELOOP
+            : left == entered ? Errno.Ok : Errno.EXDEV;
+    }
+
+    private bool MayContainTree(uint number)
+    {
+        ref readonly Inode inode = ref _volume.GetInode(number);
+        // Two links: it has no subdirectories.
+        return inode.IsDirectory && (inode.Nlink > 2 || _quotas.OfTree(inode.Tree).Directory == number);
     }
 
     /// <summary>

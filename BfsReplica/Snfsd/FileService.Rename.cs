@@ -179,7 +179,8 @@ public sealed partial class FileService
         }
         ref readonly Inode to = ref _volume.GetInode(a.To);
         return to.Nlink == 0 ? Errno.ENOENT
-            : a.From != a.To && TreeOf(a.From) != TreeOf(a.To) ? Errno.EXDEV
+            : a.From != a.To && CheckSameTree(a.From, a.To, a.Source, exchange ? a.Target : 0)
+                is not Errno.Ok and var refusal ? refusal
             : a.Target == 0 && IsFull(to) ? Errno.ENOSPC
             : a.Target == 0 && !MayAddName(a.To, a.NewName, caller) ? Errno.EDQUOT
             : a.Target == 0 && !(caller.Rules > 0 && _directories.HasRoom(to, a.NewName))

@@ -50,6 +50,23 @@ public sealed class QuotaTests : IDisposable
         _volume.Write(file, (ulong)firstBlock * BlockBytes, new byte[blocks * BlockBytes]).Status;
 
     [Fact]
+    public void No_limited_directory_moves_into_the_depths_of_one_that_is_being_counted()
+    {
+        FileHandle around = _volume.NewDirectory(Root, "around"), top = _volume.NewDirectory(Root, "top"), deep = top;
+        Limit(_volume.NewDirectory(around, "inner"), user: null, blocks: 0, files: 100);
+        for (int level = 0; level < 40; level++)
+        {
+            deep = _volume.NewDirectory(deep, "d");
+        }
+        _volume.NewFile(deep, "file");
+        Assert.Equal(Errno.Ok, _volume.SetQuota(top, user: null, 0, 100).Status);
+        Assert.All([_volume.Rename(around, "inner", deep, "x"), _volume.Rename(Root, "around", deep, "x"),
+            _volume.Rename(deep, "file", around, "inner", RenameFlags.Exchange)],
+            reply => Assert.Equal(Errno.EXDEV, reply.Status));
+        Count();
+    }
+
+    [Fact]
     public void A_user_can_take_what_the_limit_says_to_the_last_block_and_file()
     {
         Limit(Root, User, blocks: 20, files: 2);

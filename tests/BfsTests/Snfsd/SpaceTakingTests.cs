@@ -81,6 +81,22 @@ public sealed class SpaceTakingTests : IDisposable
         Assert.Equal(9, ReserveAll());
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Inodes_that_were_reserved_earlier_become_no_files_beyond_the_quota(bool isLate)
+    {
+        Limit(blocks: 0, files: 3);
+        FileHandle[] reserved = TestVolume.Reserved(_volume.DelegateKnowingAll(64));
+        _volume.NewFile(Root, "fresh");
+        Assert.Equal(Errno.Ok, isLate ? _volume.Return().Status : Errno.Ok);
+        Assert.Equal([Errno.Ok, Errno.EDQUOT], _volume.Batch([.. reserved.Select((inode, i) =>
+            new Change(0, inode, _volume.Encode(() => _volume.Create(Root, $"{i}"))))]));
+        Assert.All([_volume.Write(reserved[1], 0, [1]), _volume.Link(reserved[1], Root, "linked")],
+            reply => Assert.Equal(Errno.ESTALE, reply.Status));
+        Assert.Equal((0, 3ul), (ReserveAll(), Assert.Single(_volume.Quotas()).Files));
+    }
+
     [Fact]
     public void It_reserves_no_more_than_the_disks_take()
     {
