@@ -39,29 +39,21 @@ internal abstract class Change(FileOp op, Asker by, FileHandle file)
 
     protected abstract void WriteArguments(ref WireWriter writer);
 
-    public void Write(ref WireWriter writer) => Write(ref writer, Fence);
-
-    /// <summary>
-    /// As a part of Changes, which is not repeated if the replicas turn out not to know tokens. Without a serial number
-    /// it needs none: the rule for late changes covers locks that were granted under the delegation.
-    /// </summary>
-    public void WriteInBatch(ref WireWriter writer) => Write(ref writer, Fence.Serial == 0 ? default : Fence);
-
-    public void WriteHead(ref WireWriter writer, LockFence fence)
+    public void Write(ref WireWriter writer)
     {
-        By.Write(ref writer, fence == default ? Op : FileOp.Fenced);
-        if (fence != default)
+        WriteHead(ref writer);
+        WriteArguments(ref writer);
+    }
+
+    public void WriteHead(ref WireWriter writer)
+    {
+        By.Write(ref writer, Fence == default ? Op : FileOp.Fenced);
+        if (Fence != default)
         {
-            fence.Write(ref writer);
+            Fence.Write(ref writer);
             writer.U16((ushort)Op);
         }
         writer.Handle(File);
-    }
-
-    private void Write(ref WireWriter writer, LockFence fence)
-    {
-        WriteHead(ref writer, fence);
-        WriteArguments(ref writer);
     }
 
     /// <summary>The operation, which stays as it is until the buffer is used again.</summary>

@@ -94,7 +94,7 @@ internal sealed class ChangeBatch(byte[] head)
         writer.Handle(made);
         Span<byte> length = writer.Reserve(sizeof(uint));
         int start = writer.Length;
-        change.WriteInBatch(ref writer);
+        change.Write(ref writer);
         BinaryPrimitives.WriteInt32LittleEndian(length, writer.Length - start);
         _operationBytes = writer.Length;
         _changes.Add((change, made, awaited));

@@ -83,6 +83,9 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     /// <summary>By how much the times of changes are ahead of their dates.</summary>
     public long ShiftNanos { get; private set; }
 
+    /// <summary>The replicas accepted fencing tokens when it was last given.</summary>
+    public bool HasFencing { get; private set; }
+
     /// <summary>What the replicas do not know of yet.</summary>
     public ChangeQueue Changes { get; } = new(inner, caller, settled, late, after);
 
@@ -191,9 +194,9 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     {
         // Those of an earlier delegation are still reserved.
         int inodes = Math.Min(FileLimits.MaxReserved, WantedInodes - _inodes.Count);
-        const byte knowsQuotas = 1, knowsShift = 1, knowsClientLimits = 1;
-        byte[] operation =
-            [.. caller.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas, knowsShift, knowsClientLimits];
+        const byte knowsQuotas = 1, knowsShift = 1, knowsClientLimits = 1, knowsFencing = 1;
+        byte[] operation = [.. caller.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas, knowsShift,
+            knowsClientLimits, knowsFencing];
         byte[] body = new byte[Limits.MaxResultBytes];
         (long stamp, int rollbacks) = (lease.TakeStamp(), _rollbacks);
         // Times predicted under an earlier delegation may be from a clock that has been set back since.
@@ -247,7 +250,8 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
         (_agreedNanos, _agreedMicros) = (body.I64(), nowMicros());
         Saw(_agreedNanos);
         ulong available = body.U64();
-        Changes.NoteAvailable(available & ~(FileLimits.HasQuotas | FileLimits.HasShift));
+        Changes.NoteAvailable(available & ~(FileLimits.HasQuotas | FileLimits.HasShift | FileLimits.HasFencing));
+        HasFencing = (available & FileLimits.HasFencing) != 0;
         ShiftNanos = (available & FileLimits.HasShift) != 0 ? body.I64() : 0;
         while (body.Remaining > 0)
         {

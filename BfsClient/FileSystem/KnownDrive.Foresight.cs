@@ -40,6 +40,9 @@ internal sealed partial class KnownDrive
     /// <summary>Nobody else can change anything now.</summary>
     public bool HasDelegation => _delegation is { IsHeld: true };
 
+    /// <inheritdoc cref="Delegation.HasFencing"/>
+    public bool DelegationHasFencing => _delegation is { HasFencing: true };
+
     /// <summary>The replicas know of all changes.</summary>
     private bool IsDrained => _delegation is null || _delegation.Changes.IsEmpty;
 

@@ -16,8 +16,8 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
     private long _sharings;
     private int _rollbacks;
 
-    // Until they refuse a token as an unknown operation.
-    private bool _replicasFence = true;
+    // As the last grant of locks, or of the delegation, has said.
+    private bool _replicasFence;
 
     /// <summary>While it stays the same nobody else has used the drive; null if somebody may do so now.</summary>
     public long? SharingsIfAlone() => isAlone() ? _sharings : null;
@@ -137,9 +137,10 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
         return Errno.EIO;
     }
 
-    private static Errno SetLocally(Node node, ProgramLocks next)
+    private Errno SetLocally(Node node, ProgramLocks next)
     {
         LockedFile locked = node.Locked!;
+        _replicasFence |= drive.DelegationHasFencing;
         if (node.NeedsWriteBack && locked.DirtyPagesCtimeNanos == 0)
         {
             locked.DirtyPagesCtimeNanos = locked.CtimeNanos;

@@ -224,6 +224,11 @@ public sealed partial class RemoteFileSystem
         LockedFile locked = node.Locked!;
         ProgramLocks before = locked.Locks;
         bool weakens = before.IsWeakenedBy(wanted);
+        if (locked.DirtyPagesCtimeNanos != 0 && !_leases.AreLocal(locked))
+        {
+            // A new lock would make their token valid again, whoever has locked the file in between.
+            await WriteBackPages(node.Handle);
+        }
         if (weakens || !_leases.AreLocal(locked))
         {
             await _writes.DrainAsync(node);

@@ -88,7 +88,7 @@ internal sealed class WritePiece
         int headBytes = writing.HeadBytes + sizeof(ulong) + sizeof(byte);
         int start = HeadBytes - headBytes;
         WireWriter writer = new(_buffer.AsSpan(start, headBytes));
-        writing.WriteHead(ref writer, writing.Fence);
+        writing.WriteHead(ref writer);
         writer.U64(Offset);
         writer.U8(Flags);
         BfsAssert.That(writer.Remaining == 0);

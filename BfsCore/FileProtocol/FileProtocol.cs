@@ -472,6 +472,9 @@ public static class FileLimits
     /// <summary>Added to them too: the <see cref="FileAttributes.CtimeShiftNanos"/> of new changes follows.</summary>
     public const ulong HasShift = 1UL << 62;
 
+    /// <summary>Added to them too: the replicas accept a <see cref="LockFence"/>.</summary>
+    public const ulong HasFencing = 1UL << 61;
+
     /// <summary>Most open handles named in a KeepOpen.</summary>
     public const int MaxOpenHandles = 512;
 }

@@ -8,8 +8,8 @@ namespace BfsCore.FileProtocol;
 /// The client has locks on the file that were set with this serial number or a later one; 0: no condition.
 /// </param>
 /// <param name="CtimeNanos">
-/// For locks that the replicas may not know: the file still has this change time, or this client changed it last; 0: no
-/// condition.
+/// For locks that the replicas may not know: no other client has locked or changed the file since it had this change
+/// time; 0: no condition.
 /// </param>
 public readonly record struct LockFence(uint Serial, long CtimeNanos)
 {

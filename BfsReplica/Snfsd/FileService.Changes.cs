@@ -114,11 +114,6 @@ public sealed partial class FileService
         }
         (caller.Made, caller.RestsOnNanos, caller.Rules) = (change.Made, restsOnNanos, _volume.Super.Rules);
         (caller.WasAnswered, caller.Volume) = (true, _volume);
-        // It may rely on a lock that was granted under the delegation, and has ended with it.
-        if (_volume.Version >= 8 && caller.IsLate && !HasDelegation(caller) && ChangesLockedContent(op, reader, caller))
-        {
-            return Errno.EOUTDATED;
-        }
         if (change.TimeNanos > _volume.Super.LastChangeNanos && change.TimeNanos <= NowNanos(caller) + MaxAheadNanos)
         {
             caller.ChangeNanos = change.TimeNanos;

@@ -55,6 +55,7 @@ public sealed partial class FileService
         bool knowsQuotas = reader.Remaining > 0 && reader.U8() != 0;
         bool knowsShift = reader.Remaining > 0 && reader.U8() != 0;
         bool knowsClientLimits = reader.Remaining > 0 && reader.U8() != 0;
+        bool knowsFencing = reader.Remaining > 0 && reader.U8() != 0;
         if (!reader.Ok || count > FileLimits.MaxReserved)
         {
             return Errno.EINVAL;
@@ -82,7 +83,8 @@ public sealed partial class FileService
         // The holder's changes come later than this.
         body.I64(Math.Max(NowNanos(caller), super.LastChangeNanos));
         body.U64((ulong)_volume.BlocksPromised | (_quotas.IsUsed ? FileLimits.HasQuotas : 0)
-            | (shift != 0 ? FileLimits.HasShift : 0));
+            | (shift != 0 ? FileLimits.HasShift : 0)
+            | (knowsFencing && _volume.Version >= 8 ? FileLimits.HasFencing : 0));
         if (shift != 0)
         {
             body.I64(shift);

@@ -47,7 +47,8 @@ public sealed partial class FileService
         {
             return Errno.EAGAIN;
         }
-        int more = _wantedLocks.Count - _locks.Of(caller.Client, handle).Count;
+        List<int> present = _locks.Of(caller.Client, handle);
+        int more = _wantedLocks.Count - present.Count;
         if (_locks.Of(caller.Client, file: null).Count + more > FileLimits.MaxClientLocks)
         {
             return Errno.ENOLCK;
@@ -55,6 +56,12 @@ public sealed partial class FileService
         if (!HasBlocks(_locks.BlocksFor(more), caller, forName: true))
         {
             return Errno.ENOSPC;
+        }
+        // A set that keeps its serial number adds nothing.
+        if (_volume.Version >= 8 && _wantedLocks.Count > 0
+            && (serial == 0 || present is not [int first, ..] || _locks[first].Serial != serial))
+        {
+            NoteLock(handle.Inode, caller.Client);
         }
         RemoveLocks(caller.Client, handle);
         _wantedLocks.ForEach(l => _locks.Add(l with { Serial = serial }));
@@ -64,6 +71,16 @@ public sealed partial class FileService
             body.I64(Resolve(handle, out uint number) == Errno.Ok ? _volume.GetInode(number).CtimeNanos : 0);
         }
         return Errno.Ok;
+    }
+
+    /// <summary>Leaves a trace that outlasts the lock, for clients whose own locks the replicas do not know.</summary>
+    private void NoteLock(uint number, int client)
+    {
+        ref readonly Inode inode = ref _volume.PeekInode(number);
+        if (inode.LockedBy != client + 1 || (inode.Flags & InodeFlags.ChangedByOthers) != 0)
+        {
+            _volume.ChangeBookkeeping(number).NoteLock(client);
+        }
     }
 
     /// <summary>Executes a change of a file's content if the locks that it relies on are valid.</summary>
@@ -90,19 +107,10 @@ public sealed partial class FileService
             || (op == FileOp.SetAttr && ((SetAttrMask)arguments.U32() & SetAttrMask.Size) != 0));
     }
 
-    /// <summary>Whether an operation would change the content of a file that another client has locked.</summary>
-    private bool ChangesLockedContent(FileOp op, WireReader arguments, scoped in Caller caller)
-    {
-        _locks.Open();
-        return ChangesContent(op, arguments, out FileHandle file) && HasLocksOfOthers(file, caller);
-    }
-
     private bool Holds(LockFence fence, FileHandle file, scoped in Caller caller)
     {
-        // Not "later than": a power failure takes change times back.
         if (fence.CtimeNanos != 0 && Resolve(file, out uint number) == Errno.Ok
-            && _volume.GetInode(number).CtimeNanos != fence.CtimeNanos
-            && _volume.GetInode(number).ChangedBy != caller.Client + 1)
+            && !_volume.GetInode(number).IsUnusedByOthers(caller.Client, fence.CtimeNanos))
         {
             return false;
         }

@@ -52,6 +52,12 @@ internal enum InodeFlags : uint
     HiddenFromOthers = 8192,
     HiddenFromGroup = 16_384,
     Hidden = HiddenFromOthers | HiddenFromGroup,
+
+    /// <summary>
+    /// Since the file was last locked, a client other than <see cref="Inode.LockedBy"/> has changed it; if it never
+    /// was, several clients have.
+    /// </summary>
+    ChangedByOthers = 32_768,
 }
 
 /// <summary>The pointers with which a <see cref="BlockMap"/> begins; a directory's root is the first word.</summary>
@@ -121,6 +127,12 @@ internal struct Inode
     [FieldOffset(76)] public InodeFlags Flags;
 
     /// <summary>
+    /// One more than the index of the client that last took a lock on it; 0: none has since version 8. It shares the
+    /// upper half of <see cref="Flags"/>.
+    /// </summary>
+    [FieldOffset(78)] public ushort LockedBy;
+
+    /// <summary>
     /// Of an unlinked file that is held open, or of a reserved inode: one more than the index of the client that holds
     /// it. Of one that is kept for whoever has it open, more than there are clients: see <see cref="KeptUntilNanos"/>.
     /// </summary>
@@ -145,6 +157,7 @@ internal struct Inode
     [FieldOffset(ContentAt)] public InlineContent Content;
 
     private const long NanosPerSecond = 1_000_000_000;
+    private const uint GroupPermissions = 0x38;
 
     /// <summary>In place of a client where a late change came after others' changes, to a directory.</summary>
     private const uint Several = uint.MaxValue;
@@ -168,6 +181,11 @@ internal struct Inode
     public readonly bool HasExtended => (Flags & InodeFlags.Extended) != 0;
     public readonly bool IsUnnamed => (Flags & InodeFlags.Unnamed) != 0;
     public readonly bool HasAccessList => (Flags & InodeFlags.AccessList) != 0;
+
+    /// <summary>Linux goes by the mode alone if the ACL's mask, which the group's bits show, is empty.</summary>
+    public readonly bool AppliesAccessList(int version) =>
+        HasAccessList && (version < 8 || (Mode & GroupPermissions) != 0);
+
     public readonly bool HasDefaultList => (Flags & InodeFlags.DefaultList) != 0;
     public readonly bool HasCapabilities => (Flags & InodeFlags.Capabilities) != 0;
     public readonly bool IsImmutable => (Flags & InodeFlags.Immutable) != 0;
@@ -200,9 +218,29 @@ internal struct Inode
     /// <summary>The caller changes it now.</summary>
     public void Change(long nowNanos, scoped in Caller caller)
     {
+        uint user = LockedBy != 0 ? LockedBy : ChangedBy;
+        if (IsRegular && user != 0 && user != caller.Client + 1 && caller.Volume.Version >= 8)
+        {
+            Flags |= InodeFlags.ChangedByOthers;
+        }
         ChangedBy = caller.Rules == 0 ? ChangedBy : IsChangedByOthers(caller) ? Several : (uint)caller.Client + 1;
         CtimeNanos = nowNanos;
     }
+
+    /// <summary>A client takes a lock on it.</summary>
+    public void NoteLock(int client)
+    {
+        Flags &= ~InodeFlags.ChangedByOthers;
+        LockedBy = (ushort)(client + 1);
+    }
+
+    /// <summary>
+    /// Whether it is certain that no other client has locked or changed it since a client, which took a lock then, saw
+    /// this change time.
+    /// </summary>
+    public readonly bool IsUnusedByOthers(int client, long ctimeNanos) => (LockedBy == 0 || LockedBy == client + 1)
+        // Not "later than": a power failure takes change times back.
+        && (CtimeNanos == ctimeNanos || (ChangedBy == client + 1 && (Flags & InodeFlags.ChangedByOthers) == 0));
 
     /// <summary>What it counts for quotas. Blocks that a file has lost do not count once they are free.</summary>
     public readonly uint QuotaBlocks =>
@@ -215,10 +253,7 @@ internal struct Inode
     public readonly bool IsPlausible =>
         (Mode & ModeBits.TypeMask) is ModeBits.Fifo or ModeBits.CharDevice or ModeBits.Directory or ModeBits.BlockDevice
             or ModeBits.Regular or ModeBits.Symlink or ModeBits.Socket
-        && (Flags & ~(InodeFlags.Inline | InodeFlags.Indexed | InodeFlags.Claimed
-            | InodeFlags.Extended | InodeFlags.Unnamed | InodeFlags.AccessList | InodeFlags.DefaultList
-            | InodeFlags.Immutable | InodeFlags.AppendOnly | InodeFlags.Wide | InodeFlags.Capabilities
-            | InodeFlags.ExtendedCounts | InodeFlags.Queued | InodeFlags.Hidden)) == 0
+        && LockedBy <= (IsRegular ? Volume.MaxClients : 0)
         && (IsDirectory || !IsInline || Size <= InlineBytes)
         && (OrphanOwner == 0 || Nlink == 0);
 }

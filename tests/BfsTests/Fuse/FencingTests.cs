@@ -189,6 +189,58 @@ public sealed class FencingTests : IDisposable
         Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), _losses));
     }
 
+    [Theory]
+    [InlineData("write")]
+    [InlineData("truncate")]
+    [InlineData("punch")]
+    [InlineData(null)]
+    public void Such_a_lock_is_also_lost_to_a_mount_that_only_reads_and_unlocks_again(string? how)
+    {
+        Start(delegates: true);
+        _file = _mount.Create("new");
+        _mount.Write(_file, 0, "before");
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _mount.Stat(_file.Handle);
+        _drive.CutOff(0);
+        ValueTask<Errno> change = how is null ? default : ChangeAsync(how, _file);
+        _there = _other.Open(_file.Handle);
+        OtherTakesOver(writes: false, unlocks: true);
+        _drive.Reconnect(0);
+        _drive.Wait(change);
+        _drive.Idle(0.1);
+        Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), _losses));
+    }
+
+    [Fact]
+    public void A_lock_that_a_power_failure_undid_is_lost_to_a_mount_that_only_reads_and_unlocks_again()
+    {
+        Start();
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        _drive.LosePower();
+        _drive.CutOff(0);
+        OtherTakesOver(writes: false, unlocks: true);
+        ValueTask<Errno> write = WriteAsync(places: 1);
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.EIO, "before", 1), (_drive.Wait(write), ReadThere(), _losses));
+    }
+
+    [Fact]
+    public void A_new_lock_waits_until_pages_from_a_released_one_are_written_or_refused()
+    {
+        Start(delegates: true);
+        Assert.Equal(Errno.Ok, _mount.Lock(_file));
+        Assert.True(_mount.Files.BeforeUnlockAsync(_file, s_flock.Owner).AsTask().IsCompleted);
+        Assert.Equal(Errno.Ok, _mount.Lock(_file, LockKind.None));
+        Arrival written = new();
+        _mount.Files.WriteBackPages = _ => written.WaitAsync();
+        OtherTakesOver(writes: false, unlocks: true);
+        ValueTask<Errno> again = _mount.Files.SetLockAsync(_file, s_flock, waits: false, call: null);
+        _drive.Idle(0.1);
+        Assert.Equal((Errno.EIO, "before"), (_drive.Wait(WriteAsync(places: 1)), ReadThere()));
+        written.Come();
+        Assert.Equal(Errno.Ok, _drive.Wait(again));
+    }
+
     /// <summary>Under the delegation an unlock leaves the dirty pages of a memory map with the kernel.</summary>
     [Fact]
     public void Pages_from_a_released_lock_do_not_overwrite_the_next_holder_s_data()

@@ -80,6 +80,20 @@ public sealed class MountHistoryTests
     }
 
     [Fact]
+    public void A_write_under_a_lock_that_the_next_holder_missed_must_not_appear_later()
+    {
+        (Opening sleeper, Opening reader) = (Open(_there), Open(_here));
+        HeldLock first = Lock(sleeper);
+        Write(sleeper, 7, first);
+        _file.Locks.Release(first);
+        _there.Begin(++_now);
+        HeldLock second = Lock(reader);
+        Read(reader, 0, second);
+        _file.Locks.Release(second);
+        AssertRefused("holder of the lock missed", () => Read(reader, 7));
+    }
+
+    [Fact]
     public void A_name_may_lead_to_either_file_only_while_it_changes()
     {
         (DriveNode old, DriveNode fresh, NameHistory name) = (new(), new(), new("a"));

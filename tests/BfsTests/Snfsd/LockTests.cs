@@ -127,9 +127,11 @@ public sealed class LockTests : IDisposable
         fence.Write(ref w);
     }).Status;
 
-    private Errno Fenced(uint serial, FileOp op = FileOp.Write) => _volume.Call(FileOp.Fenced, (ref WireWriter w) =>
+    private Errno Fenced(uint serial, FileOp op = FileOp.Write) => Fenced(new LockFence(serial, 0), op);
+
+    private Errno Fenced(LockFence fence, FileOp op = FileOp.Write) => _volume.Call(FileOp.Fenced, (ref WireWriter w) =>
     {
-        new LockFence(serial, 0).Write(ref w);
+        fence.Write(ref w);
         w.U16((ushort)op);
         w.Handle(_file);
         w.Bytes(new byte[10]);
@@ -144,6 +146,32 @@ public sealed class LockTests : IDisposable
         Assert.Equal((Errno.Ok, Errno.Ok, Errno.ELOCKLOST), (Fenced(uint.MaxValue), Fenced(1), Fenced(2)));
         _volume.Client = 1;
         Assert.Equal((Errno.ELOCKLOST, Errno.ELOCKLOST), (Fenced(1), SetNumbered(2, new LockFence(1, 0))));
+    }
+
+    [Theory]
+    [InlineData(false, "nothing", Errno.Ok)]
+    [InlineData(true, "nothing", Errno.Ok)]
+    [InlineData(false, "lock", Errno.ELOCKLOST)]
+    [InlineData(true, "lock", Errno.ELOCKLOST)]
+    [InlineData(false, "write", Errno.ELOCKLOST)]
+    [InlineData(true, "write", Errno.ELOCKLOST)]
+    public void The_token_of_an_unsent_lock_fails_for_good_once_another_client_has_used_the_file(bool wasLocked,
+        string other, Errno status)
+    {
+        if (wasLocked)
+        {
+            Assert.Equal((Errno.Ok, Errno.Ok), (Set(1, (LockKind.Shared, 0, 0)), Set(1)));
+            _volume.Write(_file, 0, [1]);
+            Assert.Equal((Errno.Ok, Errno.Ok), (Set(0, (LockKind.Shared, 0, 0)), Set(0)));
+        }
+        LockFence unsent = new(0, _volume.GetAttr(_file).Attributes().CtimeNanos);
+        _volume.Client = 1;
+        Assert.Equal(Errno.Ok, other == "lock" ? Set(1, (LockKind.Shared, 0, 0))
+            : other == "write" ? _volume.Write(_file, 0, [2]).Status : Errno.Ok);
+        Assert.Equal(Errno.Ok, Set(1));
+        _volume.Client = 0;
+        Assert.Equal(Errno.Ok, _volume.SetAttr(_file, SetAttrMask.Mode, 0x180).Status);
+        Assert.Equal((status, status), (Fenced(unsent), SetNumbered(1, unsent)));
     }
 
     [Fact]

@@ -33,6 +33,9 @@ internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long b
     /// <summary>Its mount may not have sent it before it stalled with the delegation: it may be refused.</summary>
     public bool IsInDoubt { get; set; }
 
+    /// <summary>It was made under a lock, and a later holder did not see it: it must never take effect.</summary>
+    public bool WasMissed { get; set; }
+
     /// <summary>Whether the other one is sure to have taken effect later.</summary>
     public bool Precedes(FileWrite other) => SyncedMicros < other.BeganMicros
         || (by?.Mount == other.By?.Mount && EndedMicros < other.BeganMicros) || under?.Order < other.Under?.Order;
@@ -104,6 +107,10 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
             {
                 problem = $"a write under a lost lock: {seen}";
             }
+            else if (seen.WasMissed && seen.By!.Mount != read.By.Mount)
+            {
+                problem = $"a write that an earlier holder of the lock missed: {seen}";
+            }
             else if (writes.FindLast(w => seen.Precedes(w) && WhyVisible(w, read, record) is not null) is { } later)
             {
                 problem = $"stale data {WhyVisible(later, read, record)}: {seen} instead of {later}";
@@ -116,6 +123,7 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
             else
             {
                 read.Under?.Seen[record] = value;
+                NoteMissed(read, record, value);
                 tally.Add("records read and checked");
                 return;
             }
@@ -139,6 +147,19 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
     }
 
     public override string ToString() => $"file {number} ({discipline})";
+
+    private void NoteMissed(FileRead read, int record, long value)
+    {
+        if (read.Under is not { MayBeLost: false } held || !held.Covers(record))
+        {
+            return;
+        }
+        List<FileWrite> shown = _writes[record].FindAll(w => w.Value == value);
+        foreach (FileWrite write in _writes[record].Where(w => w.Under?.Order < held.Order))
+        {
+            write.WasMissed |= write.By!.Mount != read.By.Mount && shown.TrueForAll(w => w.Precedes(write));
+        }
+    }
 
     private IEnumerable<FileWrite> WritesOf(Absences mount) =>
         _writes.SelectMany(writes => writes).Where(w => w.By?.Mount == mount);
