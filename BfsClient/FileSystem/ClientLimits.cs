@@ -20,7 +20,8 @@ internal static class ClientLimits
         bool needsForeignGroup = file.Uid != change.By.Uid && change.By.IsIn(file.Gid) && !client.MayUseGroup(file.Gid);
         return needsForeignGroup || (client.IsLimited && change switch
         {
-            NewFile made => (made.Mode & ModeBits.SetGid) != 0,
+            NewFile made => (made.Mode & ModeBits.SetGid) != 0
+                || ((file.Mode & ModeBits.SetGid) == 0 && !client.MayUseGroup(change.By.Gid)),
             Linking => !isDirectory && !client.MayActAs(file.Uid),
             AttributeSetting { What: var what } =>
                 ((what.Mask & SetAttrMask.Gid) != 0 && !client.MayUseGroup(what.Gid))

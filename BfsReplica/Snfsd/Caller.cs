@@ -71,6 +71,12 @@ internal ref struct Caller
 
     public readonly bool MayUseGroup(uint gid) => LimitedClient is null || LimitedClient.MayUseGroup(gid);
 
+    /// <summary>
+    /// The group of what it makes outside setgid directories. Refusing a foreign primary group would leave users whose
+    /// machine gives them one unable to create files.
+    /// </summary>
+    public readonly uint GroupOfNew => MayUseGroup(Gid) ? Gid : MayUseGroup(Uid) ? Uid : LimitedClient!.AllowedGids[0];
+
     /// <summary>A link would keep another user's file, and its place in their quota, beyond their control.</summary>
     public readonly bool MayLink(in Inode inode) => LimitedClient is null || LimitedClient.MayActAs(inode.Uid);
 
@@ -107,9 +113,10 @@ internal ref struct Caller
     /// <summary>
     /// Whether the mode, or the access control list, grants read (4), write (2) and execute or search (1), as asked.
     /// </summary>
-    public readonly bool May(in Inode inode, uint wanted) => inode.HasAccessList && !Owns(inode)
-        ? FileService.AccessListOf(Volume, inode).Grants(this, inode.Gid, wanted)
-        : ModeBits.Grant(inode.Mode, inode.Uid, Overrides(inode.Uid) ? 0 : Uid, InGroup(inode.Gid), wanted);
+    public readonly bool May(in Inode inode, uint wanted) =>
+        inode.AppliesAccessList(Volume.Version) && !Owns(inode)
+            ? FileService.AccessListOf(Volume, inode).Grants(this, inode.Gid, wanted)
+            : ModeBits.Grant(inode.Mode, inode.Uid, Overrides(inode.Uid) ? 0 : Uid, InGroup(inode.Gid), wanted);
 
     /// <summary>
     /// Reading and writing by handle: the kernel checked when the file was opened, so the owner may do what an open

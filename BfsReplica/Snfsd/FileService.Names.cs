@@ -235,6 +235,8 @@ public sealed partial class FileService
         (inode.Mode, inode.Gid) = FileRules.OfNew(mode & ~ModeBits.Withheld, caller.Uid, caller.Gid, directory.Mode,
             directory.Gid, caller.InGroup(directory.Gid));
         inode.Mode = caller.ModeWithinRights(inode);
+        // Only now: setgid was not asked for with a group that takes the place of a foreign one.
+        inode.Gid = (directory.Mode & ModeBits.SetGid) != 0 ? inode.Gid : caller.GroupOfNew;
         inode.Nlink = 1;
         inode.Uid = caller.Uid;
         inode.Flags = InodeFlags.Inline;

@@ -55,7 +55,8 @@ internal sealed class Reachability(Volume volume)
 
     /// <summary>By any of its users, since descriptors pass between them. An owner can change the mode.</summary>
     private bool MaySearch(ClientInfo client, in Inode directory) => client.MayActAs(directory.Uid)
-        || (directory.HasAccessList ? FileService.AccessListOf(volume, directory).LetsSearch(client, directory.Gid)
+        || (directory.AppliesAccessList(volume.Version)
+            ? FileService.AccessListOf(volume, directory).LetsSearch(client, directory.Gid)
             : (directory.Mode & OthersSearch) != 0
                 || ((directory.Mode & ModeBits.GroupExecute) != 0 && client.MayUseGroup(directory.Gid)));
 

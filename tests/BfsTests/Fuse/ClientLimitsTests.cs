@@ -49,6 +49,9 @@ public sealed class ClientLimitsTests
         calls.GetAttr(shared);
         Assert.Equal(Errno.EACCES, calls.Write(shared, 0, [1]).Status);
         Assert.Equal(0x81ffu, calls.Write(program, 0, [1], flags: 2).Attributes().Mode);
+        calls.Gid = Foreign;
+        Assert.All(Enumerable.Range(0, 3),
+            i => Assert.Equal(1000u, calls.Create(home, $"new{i}").Attributes(1).Gid));
         Assert.Equal(0, mount.Mistaken);
     }
 }

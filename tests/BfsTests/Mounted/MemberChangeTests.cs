@@ -61,7 +61,10 @@ public sealed class MemberChangeTests : IDisposable
         _cluster.Bfs("replica", "start", "2").Succeeded();
         _cluster.Bfs("status", "--wait", "120").Succeeded();
 
-        _cluster.Bfs("client", "add", "--name", "laptop", "--uid", "1000").Succeeded();
+        _cluster.Bfs("client", "add", "--name", "laptop", "--uid", "1000", "--gid", "1000", "--gid", "50")
+            .Succeeded();
+        Assert.Contains("in groups 1000, 50", _cluster.Bfs("client", "list").Succeeded().Output,
+            StringComparison.Ordinal);
         string laptop = CopyOfCluster("laptop"), elsewhere = _cluster.NewMountPoint("elsewhere");
         File.Move(_cluster.Files.ClientKey(new ClientId(1032)),
             new ClusterDirectory(laptop).ClientKey(new ClientId(1032)));
@@ -69,6 +72,12 @@ public sealed class MemberChangeTests : IDisposable
         _cluster.Work(_cluster.PathOf(""), "chmod 711 .");
         Assert.Equal("hello\n1000\n", _cluster.Work(drive, $"setpriv --reuid 1000 --clear-groups sh -c '"
             + $"cat {elsewhere}/greeting; echo new > {elsewhere}/of-user/file'; stat -c %u of-user/file"));
+
+        // The laptop's kernel lets the user into both groups; the replicas only into the one that was granted.
+        _cluster.Work(drive, "for g in 50 60; do echo $g > of-$g; chgrp $g of-$g; chmod 640 of-$g; done");
+        Assert.Equal("50\nrefused\n1000\n", _cluster.Work(drive, "setpriv --reuid 1000 --regid 60 --groups 50 sh -c '"
+            + $"cd {elsewhere}; cat of-50; cat of-60 2> /dev/null || echo refused; : > of-user/grouped'; "
+            + "stat -c %g of-user/grouped"));
     }
 
     /// <summary>As when it hears that it was replaced just before it is told to stop.</summary>

@@ -59,9 +59,47 @@ public sealed class LimitedClientTests : IDisposable
         (_volume.Gid, _volume.Groups) = (Staff, [FileLimits.CapableGroup]);
         Assert.Equal(Errno.EPERM, _volume.SetAttr(own, SetAttrMask.Gid, gid: Staff).Status);
         var made = _volume.Create(Root, "program", 0x5ed).Attributes(1);
-        Assert.Equal((Staff, 0x81edu), (made.Gid, made.Mode));
+        Assert.Equal((1000u, 0x81edu), (made.Gid, made.Mode));
+        _volume.AsRoot().SetAttr(made.Handle, SetAttrMask.Gid, gid: Staff);
+        (_volume.AsLimited().Gid, _volume.Groups) = (Staff, [FileLimits.CapableGroup]);
         Assert.Equal(0x81edu, _volume.SetAttr(made.Handle, SetAttrMask.Mode, 0x5ed).Attributes().Mode);
         Assert.Equal(0x85edu, _volume.SetAttr(own, SetAttrMask.Mode, 0x5ed).Attributes().Mode);
+    }
+
+    [Theory]
+    [InlineData(8, new uint[0], 1000)]
+    [InlineData(8, new uint[] { 70, 1000 }, 1000)]
+    [InlineData(8, new uint[] { 70, 80 }, 70)]
+    [InlineData(8, new uint[] { 70, 60 }, 60)]
+    [InlineData(7, new uint[0], 60)]
+    public void What_it_makes_has_one_of_its_groups_or_that_of_a_setgid_directory(int version, uint[] allowed, uint gid)
+    {
+        FileHandle passing = OfStaff(_volume.NewDirectory(Root, "passing"), ModeBits.SetGid | Open);
+        _volume.Version = version;
+        _volume.AsLimited(allowed).Gid = 60;
+        foreach ((FileHandle parent, uint expected) in ((FileHandle, uint)[])[(Root, gid), (passing, Staff)])
+        {
+            Assert.All([_volume.NewFile(parent, "file"), _volume.NewDirectory(parent, "directory"),
+                _volume.Symlink(parent, "link", "x").Handle, _volume.CreateUnnamed(parent).Handle],
+                made => Assert.Equal(expected, _volume.GetAttr(made).Attributes().Gid));
+        }
+    }
+
+    [Theory]
+    [InlineData(8, Errno.Ok)]
+    [InlineData(7, Errno.EACCES)]
+    public void An_ACL_with_an_empty_mask_leaves_the_decision_to_the_mode(int version, Errno status)
+    {
+        FileHandle top = _volume.NewDirectory(Root, "top"), file = _volume.NewFile(top, "file");
+        foreach (FileHandle each in (FileHandle[])[top, file])
+        {
+            _volume.SetExtended(each, "system.posix_acl_access", TestVolume.Acl((2, 1000, 7), others: 0));
+            _volume.SetAttr(each, SetAttrMask.Mode, 0x1c5);
+        }
+        _volume.Version = version;
+        Assert.Equal((status, status),
+            (_volume.AsLimited().Lookup(top, "file").Status, _volume.Read(file, 0, 1).Status));
+        Assert.Equal(Errno.EACCES, _volume.Write(file, 0, [1]).Status);
     }
 
     [Fact]
