@@ -148,5 +148,5 @@ printf 'from Linux\n' >"$drive/наш файл.txt"
 
 step "bfs.exe unmount B:"
 in_wine mounts "$scratch/bfs-win-x64/bfs.exe" unmount B: || fail "B: cannot be unmounted"
-[ ! -e "$scratch/complaints" ] || fail "the driver complains: $(cat "$scratch/complaints")"
+[ ! -e "$scratch/complaints" ] || fail "the driver complains: $(sort -u "$scratch/complaints")"
 step "all is well"

@@ -147,13 +147,20 @@ public class WindowsFileSystemTests
     public void ConcurrentAppendsDoNotOverwriteEachOther()
     {
         using WindowsDrive drive = new();
-        string start = new('0', 62_000);
-        drive.MakeOnLinux("log", start);
-        OpenedFile[] files = [drive.Open("\\log"), drive.Open("\\log"), drive.Open("\\log")];
-        drive.Client.Wait(Task.WhenAll(files.Select(file =>
-            drive.Files.WriteAsync(file, -1, "line"u8.ToArray(), toEnd: true, isPaging: false).AsTask())));
+        drive.MakeOnLinux("log", "");
+        OpenedFile[] files = [.. Enumerable.Range(0, 8).Select(_ => drive.Open("\\log"))];
+        // Empties the cache: each has to ask for the size.
+        drive.Client.Files.LoseChange(null);
+        drive.Client.Wait(Task.WhenAll(files.Select(async file =>
+        {
+            for (int i = 0; i < 10; i++)
+            {
+                await drive.Files.WriteAsync(file, -1, "line"u8.ToArray(), toEnd: true, isPaging: false);
+            }
+            return 0;
+        })));
         Array.ForEach(files, file => drive.Close(file));
-        Assert.Equal("linelineline", drive.ReadOnLinux("log")[start.Length..]);
+        Assert.Equal(string.Concat(Enumerable.Repeat("line", 80)), drive.ReadOnLinux("log"));
     }
 
     [Fact]
