@@ -173,8 +173,9 @@ public interface IFileOperations
     /// The data goes to the end that the replicas know, wherever that is; without <c>strict</c> only if the file was
     /// opened to append.
     /// </param>
+    /// <param name="mayContinue">The next write may be the rest of the same append.</param>
     ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
-        bool appends = false);
+        bool appends = false, bool mayContinue = false);
 
     /// <summary>
     /// A descriptor is closed: waits until the file's data is at the replicas, and tells what failed.

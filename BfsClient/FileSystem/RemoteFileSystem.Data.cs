@@ -30,7 +30,7 @@ public sealed partial class RemoteFileSystem
     }
 
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
-        bool appends = false)
+        bool appends = false, bool mayContinue = false)
     {
         if (file.Node.Locked is { IsLost: true })
         {
@@ -50,7 +50,7 @@ public sealed partial class RemoteFileSystem
         _drive.Write(file.Node.Known, offset, data, appends,
             readsItsOwn || wasReadAsOwn ? KnownContents.MostBytesOfOwn : KnownContents.MostBytesOfFile);
         bool mayWait = readsItsOwn && file.Node.Known.Content is { IsWrittenOutOfOrder: true };
-        _writes.Add(file, offset, flags, data, mayWait);
+        _writes.Add(file, offset, flags, data, mayWait, appends && mayContinue);
         // After an error that nobody was told yet, writers learn at once whether theirs fails too. And who writes to a
         // set-user-ID file finds it without when the write is done.
         return _options.Strict || file.SeenErrors != errorsBefore || (!keepSetId && file.Node.SetId != 0)

@@ -45,7 +45,8 @@ internal sealed class WriteBehind(LockLeases leases, BackgroundWork work, Action
 
     /// <summary>Takes a copy of the data and sends what can be sent.</summary>
     /// <param name="mayWait">Nothing needs the data at the replicas soon.</param>
-    public void Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait)
+    /// <param name="mayContinue">The data is less than a page, and may be the first part of an append.</param>
+    public void Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait, bool mayContinue)
     {
         WriteQueue queue = file.Node.Writes;
         while (data.Length > 0)
@@ -55,9 +56,13 @@ internal sealed class WriteBehind(LockLeases leases, BackgroundWork work, Action
             int toFrameEnd = FileLimits.MaxTransferBytes - (int)within;
             int count = Math.Min(data.Length, toFrameEnd);
             _written.Add(file.Node);
-            OutstandingBytes += queue.Add(file, offset, flags, data[..count], mayWait, _pool);
+            OutstandingBytes += queue.Add(file, offset, flags, data[..count], mayWait, mayContinue, _pool);
             data = data[count..];
             offset += (ulong)count;
+        }
+        if (mayContinue)
+        {
+            AwaitRest(file.Node, queue.Incomplete);
         }
         // Not before all is queued: a piece that is answered at once would seem to be the last.
         Send(file.Node);
@@ -70,6 +75,15 @@ internal sealed class WriteBehind(LockLeases leases, BackgroundWork work, Action
             Hold(file.Node);
         }
     }
+
+    private void AwaitRest(Node node, long piece) => after(LongGatherTime, () =>
+    {
+        if (node.Writes.Incomplete == piece)
+        {
+            node.Writes.Complete();
+            Urge(node);
+        }
+    });
 
     private void Hold(Node node)
     {

@@ -31,14 +31,21 @@ internal sealed class WriteQueue
 
     public Errno LastError { get; private set; }
 
+    /// <summary>
+    /// The number of the piece that waits for the rest of its append, lest another mount's come between; else 0.
+    /// </summary>
+    public long Incomplete { get; private set; }
+
     /// <summary>Adds data that lies within one frame: to a piece where it fits, else as a new one.</summary>
     /// <param name="mayWait">It is sent only when <see cref="Urge"/> says so.</param>
+    /// <param name="mayContinue">It begins a piece, so that the rest has room, and is <see cref="Incomplete"/>.</param>
     /// <returns>How many bytes more are queued: fewer than the data where it replaces some.</returns>
     public int Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait,
-        Stack<WritePiece> pool)
+        bool mayContinue, Stack<WritePiece> pool)
     {
+        Incomplete = mayContinue ? _nextNumber : 0;
         // Not to a piece before one that overlaps the data: the order of the two would be lost.
-        for (int i = _pieces.Count - 1; i >= _inFlight; i--)
+        for (int i = _pieces.Count - 1; i >= _inFlight && !mayContinue; i--)
         {
             if (_pieces[i].TryMerge(file, offset, flags, data, out int grown))
             {
@@ -59,6 +66,9 @@ internal sealed class WriteQueue
         _pieces.Add(piece);
         return data.Length;
     }
+
+    /// <summary>No piece waits for its rest any more.</summary>
+    public void Complete() => Incomplete = 0;
 
     /// <summary>Everything written so far is to be sent without waiting for more to join it.</summary>
     public void Urge() => _urgentNumber = _nextNumber - 1;
@@ -106,8 +116,8 @@ internal sealed class WriteQueue
         return false;
     }
 
-    private bool IsDue(WritePiece next, bool gathers) =>
-        (next.Number <= _urgentNumber || next.IsFull || !(gathers || next.MayWait)) && !ConflictsWithSent(next);
+    private bool IsDue(WritePiece next, bool gathers) => next.Number != Incomplete
+        && (next.Number <= _urgentNumber || next.IsFull || !(gathers || next.MayWait)) && !ConflictsWithSent(next);
 
     /// <summary>An operation has its result.</summary>
     public void Remove(WriteBundle bundle, Errno error)
@@ -134,6 +144,7 @@ internal sealed class WriteQueue
         {
             return null;
         }
+        Complete();
         var signal = Signal.Rent();
         _waiting.Enqueue((_nextNumber - 1, signal));
         return signal;

@@ -26,6 +26,11 @@ internal sealed partial class FuseSession
     /// </summary>
     private const uint OpenDirect = 0x14000;
 
+    /// <summary>
+    /// Before Linux 6.6 a file that bypasses the pages cannot be mapped shared, and its writes leave stale pages.
+    /// </summary>
+    private bool _appendsUsePages;
+
     private ValueTask Open(FuseRequest request, ref FuseReader reader)
     {
         FuseOpenIn open = reader.Take<FuseOpenIn>();
@@ -179,7 +184,7 @@ internal sealed partial class FuseSession
     /// An appending writer does not put pages where the kernel believes that the file ends: another mount may have
     /// appended too.
     /// </summary>
-    private bool BypassesPages(OpenFile file) => _options.Strict || file.Appends;
+    private bool BypassesPages(OpenFile file) => _options.Strict || (file.Appends && !_appendsUsePages);
 
     /// <summary>Changes were undone: these files lose their pages now, and all others at their next open.</summary>
     private async ValueTask InvalidateCachesAsync(FileHandle[] files)
@@ -267,7 +272,10 @@ internal sealed partial class FuseSession
         {
             return Refuse(request, Errno.EBADF);
         }
-        ValueTask<Errno> written = _files.WriteAsync(file, write.Offset, data, keepSetId, appends);
+        // The kernel ends a request after a partial page that it has not cached (fuse_fill_write_pages).
+        bool mayContinue = appends && !BypassesPages(file) && write.Size > 0 && write.Size < Environment.SystemPageSize
+            && (write.Offset + write.Size) % (uint)Environment.SystemPageSize == 0;
+        ValueTask<Errno> written = _files.WriteAsync(file, write.Offset, data, keepSetId, appends, mayContinue);
         // The kernel follows an O_SYNC write with an fsync only if the write went through its pages.
         bool syncs = (write.Flags & OpenSync) != 0 && BypassesPages(file);
         return ReplyWrittenAsync(request, file, write, syncs ? ThenSyncAsync(written, file) : written);

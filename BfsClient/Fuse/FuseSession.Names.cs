@@ -54,6 +54,7 @@ internal sealed partial class FuseSession
         _missesSignals = (offered & (ulong)FuseInitFlags.OverIoUring) != 0 && init.Major == FuseConstants.Major
             && TakesRings();
         agreed |= _missesSignals ? (ulong)FuseInitFlags.OverIoUring : 0;
+        _appendsUsePages = (agreed & (ulong)FuseInitFlags.DirectIoAllowMmap) == 0;
         HearsOfSync = (agreed & (ulong)FuseInitFlags.HasSyncAll) != 0;
         FuseInitOut reply = new()
         {

@@ -17,7 +17,10 @@ internal static class MountTable
 {
     public const string Path = "/proc/self/mountinfo";
 
-    /// <summary>The last, and so visible, mount on exactly this path; null if there is none.</summary>
+    /// <summary>
+    /// The last, and so visible, mount on exactly this path; null if there is none, or only an automounter's
+    /// placeholder, which is there to be mounted over.
+    /// </summary>
     public static MountEntry? Find(string mountPoint) => Find(File.ReadLines(Path), mountPoint);
 
     /// <summary>Whether a file system is mounted anywhere, by the number of its device.</summary>
@@ -28,7 +31,7 @@ internal static class MountTable
         MountEntry? found = null;
         foreach (string line in lines)
         {
-            if (Parse(line) is { } entry && entry.MountPoint == mountPoint)
+            if (Parse(line) is { FileSystemType: not "autofs" } entry && entry.MountPoint == mountPoint)
             {
                 found = entry;
             }

@@ -14,7 +14,7 @@ internal sealed class KernelModel : IFuseReplies
     private const FuseInitFlags Assumed = FuseInitFlags.AsyncRead | FuseInitFlags.AtomicTruncate
         | FuseInitFlags.PosixLocks | FuseInitFlags.FlockLocks | FuseInitFlags.AutoInvalidateData
         | FuseInitFlags.DoReadDirPlus | FuseInitFlags.ParallelDirOps | FuseInitFlags.InitExt
-        | FuseInitFlags.HasExpireOnly;
+        | FuseInitFlags.HasExpireOnly | FuseInitFlags.DirectIoAllowMmap;
 
     private readonly InodeCache _inodes;
     private readonly SimRandom _random;
