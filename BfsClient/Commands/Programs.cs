@@ -104,10 +104,12 @@ internal static class Programs
             }) ?? throw new CommandException($"cannot start {command.First()}");
         }
         // setsid does not fork here, since a new process leads no group: the process is the one that was started.
-        string script = pipeOutput
-            ? "log=$1; shift; exec setsid \"$@\" </dev/null 2>>\"$log\""
-            : "log=$1; shift; exec setsid \"$@\" </dev/null >>\"$log\" 2>&1";
+        string detach = OperatingSystem.IsLinux() && Service.Automounter.StartedThisProcess() ? "" : "setsid";
+        string script = $"log=$1; shift; exec {detach} \"$@\" </dev/null "
+            + (pipeOutput ? "2>>\"$log\"" : ">>\"$log\" 2>&1");
         var start = new ProcessStartInfo("/bin/sh") { RedirectStandardOutput = pipeOutput, WorkingDirectory = "/" };
+        // The runtime's diagnostics socket and debugger pipes let any process of the user read memory and load code.
+        start.Environment["DOTNET_EnableDiagnostics"] = "0";
         if (waitsMostly)
         {
             start.Environment["DOTNET_TieredCompilation"] = "0";
