@@ -1,4 +1,6 @@
 using System.CommandLine;
+using System.Net.Sockets;
+using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using BfsClient.Monitoring;
 using BfsClient.Service;
@@ -38,14 +40,39 @@ internal static class MetricsCommand
                 throw new CommandException("--port must be from 1 to 65535") { ExitCode = 2 };
             }
             // Whoever starts it hears at once of a file that is missing or wrong.
-            _ = ClusterFile.Read(directory.ClusterFile);
-            new MonitoringServer(directory).Run(number, () =>
-            {
-                Cli.Say($"http://localhost:{number}/ shows the status; Ctrl-C ends");
-                Systemd.NotifyReady();
-            });
+            var monitoring = new MonitoringServer(directory, ClusterFile.Read(directory.ClusterFile), Cli.Warn);
+            using LoopbackHttpServer server = Listen(number, monitoring);
+            Serve(server);
             return 0;
         });
         return command;
+    }
+
+    private static LoopbackHttpServer Listen(int port, MonitoringServer monitoring)
+    {
+        try
+        {
+            return new LoopbackHttpServer(port, monitoring.Answer);
+        }
+        catch (SocketException e)
+        {
+            throw new CommandException($"cannot listen on port {port} ({e.Message}); choose another with --port", e);
+        }
+    }
+
+    /// <summary>Until a signal comes.</summary>
+    private static void Serve(LoopbackHttpServer server)
+    {
+        using var end = new CancellationTokenSource();
+        void Stop(PosixSignalContext context)
+        {
+            context.Cancel = true;
+            end.Cancel();
+        }
+        using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
+        using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
+        Cli.Say($"http://localhost:{server.Port}/ shows the status; Ctrl-C ends");
+        Systemd.NotifyReady();
+        server.RunAsync(end.Token).GetAwaiter().GetResult();
     }
 }
