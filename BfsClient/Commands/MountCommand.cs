@@ -94,7 +94,7 @@ internal static class MountCommand
             {
                 Systemd.NotifyReady();
             }
-        }, Console.Error.WriteLine);
+        }, Cli.Warn);
         Cli.Say($"unmounted {plan.MountPoint}");
         return 0;
     }

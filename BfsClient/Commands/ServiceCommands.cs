@@ -130,7 +130,7 @@ internal static class ServiceCommands
             || (waiting.Length > 0 && Systemd.Control(["restart", "--", .. waiting]) != 0))
         {
             throw new CommandException("not all of them have started; systemd tries again every 5 s. "
-                + "To see why: journalctl -u " + string.Join(" -u ", names));
+                + "To see why: journalctl " + string.Join(' ', names.Select(name => $"-u '{name}'")));
         }
         Cli.Say($"installed and started, as {owner}: {string.Join(", ", names)}");
         return 0;

@@ -47,6 +47,12 @@ internal static class FuseMount
     /// <param name="lazy">Even if it is in use: files that are open stay usable until they are closed.</param>
     public static bool Unmount(string mountPoint, bool lazy, out string error)
     {
+        if (MountTable.Find(mountPoint) is null)
+        {
+            // umount(2) would remove an automounter's placeholder.
+            error = $"nothing is mounted on {mountPoint}";
+            return false;
+        }
         if (Native.EffectiveUser() == 0)
         {
             bool done = Native.Unmount(mountPoint, lazy ? Native.UnmountDetach : 0) == 0;

@@ -80,7 +80,7 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
         }
         catch (CommandException e) when (missing.Length > 1)
         {
-            Console.Error.WriteLine(e.Message);
+            Cli.Warn(e.Message);
             Array.ForEach(missing, TryStart);
             if (Missing().Length == processes.Local.Count)
             {
@@ -98,7 +98,7 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
         }
         catch (CommandException e)
         {
-            Console.Error.WriteLine(e.Message);
+            Cli.Warn(e.Message);
         }
     }
 

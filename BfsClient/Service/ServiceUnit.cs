@@ -34,8 +34,7 @@ internal sealed record ServiceUnit(string Name, string Text)
     /// </summary>
     public static ServiceUnit Mount(ClusterDirectory directory, string owner, IReadOnlyList<string> program,
         string mountPoint, string options) =>
-        Create(Prefix + "mount-" + Systemd.Escape(mountPoint) + ".service", "BFS drive on " + mountPoint, directory,
-            owner,
+        Create(Systemd.UnitName(Prefix + "mount-", mountPoint), "BFS drive on " + mountPoint, directory, owner,
             [
                 .. program, "mount", mountPoint, "--foreground", "--wait", "60", "--cluster", directory.Path,
                 .. options.Length > 0 ? (string[])["-o", options] : [],
@@ -48,14 +47,17 @@ internal sealed record ServiceUnit(string Name, string Text)
     /// <summary>Metrics and a status page on a local port.</summary>
     public static ServiceUnit Metrics(ClusterDirectory directory, string owner, IReadOnlyList<string> program,
         int port) =>
-        Create(Prefix + "metrics-" + Systemd.Escape(directory.Path) + ".service", "BFS status of " + directory.Path,
+        Create(Systemd.UnitName(Prefix + "metrics-", directory.Path), "BFS status of " + directory.Path,
             directory, owner, [.. program, "metrics", "--port", $"{port}", "--cluster", directory.Path],
             after: "", "NoNewPrivileges=yes");
 
     /// <summary>The units of a cluster that are installed.</summary>
     public static IReadOnlyList<ServiceUnit> Installed(ClusterDirectory directory) =>
-        [.. Installed().Where(unit => unit.Text.StartsWith(ClusterMark + directory.Path + "\n",
-            StringComparison.Ordinal))];
+        [.. Installed().Where(unit => unit.BelongsTo(directory))];
+
+    /// <summary>Earlier releases wrote the path as it was typed, perhaps with a slash at its end.</summary>
+    public bool BelongsTo(ClusterDirectory directory) =>
+        Text.Split('\n')[0].TrimEnd('/') == (ClusterMark + Systemd.Line(directory.Path)).TrimEnd('/');
 
     /// <summary>Those of all clusters.</summary>
     public static IEnumerable<ServiceUnit> Installed() => !Directory.Exists(Systemd.UnitDirectory) ? []
@@ -64,24 +66,24 @@ internal sealed record ServiceUnit(string Name, string Text)
             .Where(unit => unit.Text.StartsWith(ClusterMark, StringComparison.Ordinal));
 
     private static string NameOfReplicas(ClusterDirectory directory) =>
-        Prefix + "replicas-" + Systemd.Escape(directory.Path) + ".service";
+        Systemd.UnitName(Prefix + "replicas-", directory.Path);
 
     /// <summary>
     /// They are started again for ever: what a service waits for, such as other machines, may take its time to come.
     /// </summary>
     private static ServiceUnit Create(string name, string description, ClusterDirectory directory, string owner,
         IEnumerable<string> command, string after, string more) => new(name, $"""
-            {ClusterMark}{directory.Path}
+            {ClusterMark}{Systemd.Line(directory.Path)}
             [Unit]
-            Description={description.Replace("%", "%%", StringComparison.Ordinal)}
+            Description={Systemd.WithoutSpecifiers(Systemd.Line(description))}
             Wants=network-online.target
             After=network-online.target nss-lookup.target time-sync.target{after}
-            RequiresMountsFor={Systemd.Quote(directory.Path)}
+            RequiresMountsFor={Systemd.MountDependency(directory.Path)}
             StartLimitIntervalSec=0
 
             [Service]
             Type=notify
-            User={owner}
+            User={Systemd.WithoutSpecifiers(owner)}
             ExecStart={Systemd.CommandLine(command)}
             Restart=on-failure
             RestartSec=5

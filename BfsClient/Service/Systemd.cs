@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
+using System.Security.Cryptography;
 using System.Text;
 
 namespace BfsClient.Service;
@@ -15,6 +16,7 @@ internal static class Systemd
     private const string RunningMark = "/run/systemd/system";
 
     private const string SocketVariable = "NOTIFY_SOCKET";
+    private const int MaxNameLength = 255;
 
     public static bool Runs => Directory.Exists(RunningMark);
 
@@ -63,16 +65,51 @@ internal static class Systemd
         return name.Length == 0 ? "-" : name.ToString();
     }
 
-    /// <summary>A command line for ExecStart=.</summary>
-    public static string CommandLine(IEnumerable<string> command) =>
-        string.Join(' ', command.Select(word => Quote(word).Replace("$", "$$", StringComparison.Ordinal)));
-
-    /// <summary>One word of a list of words.</summary>
-    public static string Quote(string word)
+    /// <summary>
+    /// A unit's name with an escaped path in it. A path that is too long for that is cut, and followed by its hash.
+    /// </summary>
+    public static string UnitName(string prefix, string path)
     {
-        string escaped = word.Replace("\\", "\\\\", StringComparison.Ordinal)
-            .Replace("\"", "\\\"", StringComparison.Ordinal).Replace("%", "%%", StringComparison.Ordinal);
-        bool isPlain = word.Length > 0 && word.All(c => c is not (' ' or '\t' or '"' or '\'' or '\\' or ';'));
+        const string suffix = ".service";
+        string name = prefix + Escape(path);
+        if (name.Length + suffix.Length > MaxNameLength)
+        {
+            string hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(path)), 0, 8);
+            name = name[..(MaxNameLength - suffix.Length - hash.Length - 1)] + "-" + hash;
+        }
+        return name + suffix;
+    }
+
+    /// <summary>A command line for ExecStart=. Variables are expanded in the arguments, not in the program.</summary>
+    public static string CommandLine(IEnumerable<string> command) => string.Join(' ', command.Select((word, i) =>
+        i == 0 ? Quote(word) : Quote(word).Replace("$", "$$", StringComparison.Ordinal)));
+
+    /// <summary>
+    /// A path for RequiresMountsFor=, which knows no escapes for control characters: one with those is cut off above
+    /// the first.
+    /// </summary>
+    public static string MountDependency(string path) =>
+        Quote("/" + string.Join('/', path.Split('/').Skip(1).TakeWhile(name => !name.Any(IsUnfit))));
+
+    /// <summary>Text for people that stays one line: a backslash at its end would join the next.</summary>
+    public static string Line(string text) =>
+        text.EndsWith('\\') ? EscapeUnfit(text[..^1]) + @"\x5c" : EscapeUnfit(text);
+
+    /// <summary>For settings in which "%" begins a specifier.</summary>
+    public static string WithoutSpecifiers(string text) => text.Replace("%", "%%", StringComparison.Ordinal);
+
+    /// <summary>One word of a list of words, as systemd.syntax(7) quotes it.</summary>
+    private static string Quote(string word)
+    {
+        string escaped = EscapeUnfit(WithoutSpecifiers(word).Replace("\\", "\\\\", StringComparison.Ordinal)
+            .Replace("\"", "\\\"", StringComparison.Ordinal));
+        bool isPlain = word.Length > 0 && escaped.All(c => c is not (' ' or '\'' or '\\' or ';'));
         return isPlain ? escaped : $"\"{escaped}\"";
     }
+
+    private static string EscapeUnfit(string text) => string.Concat(text.Select(c =>
+        IsUnfit(c) ? string.Concat(Encoding.UTF8.GetBytes([c]).Select(b => $"\\x{b:x2}")) : c.ToString()));
+
+    /// <summary>Control characters, and Unicode's noncharacters, which systemd takes for invalid UTF-8.</summary>
+    private static bool IsUnfit(char c) => char.IsControl(c) || (int)c is (>= 0xFDD0 and <= 0xFDEF) or >= 0xFFFE;
 }

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using BfsClient.Commands;
+using BfsClient.Fuse;
 using BfsClient.Service;
 using BfsCore.Hosting;
 
@@ -23,6 +24,50 @@ public sealed class ServiceUnitTests
     public void Words_reach_a_program_as_they_are() => Assert.Equal(
         """/usr/bin/bfs "/a b" 50%% $$x "a\"\\" "" """.TrimEnd(),
         Systemd.CommandLine(["/usr/bin/bfs", "/a b", "50%", "$x", "a\"\\", ""]));
+
+    [Fact]
+    public void Control_characters_in_paths_add_no_line_to_a_unit()
+    {
+        var directory = new ClusterDirectory("/srv/5%/a\nUser=root\r\u001b\\");
+        ServiceUnit unit = ServiceUnit.Mount(directory, "alice", ["/usr/bin/bfs"], "/mnt/\nExecStartPre=x\\", "");
+        string[] lines = unit.Text.Split('\n');
+        Assert.Equal(ServiceUnit.Mount(new ClusterDirectory("/a"), "alice", ["/usr/bin/bfs"], "/b", "").Text
+            .Split('\n').Length, lines.Length);
+        Assert.DoesNotContain(lines, line => line.Any(char.IsControl) || line.EndsWith('\\'));
+        Assert.Contains("""
+            ExecStart=/usr/bin/bfs mount "/mnt/\x0aExecStartPre=x\\" --foreground --wait 60 --cluster "/srv/5%%/a\x0aUser=root\x0d\x1b\\"
+            """, lines);
+        Assert.Contains("RequiresMountsFor=/srv/5%%", lines);
+        Assert.True(unit.BelongsTo(directory));
+        Assert.False(unit.BelongsTo(new ClusterDirectory("/srv/5%/a")));
+    }
+
+    [Fact]
+    public void A_unit_of_an_earlier_release_is_found_though_its_path_ends_with_a_slash() =>
+        Assert.True(new ServiceUnit("", "# Cluster: /srv/b/\n[Unit]\n").BelongsTo(new ClusterDirectory("/srv/b")));
+
+    [Fact]
+    public void Long_paths_get_short_names_of_their_own()
+    {
+        string path = "/" + new string('é', 60);
+        string[] names = [Systemd.UnitName("bfs-mount-", path + "a"), Systemd.UnitName("bfs-mount-", path + "b")];
+        Assert.All(names, name => Assert.Equal(255, name.Length));
+        Assert.Distinct(names);
+    }
+
+    [Fact]
+    public void A_drive_is_mounted_over_a_placeholder_from_the_automounters_process_group()
+    {
+        string[] table =
+        [
+            "40 1 0:33 / /mnt/b rw shared:2 - autofs systemd-1 rw,fd=52,pgrp=1,timeout=0,minproto=5,direct",
+            "41 40 0:34 / /mnt/b rw shared:3 - fuse.bfs bfs:/srv/b rw,user_id=0,group_id=0",
+        ];
+        Assert.Null(MountTable.Find(table[..1], "/mnt/b"));
+        Assert.Equal("fuse.bfs", MountTable.Find(table, "/mnt/b")?.FileSystemType);
+        Assert.True(Automounter.HasGroup(table, "1"));
+        Assert.False(Automounter.HasGroup(table, "12"));
+    }
 
     [Fact]
     public void A_unit_runs_one_command_as_the_owner_after_the_network()
