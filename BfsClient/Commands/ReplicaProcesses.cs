@@ -60,7 +60,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             && Local.Any(id => status.Answers[id.Value] is null && PidOf(id) is not null));
     }
 
-    /// <summary>The process that is this replica, or null. Its lock vouches for it.</summary>
+    /// <summary>The process that is this replica, <see cref="ProcessLock.UnknownHolder"/>, or null.</summary>
     public int? PidOf(ReplicaId id) => ProcessLock.HolderOf(directory.PidFile(id));
 
     /// <summary>The replica's recovery monitor, or null.</summary>
@@ -88,7 +88,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         {
             if (PidOf(id) is { } pid)
             {
-                say($"replica {id.Value} runs already (process {pid})");
+                say($"replica {id.Value} runs already ({Describe(pid)})");
                 continue;
             }
             starting.Add(id);
@@ -228,9 +228,12 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
                 return turn;
             }
         }
-        throw new CommandException($"process {ProcessLock.HolderOf(directory.StartLock)} has been starting replicas "
-            + $"of this cluster for {2 * StartPatience.TotalSeconds:F0} s; try again when it has ended");
+        throw new CommandException($"{Describe(ProcessLock.HolderOf(directory.StartLock))} has been starting "
+            + $"replicas of this cluster for {2 * StartPatience.TotalSeconds:F0} s; try again when it has ended");
     }
+
+    private static string Describe(int? pid) =>
+        pid == ProcessLock.UnknownHolder ? "a process of another PID namespace" : $"process {pid}";
 
     /// <returns>What is wrong; null when it runs.</returns>
     private async Task<string?> StartAsync(ReplicaId id, Action<string> say, bool vote)
@@ -276,7 +279,10 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             {
                 return true;
             }
-            await EndAsync(id).ConfigureAwait(false);
+            if (await EndAsync(id).ConfigureAwait(false) is { } problem && MonitorOf(id) is not null)
+            {
+                throw new IOException(problem);
+            }
         }
         string? news = program.Install(source, manifest) switch
         {
@@ -333,9 +339,9 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             {
                 MonitorLine? answer = await SendAsync(id, new MonitorCommand { Command = MonitorCommand.Stop }, _ =>
                     { }, StopPatience).ConfigureAwait(false);
-                if (answer is null)
+                if (answer is null && !TryTerminate(monitor))
                 {
-                    Signals.Terminate(monitor);
+                    return OutOfReach(id);
                 }
                 // It stays only with a replica that has not stopped.
                 if (answer?.Error is null || PidOf(id) is null)
@@ -347,7 +353,10 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             // Its monitor was killed: the replica went on without.
             if (PidOf(id) is { } pid)
             {
-                Signals.Terminate(pid);
+                if (!TryTerminate(pid))
+                {
+                    return OutOfReach(id);
+                }
                 await WaitForEndAsync(() => PidOf(id) == pid).ConfigureAwait(false);
                 return log.Contains(StoppedInOrder) ? null
                     : $"replica {id.Value} stopped but could not save everything:\n{log.LastLines(LogLines)}";
@@ -360,6 +369,19 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
                 + $"{directory.LogFile(id)}";
         }
     }
+
+    /// <summary>To kill(2), 0 means the caller's own process group.</summary>
+    private static bool TryTerminate(int pid)
+    {
+        if (pid > 0)
+        {
+            Signals.Terminate(pid);
+        }
+        return pid > 0;
+    }
+
+    private static string OutOfReach(ReplicaId id) => $"replica {id.Value} runs in another PID namespace, and its "
+        + "recovery monitor does not answer; stop it in the container, or on the host, where it runs";
 
     private static async Task WaitForEndAsync(Func<bool> runs)
     {

@@ -12,6 +12,9 @@ namespace BfsCore.Hosting;
 /// </summary>
 public sealed class ProcessLock : IDisposable
 {
+    /// <summary>The lock is held, by a process that has no identifier here. Never send it a signal.</summary>
+    internal const int UnknownHolder = 0;
+
     private const int GetLock = 5;
     private const int SetLock = 6;
     private const short WriteLock = 1;
@@ -44,7 +47,10 @@ public sealed class ProcessLock : IDisposable
         return new ProcessLock(file);
     }
 
-    /// <summary>The process that has the lock; null when none has.</summary>
+    /// <summary>
+    /// The process that has the lock; null when none has; 0 when it is not visible in this PID namespace, or is on
+    /// another machine.
+    /// </summary>
     /// <exception cref="IOException">The file is there and cannot be read.</exception>
     public static int? HolderOf(string path) => !File.Exists(path) ? null
         : OperatingSystem.IsWindows() ? WriterOf(path) : LockerOf(path);
@@ -75,7 +81,7 @@ public sealed class ProcessLock : IDisposable
         {
             throw new IOException($"cannot ask who locks {path}: {Marshal.GetLastPInvokeErrorMessage()}");
         }
-        return request.Type == Unlocked ? null : request.Pid;
+        return request.Type == Unlocked ? null : Math.Max(request.Pid, UnknownHolder);
     }
 
     /// <summary>
@@ -107,7 +113,8 @@ public sealed class ProcessLock : IDisposable
         using SafeFileHandle file = Open(path, FileMode.Open, FileAccess.Read);
         Span<byte> text = stackalloc byte[MaxDigits];
         int length = RandomAccess.Read(file, text, 0);
-        return int.TryParse(text[..length].Trim("\r\n "u8), CultureInfo.InvariantCulture, out int pid) ? pid : 0;
+        return int.TryParse(text[..length].Trim("\r\n "u8), CultureInfo.InvariantCulture, out int pid)
+            ? pid : UnknownHolder;
     }
 
     private static SafeFileHandle? TryOpenForWriting(string path, FileMode mode, FileShare share)

@@ -47,6 +47,8 @@ internal sealed class ChildProcess : IDisposable
             WorkingDirectory = "/"
         };
         start.Environment["DOTNET_TieredCompilation"] = waitsMostly ? "0" : "1";
+        // The runtime's diagnostics socket would give the private key to any process of this user.
+        start.Environment["DOTNET_EnableDiagnostics"] = "0";
         foreach (string argument in (string[])[program, .. arguments])
         {
             start.ArgumentList.Add(argument);

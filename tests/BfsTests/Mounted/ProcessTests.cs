@@ -33,6 +33,37 @@ public sealed class ProcessTests : IDisposable
     private static int ParentOf(int pid) =>
         int.Parse(File.ReadAllText($"/proc/{pid}/stat").Split(") ")[1].Split(' ')[1], null);
 
+    private static string ThreadName(string task)
+    {
+        try
+        {
+            return File.ReadAllText(task + "/comm");
+        }
+        catch (IOException)
+        {
+            return "ended";
+        }
+    }
+
+    /// <summary>There its process has the identifier 0, which to kill(2) means the caller's process group.</summary>
+    [NetworkFact]
+    public void A_replica_is_stopped_from_another_PID_namespace_only_through_its_monitor()
+    {
+        _cluster.Start("--size", "64M", "--no-rep");
+        var only = new ReplicaId(0);
+        CommandResult Stop() => _cluster.Run("setsid", "--wait", "unshare", "--pid", "--fork", "--mount-proc", "dotnet",
+            ClusterFixture.Program, "replica", "stop", "0");
+        Stop().Succeeded();
+        Assert.Null(_cluster.PidOf(0));
+
+        _cluster.Bfs("replica", "start", "0").Succeeded();
+        ClusterFixture.Kill(ProcessLock.HolderOf(_cluster.Files.MonitorLock(only))!.Value);
+        CommandResult refused = Stop();
+        Assert.Equal(1, refused.ExitCode);
+        Assert.Contains("runs in another PID namespace", refused.Error, StringComparison.Ordinal);
+        Assert.NotNull(_cluster.PidOf(0));
+    }
+
     [Fact]
     public void The_key_is_in_a_process_of_its_own_and_all_end_together()
     {
@@ -48,6 +79,11 @@ public sealed class ProcessTests : IDisposable
         {
             Assert.Equal(0, socket.Receive(new byte[100]));
         }
+        // Nor through the runtime's diagnostics socket and debugger pipes.
+        Assert.All((int?[])[Monitor, Holder], pid => Assert.DoesNotContain(
+            Directory.GetDirectories($"/proc/{pid}/task").Select(ThreadName),
+            name => name.StartsWith(".NET EventPipe", StringComparison.Ordinal)
+                || name.StartsWith(".NET Debug", StringComparison.Ordinal)));
         _cluster.Bfs("replica", "stop", "2").Succeeded();
         Assert.Equal((null, null, null), (Monitor, Holder, Replica));
     }
