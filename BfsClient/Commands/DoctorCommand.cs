@@ -44,6 +44,7 @@ internal static class DoctorCommand
     {
         yield return MachineChecks.Program();
         (ClusterConfig? config, Finding file) = Read(directory);
+        yield return MachineChecks.Kernel(directory, config);
         yield return file;
         if (config is null || config.Clients.Any(client => File.Exists(directory.ClientKey(client.Id))))
         {

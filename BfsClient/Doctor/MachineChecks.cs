@@ -2,6 +2,8 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using BfsClient.Fuse;
+using BfsCore;
+using BfsCore.Hosting;
 
 namespace BfsClient.Doctor;
 
@@ -16,6 +18,10 @@ internal static class MachineChecks
     /// </summary>
     private const long SocketBufferBytes = 8 << 20;
 
+    /// <summary>A replica maps its state, and tracks changes, in pages of this size.</summary>
+    private const int ReplicaPageBytes = 4096;
+
+    private static readonly Version s_oldestKernel = new(6, 1);
     private static readonly string[] s_bufferLimits = ["net.core.rmem_max", "net.core.wmem_max"];
 
     public static Finding Program()
@@ -23,6 +29,27 @@ internal static class MachineChecks
         Version? version = typeof(MachineChecks).Assembly.GetName().Version;
         return Finding.Well("program", $"bfs {version?.ToString(3)}, {RuntimeInformation.FrameworkDescription}, "
             + $"{RuntimeInformation.OSDescription}, {RuntimeInformation.OSArchitecture}");
+    }
+
+    /// <param name="config">Null if this machine has no cluster yet.</param>
+    public static Finding Kernel(ClusterDirectory directory, ClusterConfig? config) =>
+        Kernel(Environment.OSVersion.Version, Environment.SystemPageSize,
+            config?.Replicas.Any(replica => File.Exists(directory.ReplicaKey(replica.Id))));
+
+    /// <param name="hasReplicas">Whether replicas are to run here; null if that is not known.</param>
+    internal static Finding Kernel(Version version, int pageBytes, bool? hasReplicas)
+    {
+        const string check = "kernel";
+        string found = $"Linux {version.ToString(2)}, memory pages of {pageBytes >> 10} KB";
+        if (pageBytes != ReplicaPageBytes && hasReplicas != false)
+        {
+            return new Finding(check, hasReplicas is null ? Condition.Attention : Condition.Broken,
+                found + ": replicas cannot run", "boot a kernel with pages of 4 KB; on a Raspberry Pi 5, add "
+                + "kernel=kernel8.img to /boot/firmware/config.txt");
+        }
+        return version < s_oldestKernel
+            ? Finding.Attention(check, found, $"install Linux {s_oldestKernel} or later: older ones are not tested")
+            : Finding.Well(check, found);
     }
 
     public static Finding FuseDevice()

@@ -57,6 +57,20 @@ public sealed class DoctorTests : IDisposable
         Assert.StartsWith("bfs replica start 2 ", findings[2].ToDo, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("6.1.0", 4096, true, 0, null)]
+    [InlineData("5.15.0", 4096, true, 1, "Linux 6.1 or later")]
+    [InlineData("6.12.0", 16384, true, 2, "kernel8.img")]
+    [InlineData("6.12.0", 16384, null, 1, "kernel8.img")]
+    [InlineData("6.12.0", 16384, false, 0, null)]
+    public void Old_kernels_and_large_pages_are_named(string version, int pageBytes, bool? hasReplicas, int health,
+        string? advice)
+    {
+        Finding finding = MachineChecks.Kernel(Version.Parse(version), pageBytes, hasReplicas);
+        Assert.Equal(health, (int)finding.Condition);
+        Assert.Contains(advice ?? "", finding.ToDo ?? "", StringComparison.Ordinal);
+    }
+
     [Fact]
     public void The_worst_finding_is_the_health_of_the_report()
     {
