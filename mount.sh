@@ -42,7 +42,13 @@ need_fuse() {
 
 # mounted_source: what is mounted on the mount point, as "TYPE SOURCE"; nothing when nothing is.
 mounted_source() {
-  awk -v at="$1" '{ gsub(/\\040/, " ", $1); gsub(/\\040/, " ", $2) } $2 == at { found = $3 " " $1 } END { print found }' /proc/self/mounts
+  local source target type found=""
+  while read -r source target type _; do
+    # Blanks, line breaks and backslashes are written as a backslash and three octal digits.
+    printf -v target '%b' "${target//\\/\\0}"
+    [ "$target" != "$1" ] || printf -v found '%s %b' "$type" "${source//\\/\\0}"
+  done </proc/self/mounts
+  printf '%s' "$found"
 }
 
 stop_started() { run_bfs cluster stop --cluster "$cluster" --if-started-for-mount || true; }
@@ -55,6 +61,7 @@ while [ $# -gt 0 ]; do
       declare "${1#--}=$2"
       shift
       ;;
+    --cluster=* | --replicas=* | --size=*) declare "${1#--}" ;;
     --no-rep) no_rep=1 ;;
     --foreground) foreground=1 ;;
     --unmount) unmount=1 ;;
@@ -68,6 +75,8 @@ while [ $# -gt 0 ]; do
   shift
 done
 [ -n "$mountpoint" ] || misused "which mount point?"
+# The shell leaves a tilde alone after "=".
+case "$cluster" in "~" | "~/"*) cluster=$HOME${cluster#"~"} ;; esac
 
 if [ -n "$unmount" ]; then
   build_if_needed

@@ -36,6 +36,16 @@ install_packages() {
       as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q "$@" >/dev/null; }
 }
 
+# apt_offers NAME: whether there is such a Debian package. A fresh container has no package lists until it updates them.
+apt_offers() {
+  command -v apt-cache >/dev/null 2>&1 || return 1
+  apt-cache show "$1" >/dev/null 2>&1 && return 0
+  say "updating the package lists" >&2
+  # One source that fails does not spoil the lists of the others.
+  as_root apt-get update -q >/dev/null 2>&1 || true
+  apt-cache show "$1" >/dev/null 2>&1
+}
+
 # find_dotnet: puts dotnet on the PATH if it is in one of the usual places.
 find_dotnet() {
   command -v dotnet >/dev/null 2>&1 && return 0
@@ -52,7 +62,7 @@ find_dotnet() {
 # require_sdk: makes sure of the .NET 10 SDK, installing it if the distribution has it.
 require_sdk() {
   find_dotnet && dotnet --list-sdks 2>/dev/null | grep -q '^10\.' && return 0
-  if command -v apt-cache >/dev/null 2>&1 && apt-cache show dotnet-sdk-10.0 >/dev/null 2>&1; then
+  if apt_offers dotnet-sdk-10.0; then
     install_packages dotnet-sdk-10.0 && find_dotnet && return 0
   fi
   die "the .NET 10 SDK is required but was not found.
