@@ -13,13 +13,10 @@ internal static class Cli
     {
         Description = "The cluster's directory (default: $BFS_HOME, or ~/.bfs)",
         HelpName = "DIR",
-        DefaultValueFactory = _ => ClusterDirectory.DefaultPath,
+        DefaultValueFactory = _ => HomePath.Expand(ClusterDirectory.DefaultPath),
     };
 
-    public static ClusterDirectory Directory(ParseResult parsed, Option<string> option) =>
-        new(parsed.GetValue(option) is { Length: > 0 } path
-            ? path
-            : throw new CommandException("--cluster needs a directory") { ExitCode = 2 });
+    public static ClusterDirectory Directory(ParseResult parsed, Option<string> option) => new(parsed.GetValue(option)!);
 
     /// <summary>Fetches the changes of members that this machine has missed, from the replicas that answer.</summary>
     public static ClusterConfig PresentMembers(ClusterDirectory directory, ClusterConfig known) =>

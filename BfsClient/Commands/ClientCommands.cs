@@ -68,7 +68,7 @@ internal static class ClientCommands
                 string users = client.AllowedUids.Count == 0 ? "anybody"
                     : "users " + string.Join(", ", client.AllowedUids)
                         + (client.AllowedGids.Count == 0 ? "" : " in groups " + string.Join(", ", client.AllowedGids));
-                table.AddRow(client.Id.Value.ToString(CultureInfo.InvariantCulture), Markup.Escape(client.Name),
+                table.AddRow(client.Id.Value.ToString(CultureInfo.InvariantCulture), UserText.Markup(client.Name),
                     client.IsRevoked ? "nobody: it was revoked" : users + (client.RootSquash ? ", but not root" : ""),
                     File.Exists(directory.ClientKey(client.Id)) ? "here" : "");
             }

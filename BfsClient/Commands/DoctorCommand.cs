@@ -97,8 +97,8 @@ internal static class DoctorCommand
                 Condition.Attention => "yellow",
                 _ => "red",
             };
-            table.AddRow($"[{color}]{Markup.Escape(finding.Check)}[/]", Markup.Escape(finding.Found),
-                Markup.Escape(finding.ToDo ?? ""));
+            table.AddRow($"[{color}]{UserText.Markup(finding.Check)}[/]", UserText.Markup(finding.Found),
+                UserText.Markup(finding.ToDo ?? ""));
         }
         Progress.Console.Write(table);
         Cli.Say(report.Health switch

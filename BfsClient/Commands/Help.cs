@@ -8,12 +8,42 @@ namespace BfsClient.Commands;
 /// <summary>Help that ends with examples: what people look for first.</summary>
 internal static class Help
 {
+    public const string Name = "help";
+
     private static readonly ConditionalWeakTable<Command, string> s_examples = [];
 
     /// <param name="lines">One command per line.</param>
     public static Command WithExamples(this Command command, string lines)
     {
         s_examples.Add(command, lines);
+        return command;
+    }
+
+    public static string[] ExamplesOf(Command command) =>
+        s_examples.TryGetValue(command, out string? lines) ? lines.Split('\n') : [];
+
+    /// <summary>"bfs help cluster init" is "bfs cluster init --help".</summary>
+    public static Command Create()
+    {
+        Argument<string[]> words = new("COMMAND")
+        {
+            Description = "The command to explain (default: all of them)",
+            Arity = ArgumentArity.ZeroOrMore,
+        };
+        Command command = new Command(Name, "Show the help of a command.") { words }.WithExamples("""
+            bfs help
+            bfs help cluster init
+            """);
+        command.SetAction(parsed =>
+        {
+            Command root = parsed.RootCommandResult.Command, topic = root;
+            foreach (string word in parsed.GetValue(words) ?? [])
+            {
+                topic = CommandTree.Find(topic, word)
+                    ?? throw new CommandException($"unknown command '{word}'; see bfs help") { ExitCode = 2 };
+            }
+            return root.Parse([.. CommandTree.PathOf(topic), "--help"]).Invoke(parsed.InvocationConfiguration);
+        });
         return command;
     }
 
@@ -33,11 +63,11 @@ internal static class Help
         public override int Invoke(ParseResult parseResult)
         {
             int code = inner.Invoke(parseResult);
-            if (s_examples.TryGetValue(parseResult.CommandResult.Command, out string? lines))
+            if (ExamplesOf(parseResult.CommandResult.Command) is { Length: > 0 } lines)
             {
                 TextWriter output = parseResult.InvocationConfiguration.Output;
                 output.WriteLine("Examples:");
-                foreach (string line in lines.Split('\n'))
+                foreach (string line in lines)
                 {
                     output.WriteLine("  " + line);
                 }

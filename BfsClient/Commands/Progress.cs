@@ -29,5 +29,5 @@ internal static class Progress
 
     public static T While<T>(string what, Func<T> work) => System.Console.IsOutputRedirected
         ? work()
-        : AnsiConsole.Status().Start(Markup.Escape(what) + " ...", _ => work());
+        : AnsiConsole.Status().Start(UserText.Markup(what) + " ...", _ => work());
 }

@@ -29,7 +29,7 @@ internal static class QuotaCommands
     {
         Argument<string> directory = DirectoryArgument();
         Option<string?> user = UserOption();
-        Option<string?> space = new("--space") { Description = "Most space, such as 500M or 10G", HelpName = "SIZE" };
+        Option<string?> space = new("--space") { Description = "Most space, such as 500M or 1.5GB", HelpName = "SIZE" };
         Option<uint?> files = new("--files") { Description = "Most files, directories included", HelpName = "N" };
         Command command = new Command("set", "Limit a directory with all below it, or a user. What is not named stays "
             + "as it is.") { directory, user, space, files }.WithExamples("""
@@ -47,7 +47,7 @@ internal static class QuotaCommands
                 throw new CommandException("--files must be at least 1; see bfs quota clear") { ExitCode = 2 };
             }
             ulong bytes = parsed.GetValue(space) is not { } text ? FileLimits.SameQuota
-                : (ulong)(Size.Parse(text) ?? throw new CommandException($"'{text}' is no size such as 500M or 10G")
+                : (ulong)(Size.Parse(text) ?? throw new CommandException(Size.Refusal("--space", text))
                 { ExitCode = 2 });
             uint? uid = UserOf(parsed.GetValue(user));
             using MountedQuotas quotas = new(parsed.GetValue(directory)!);
@@ -122,7 +122,7 @@ internal static class QuotaCommands
         }
         foreach ((QuotaEntry quota, string subject) in all)
         {
-            table.AddRow(Markup.Escape((quota.IsOfUser ? $"user {subject}" : subject)
+            table.AddRow(UserText.Markup((quota.IsOfUser ? $"user {subject}" : subject)
                 + (quota.IsCounted ? "" : " (being counted)")), Space(quota.Bytes),
                 quota.MostBytes == 0 ? "" : Space(quota.MostBytes), Number(quota.Files),
                 quota.MostFiles == 0 ? "" : Number(quota.MostFiles));

@@ -108,8 +108,7 @@ internal static class RecoveryCommands
             records.AddRange(RecoveryJournal.Read(directory.Recoveries(id), out int unreadable));
             if (unreadable > 0)
             {
-                Console.Error.WriteLine(
-                    $"bfs: {directory.Recoveries(id)}: {unreadable} lines cannot be read and are left out");
+                Cli.Warn($"bfs: {directory.Recoveries(id)}: {unreadable} lines cannot be read and are left out");
             }
         }
         RecoveryRecord[] sorted = [.. records.OrderBy(r => r.Time)];

@@ -34,12 +34,12 @@ internal static class RecoveryProgress
                         AnsiConsole.WriteLine(Line(watch, phase + ": done"));
                     }
                     phase = next;
-                    context.Status($"recovering replica {id.Value}: {Markup.Escape(phase)} ...");
+                    context.Status($"recovering replica {id.Value}: {UserText.Markup(phase)} ...");
                 }
             });
         });
     }
 
     private static string Line(Stopwatch watch, string text) =>
-        string.Create(CultureInfo.InvariantCulture, $"{watch.Elapsed.TotalSeconds,7:F2} s  {text}");
+        string.Create(CultureInfo.InvariantCulture, $"{watch.Elapsed.TotalSeconds,7:F2} s  {UserText.Of(text)}");
 }

@@ -18,13 +18,13 @@ internal static class RecoveryReportText
             .AddColumn(new TableColumn("ms").RightAligned());
         foreach (PhaseTime phase in record.Phases)
         {
-            phases.AddRow(Markup.Escape(phase.Name), Invariant($"{phase.Millis:F1}"));
+            phases.AddRow(UserText.Markup(phase.Name), Invariant($"{phase.Millis:F1}"));
         }
         phases.AddRow("[bold]total[/]", Invariant($"[bold]{record.TotalMillis:F1}[/]"));
         console.Write(phases);
         foreach (string line in Findings(record))
         {
-            console.WriteLine(line);
+            console.WriteLine(UserText.Of(line));
         }
     }
 
@@ -81,16 +81,16 @@ internal static class RecoveryReportText
             table.AddRow(
                 record.Time.ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture),
                 record.Replica.ToString(CultureInfo.InvariantCulture),
-                Markup.Escape(record.Who is { } who ? $"{record.Cause}: {who}" : record.Cause),
-                (record.Error is null ? "" : "[red]") + Markup.Escape(record.Outcome + (record.Error is { } e
+                UserText.Markup(record.Who is { } who ? $"{record.Cause}: {who}" : record.Cause),
+                (record.Error is null ? "" : "[red]") + UserText.Markup(record.Outcome + (record.Error is { } e
                     ? ": " + e : ""))
                     + (record.Error is null ? "" : "[/]") + (record.Alarm ? " [red](ALARM)[/]" : "")
                     + (record.StateSetAside is null ? "" : " [red](state set aside)[/]"),
                 record.Phases.Count == 0 ? "" : Invariant($"{record.TotalMillis / 1000:F2}"),
                 record.ViewBefore == record.ViewAfter
                     ? Invariant($"{record.ViewAfter}") : Invariant($"{record.ViewBefore} -> {record.ViewAfter}"),
-                Markup.Escape(Pages(record)),
-                Markup.Escape(string.Join(", ", record.ProgramFiles.Select(f => $"{f.Name} {f.Problem}"))));
+                UserText.Markup(Pages(record)),
+                UserText.Markup(string.Join(", ", record.ProgramFiles.Select(f => $"{f.Name} {f.Problem}"))));
         }
         return table;
     }

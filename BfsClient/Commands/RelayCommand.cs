@@ -19,9 +19,9 @@ internal static class RelayCommand
 
     public static Command Create()
     {
-        Option<string> cluster = new("--cluster") { Required = true };
+        Option<string> cluster = new("--cluster") { Required = true, HelpName = "DIR" };
         Option<int?> client = new("--client");
-        Option<string> mountPoint = new("--mount-point") { Required = true };
+        Option<string> mountPoint = new("--mount-point") { Required = true, HelpName = "DIR" };
         Option<string> options = new("--options") { DefaultValueFactory = _ => "" };
         var command = new Command(Name) { cluster, client, mountPoint, options };
         command.Hidden = true;
@@ -69,7 +69,7 @@ internal static class RelayCommand
             Log($"{plan.MountPoint}: {e.Message}");
             if (!mounted)
             {
-                Console.Out.WriteLine(Failed + e.Message.ReplaceLineEndings(" "));
+                Console.Out.WriteLine(Failed + UserText.Of(e.Message));
             }
             return e is CommandException { ExitCode: var code } ? code : 1;
         }
@@ -78,6 +78,6 @@ internal static class RelayCommand
     private static void Log(string line)
     {
         string time = DateTime.UtcNow.ToString("yyyy-MM-dd HH:mm:ss.fff", CultureInfo.InvariantCulture);
-        Console.Error.WriteLine($"{time}Z process {Environment.ProcessId}: {line}");
+        Console.Error.WriteLine($"{time}Z process {Environment.ProcessId}: {UserText.Of(line)}");
     }
 }

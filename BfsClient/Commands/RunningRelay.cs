@@ -28,14 +28,14 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
     }
 
     public static void NoteMounted(ClusterDirectory directory, ClientId client, string mountPoint, string options) =>
-        File.WriteAllText(NotePath(directory, client), $"{mountPoint}\n{Died}\n{options}\n");
+        File.WriteAllText(NotePath(directory, client), Note(mountPoint, Died, options));
 
     public static void NoteDevice(ClusterDirectory directory, ClientId client, string device) =>
-        File.AppendAllText(NotePath(directory, client), $"{device}\n");
+        File.AppendAllText(NotePath(directory, client), Note(device));
 
     /// <param name="error">Empty when all was well.</param>
     public static void NoteEnded(ClusterDirectory directory, ClientId client, string mountPoint, string error) =>
-        File.WriteAllText(NotePath(directory, client), $"{mountPoint}\n{error}\n");
+        File.WriteAllText(NotePath(directory, client), Note(mountPoint, error));
 
     /// <summary>How a relay that is gone ended: an error, or empty.</summary>
     public static string EndOf(ClusterDirectory directory, ClientId client) => Lines(directory, client) switch
@@ -44,10 +44,15 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
         _ => Died,
     };
 
+    /// <summary>A line for each field. A line break within one is stored as NUL, which no path contains.</summary>
+    private static string Note(params string[] fields) =>
+        string.Concat(fields.Select(field => field.Replace('\n', '\0') + "\n"));
+
     private static string[] Lines(ClusterDirectory directory, ClientId client)
     {
         string path = NotePath(directory, client);
-        return File.Exists(path) ? File.ReadAllLines(path) : [];
+        return File.Exists(path)
+            ? [.. File.ReadAllText(path).Split('\n').SkipLast(1).Select(line => line.Replace('\0', '\n'))] : [];
     }
 
     private static string NotePath(ClusterDirectory directory, ClientId client) =>

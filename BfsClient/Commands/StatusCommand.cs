@@ -51,7 +51,7 @@ internal static class StatusCommand
             }
             catch (ClusterFileException e) when (parsed.GetValue(check))
             {
-                Cli.Say(e.Message);
+                Cli.Say(UserText.Of(e.Message));
                 return ClusterStatus.DoesNotWork;
             }
             if (parsed.GetValue(wait) is var seconds and > 0 && !CaughtUp(config, TimeSpan.FromSeconds(seconds)))
@@ -90,7 +90,8 @@ internal static class StatusCommand
             }
             foreach (RunningRelay relay in RunningRelay.All(directory, config))
             {
-                Cli.Say($"mounted here: {relay.MountPoint} (client {relay.Client.Value}, process {relay.Pid})");
+                Cli.Say($"mounted here: {UserText.Of(relay.MountPoint)} (client {relay.Client.Value}, "
+                    + $"process {relay.Pid})");
             }
         }
         return status.HasQuorum ? 0 : 1;
@@ -138,7 +139,7 @@ internal static class StatusCommand
         {
             for (; ; status = Next(status))
             {
-                context.UpdateTarget(TableOf(status).Title(Markup.Escape(directory.Path))
+                context.UpdateTarget(TableOf(status).Title(UserText.Markup(directory.Path))
                     .Caption(string.Join('\n', StatusText.Notes(status).Prepend(StatusText.Summary(status)))));
             }
         });

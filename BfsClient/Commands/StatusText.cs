@@ -25,7 +25,7 @@ internal static class StatusText
         List<string[]> columns =
         [
             ["replica", .. Cells(status, (replica, _) => Text(replica.Id.Value))],
-            ["address", .. Cells(status, (replica, _) => $"{replica.Host}:{replica.Port}")],
+            ["address", .. Cells(status, (replica, _) => $"{UserText.Of(replica.Host)}:{replica.Port}")],
             ["pid", .. Cells(status, (_, answer) => Text(answer?.Pid))],
             ["is", .. Cells(status, (replica, answer) =>
                 answer is { } known ? status.Activity(known) : status.Unreachable(replica.Id))],
@@ -50,7 +50,7 @@ internal static class StatusText
         for (int i = 0; i < status.Config.N; i++)
         {
             table.AddRow([.. columns.Select(c => c[0] == "is" && status.Answers[i] is null
-                ? $"[red]{Markup.Escape(c[i + 1])}[/]" : Markup.Escape(c[i + 1]))]);
+                ? $"[red]{UserText.Markup(c[i + 1])}[/]" : UserText.Markup(c[i + 1]))]);
         }
         return table;
     }
@@ -60,7 +60,7 @@ internal static class StatusText
 
     /// <summary>One line: whether the drive works, and the first warning.</summary>
     public static string Summary(ClusterStatus status) => Availability(status)
-        + (status.Warnings.FirstOrDefault() is { } warning ? $"[yellow]; {Markup.Escape(warning)}[/]" : "");
+        + (status.Warnings.FirstOrDefault() is { } warning ? $"[yellow]; {UserText.Markup(warning)}[/]" : "");
 
     /// <summary>What to do when too many replicas are blank for a quorum; null if that is not so.</summary>
     public static string? BlankAdvice(ClusterStatus status) =>
@@ -128,13 +128,13 @@ internal static class StatusText
     {
         foreach (string warning in status.Warnings.Skip(1))
         {
-            yield return $"[yellow]{Markup.Escape(warning)}[/]";
+            yield return $"[yellow]{UserText.Markup(warning)}[/]";
         }
         foreach ((int id, MonitorLine monitor) in status.Monitors)
         {
             if (status.Answers[id] is null && monitor.Problem is { } problem)
             {
-                yield return $"[red]replica {id} has ended: {Markup.Escape(problem)}[/]";
+                yield return $"[red]replica {id} has ended: {UserText.Markup(problem)}[/]";
             }
         }
         foreach (MonitorAnswer? answer in status.Answers)
@@ -175,7 +175,7 @@ internal static class StatusText
         {
             if (answer is { } known && ClusterStatus.LastViewChange(known) is { } sentence)
             {
-                yield return Markup.Escape($"replica {known.Id} {sentence}");
+                yield return UserText.Markup($"replica {known.Id} {sentence}");
             }
         }
     }

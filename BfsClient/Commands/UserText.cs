@@ -21,8 +21,9 @@ internal static class UserText
     /// <summary>Line breaks stay, except those that were typed in one of the arguments.</summary>
     public static string Message(string text, IEnumerable<string> arguments)
     {
-        // By parts, since a path is quoted in its absolute form.
-        foreach (string part in arguments.SelectMany(word => word.Split('/', '=', ',')).Where(p => p.Contains('\n')))
+        // By parts, since a path is quoted in its absolute form, and of a list only one item, perhaps trimmed.
+        foreach (string part in arguments.SelectMany(word => word.Split('/', '=', ','))
+            .SelectMany(part => new[] { part, part.Trim() }).Where(part => part.Contains('\n')))
         {
             text = text.Replace(part, Of(part), StringComparison.Ordinal);
         }

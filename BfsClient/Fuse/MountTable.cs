@@ -21,10 +21,10 @@ internal static class MountTable
     /// The last, and so visible, mount on exactly this path; null if there is none, or only an automounter's
     /// placeholder, which is there to be mounted over.
     /// </summary>
-    public static MountEntry? Find(string mountPoint) => Find(File.ReadLines(Path), mountPoint);
+    public static MountEntry? Find(string mountPoint) => Find(Lines(), mountPoint);
 
     /// <summary>Whether a file system is mounted anywhere, by the number of its device.</summary>
-    public static bool Has(string device) => File.ReadLines(Path).Any(line => Parse(line)?.Device == device);
+    public static bool Has(string device) => Lines().Any(line => Parse(line)?.Device == device);
 
     internal static MountEntry? Find(IEnumerable<string> lines, string mountPoint)
     {
@@ -38,6 +38,9 @@ internal static class MountTable
         }
         return found;
     }
+
+    /// <summary>Only a line feed ends a line: the kernel leaves a carriage return in a path as it is.</summary>
+    private static string[] Lines() => File.ReadAllText(Path).Split('\n');
 
     private static MountEntry? Parse(string line)
     {

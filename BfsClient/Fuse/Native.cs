@@ -197,6 +197,9 @@ internal static unsafe partial class Native
         public byte* Name;
         public byte* Password;
         public uint Number;
+        public uint Group;
+        public byte* RealName;
+        public byte* Home;
     }
 
     /// <summary>struct iovec of 64-bit Linux.</summary>

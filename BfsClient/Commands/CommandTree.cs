@@ -1,0 +1,143 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using System.ComponentModel;
+using System.Net.Sockets;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Net;
+
+namespace BfsClient.Commands;
+
+/// <summary>All commands of bfs, and how a command line becomes an action, an error message and an exit code.</summary>
+internal static class CommandTree
+{
+    public static RootCommand Create()
+    {
+        Command unmount = UnmountCommand.Create();
+        unmount.Aliases.Add("umount");
+        var root = new RootCommand(
+            "BFS: a network drive that stays correct while some of the machines that store it fail or lie.")
+        {
+            MountCommand.Create(), unmount, StatusCommand.Create(), RelayCommand.Create(),
+        };
+        foreach (Command command in LinuxCommands.Create())
+        {
+            root.Add(command);
+        }
+        root.Add(Completion.Create());
+        root.Add(ManualPage.Create());
+        root.Add(Help.Create());
+        root.WithExamples(OperatingSystem.IsWindows() ? """
+            bfs mount B:
+            bfs status
+            bfs unmount B:
+            """ : """
+            bfs cluster init
+            bfs cluster start
+            bfs mount ~/bfs
+            bfs status
+            bfs recover 2
+            bfs unmount ~/bfs
+            bfs cluster stop
+            """);
+        Help.ShowExamples(root);
+        foreach (Command command in All(root))
+        {
+            Values.Attach(command);
+        }
+        return root;
+    }
+
+    /// <summary>A command and all below it, each before its subcommands.</summary>
+    public static IEnumerable<Command> All(Command command) => command.Subcommands.SelectMany(All).Prepend(command);
+
+    /// <summary>The words that name a command, without "bfs".</summary>
+    public static IEnumerable<string> PathOf(Command command) =>
+        command.Parents.FirstOrDefault() is Command parent ? PathOf(parent).Append(command.Name) : [];
+
+    /// <summary>The subcommand with this name or alias; null if there is none.</summary>
+    public static Command? Find(Command parent, string word) =>
+        parent.Subcommands.FirstOrDefault(c => c.Name == word || c.Aliases.Contains(word));
+
+    /// <param name="output">For help, the manual page and completions.</param>
+    /// <param name="error">Null: the error stream as it is after the command, which may have redirected it.</param>
+    public static int Run(string[] arguments, TextWriter output, TextWriter? error)
+    {
+        RootCommand root = Create();
+        if (arguments is [Completion.Request, .. var words])
+        {
+            // Not parsed: the words are another command line, and an unfinished one.
+            return Completion.Answer(root, words, output);
+        }
+        ParseResult parsed = Parse(root, arguments);
+        if (UsageProblem(parsed) is { } problem)
+        {
+            string command = string.Join(' ', PathOf(parsed.CommandResult.Command).Prepend("bfs"));
+            return Fail($"{problem}\nTry '{command} --help'.", 2);
+        }
+        try
+        {
+            return parsed.Invoke(
+                new InvocationConfiguration { EnableDefaultExceptionHandler = false, Output = output });
+        }
+        catch (CommandException e)
+        {
+            return Fail(e.Message, e.ExitCode);
+        }
+        catch (Exception e) when (e is ClusterFileException or TransportException or IOException
+            or UnauthorizedAccessException or SocketException or Win32Exception)
+        {
+            return Fail(e.Message, 1);
+        }
+
+        int Fail(string message, int exitCode)
+        {
+            (error ?? Console.Error).WriteLine("bfs: " + UserText.Message(message, arguments));
+            return exitCode;
+        }
+    }
+
+    /// <summary>The unit in "--size 500 MB" joins its number, unless the line makes sense as it is.</summary>
+    public static ParseResult Parse(RootCommand root, string[] arguments)
+    {
+        ParseResult parsed = root.Parse(arguments);
+        if (parsed.Errors.Count == 0)
+        {
+            return parsed;
+        }
+        string[] sizes = [.. parsed.CommandResult.Command.Options.Where(Values.IsSize).Select(option => option.Name)];
+        List<string> joined = [];
+        foreach (string word in arguments)
+        {
+            bool followsSize = (joined is [.., var option, _] && sizes.Contains(option))
+                || (joined is [.., var last] && last.Split('=') is [var name, _] && sizes.Contains(name));
+            if (followsSize && Size.IsUnit(word))
+            {
+                joined[^1] += " " + word;
+            }
+            else
+            {
+                joined.Add(word);
+            }
+        }
+        return joined.Count == arguments.Length ? parsed : root.Parse(joined);
+    }
+
+    /// <summary>
+    /// A word that looks like an option and is none would otherwise be taken as an argument, and the next one blamed.
+    /// </summary>
+    private static string? UsageProblem(ParseResult parsed)
+    {
+        if (parsed.Errors.Count == 0 && !parsed.CommandResult.Tokens.Any(LooksLikeOption))
+        {
+            return null;
+        }
+        string? word = parsed.UnmatchedTokens.FirstOrDefault(t => t.StartsWith('-'))
+            ?? parsed.CommandResult.Tokens.FirstOrDefault(LooksLikeOption)?.Value;
+        return word is not null ? $"unknown option '{word}'"
+            : parsed.UnmatchedTokens.Count > 0 ? $"unknown command or argument '{parsed.UnmatchedTokens[0]}'"
+            : parsed.Errors[0].Message;
+    }
+
+    private static bool LooksLikeOption(Token token) =>
+        token.Type == TokenType.Argument && token.Value.Length > 1 && token.Value[0] == '-';
+}

@@ -1,0 +1,196 @@
+using System.CommandLine;
+using System.Text.RegularExpressions;
+using BfsClient.Commands;
+using BfsTests.Hosting.Files;
+using BfsTests.Mounted;
+
+namespace BfsTests.Commands;
+
+/// <summary>What all commands have in common: values, help, the manual page and completion.</summary>
+public sealed partial class CommandLineTests : IDisposable
+{
+    private static readonly string[] s_badValues =
+    [
+        "", " ", "x", "-1", "1.5", "2147483647", "4294967296", new('9', 40), "\e[2J\nforged\r", new('n', 5000),
+    ];
+
+    private static readonly string s_home = Environment.GetFolderPath(Environment.SpecialFolder.UserProfile);
+
+    private readonly TempDirectory _temp = new();
+    private readonly RootCommand _root = CommandTree.Create();
+
+    public void Dispose() => _temp.Dispose();
+
+    /// <summary>The commands run without a cluster, so that none gets as far as starting or mounting.</summary>
+    [Fact]
+    public void No_bad_value_of_any_option_or_argument_shows_a_type_name_or_a_control_character()
+    {
+        int refused = 0;
+        foreach (Command command in CommandTree.All(_root).Where(c => c.Subcommands.Count == 0))
+        {
+            foreach (Symbol symbol in command.Options.Concat<Symbol>(command.Arguments))
+            {
+                foreach (string value in s_badValues)
+                {
+                    string[] line = Line(command, symbol, value);
+                    if (!ActsWithoutCluster(command, symbol) || CommandTree.Parse(_root, line).Errors.Count > 0)
+                    {
+                        (int exitCode, _, string error) = Run(line);
+                        Assert.False(Leak().IsMatch(error), $"{string.Join(' ', line)}: {error}");
+                        refused += exitCode != 0 && error.StartsWith("bfs: ", StringComparison.Ordinal) ? 1 : 0;
+                    }
+                }
+            }
+        }
+        Assert.InRange(refused, 800, int.MaxValue);
+    }
+
+    [Theory]
+    [InlineData("--port 'x' is no whole number", "cluster init --port x")]
+    [InlineData("--uid '-1' must not be negative", "client add --uid 5 --uid=-1")]
+    [InlineData("ID '4294967296' is too large", "client revoke 4294967296")]
+    [InlineData("--cluster needs a directory", "unmount /x --cluster ")]
+    [InlineData("unknown command 'frob'", "help cluster frob")]
+    [InlineData("no completion for 'csh'", "completion csh")]
+    public void A_refusal_names_the_value(string message, string line)
+    {
+        (int exitCode, _, string error) = Run(line.Split(' '));
+        Assert.Equal(2, exitCode);
+        Assert.Contains(message, error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Every_path_may_begin_with_a_tilde()
+    {
+        int paths = 0;
+        foreach (Command command in CommandTree.All(_root).Where(c => !c.Hidden))
+        {
+            foreach (Symbol symbol in command.Options.Concat<Symbol>(command.Arguments)
+                .Where(s => s.Name is "--cluster" or "--mount" or "DIR" or "MOUNTPOINT"))
+            {
+                ParseResult parsed = CommandTree.Parse(_root, Line(command, symbol, "~/x"));
+                Assert.Equal(s_home + "/x", symbol is Option<string[]> several
+                    ? Assert.Single(parsed.GetValue(several)!) : parsed.GetValue<string>(symbol.Name));
+                paths++;
+            }
+        }
+        Assert.InRange(paths, 20, int.MaxValue);
+    }
+
+    [Theory]
+    [InlineData("~root/x", "/root/x")]
+    [InlineData("~no-such-user/x", "~no-such-user/x")]
+    [InlineData("a/~/x", "a/~/x")]
+    public void Another_user_s_tilde_is_expanded_as_a_shell_does(string typed, string path) =>
+        Assert.Equal(path, HomePath.Expand(typed));
+
+    [Fact]
+    public void A_tilde_is_the_home_of_who_typed_it_unless_an_earlier_version_made_the_directory()
+    {
+        using var cluster = new ClusterFixture();
+        string Status(string environment) => cluster.Work(_temp.File(""),
+            $"HOME=/h {environment} dotnet '{ClusterFixture.Program}' status --cluster=~/old || true");
+
+        Assert.Contains(" /h/old/cluster.json", Status(""), StringComparison.Ordinal);
+        Assert.Contains(" /h/old/", Status("SUDO_USER=root SUDO_COMMAND=/bin/bash"), StringComparison.Ordinal);
+        Assert.Contains(" /root/old/", Status("SUDO_USER=root SUDO_COMMAND='bfs status --cluster=~/old'"),
+            StringComparison.Ordinal);
+        Directory.CreateDirectory(_temp.File("~/old"));
+        Assert.Contains("/~/old/cluster.json", Status(""), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("cluster init --size 500 MB --port 7000", "--size", "500 MB")]
+    [InlineData("cluster init --size=1.5 T", "--size", "1.5 T")]
+    [InlineData("quota set --space 2 GiB dir", "--space", "2 GiB")]
+    [InlineData("quota set --space 500 M", "--space", "500")]
+    public void A_unit_may_be_a_word_of_its_own_unless_it_is_an_argument(string line, string option, string size)
+    {
+        ParseResult parsed = CommandTree.Parse(_root, line.Split(' '));
+        Assert.Empty(parsed.Errors);
+        Assert.Equal(size, parsed.GetValue<string>(option));
+    }
+
+    [Fact]
+    public void Help_is_a_command_and_umount_is_unmount()
+    {
+        foreach (string[] path in CommandTree.All(_root).Select(c => CommandTree.PathOf(c).ToArray()))
+        {
+            Assert.Equal((0, Run([.. path, "--help"]).Output, ""), Run(["help", .. path]));
+        }
+        Assert.Contains("--lazy", Run("help", "umount").Output, StringComparison.Ordinal);
+        Assert.Equal((1, "", "bfs: nothing is mounted on /usr/share\n"), Run("umount", "/usr/share"));
+    }
+
+    [Fact]
+    public void The_manual_page_has_all_that_the_help_has()
+    {
+        string page = Run("manual-page").Output.Replace("\\-", "-", StringComparison.Ordinal);
+        foreach (Command command in CommandTree.All(_root).Skip(1))
+        {
+            string heading = $".SS \"bfs {string.Join(' ', CommandTree.PathOf(command))}";
+            int start = page.IndexOf(heading, StringComparison.Ordinal);
+            Assert.Equal(command.Hidden, start < 0);
+            string section = command.Hidden ? "" : page[(start + 1)..].Split("\n.S")[0];
+            Assert.All(command.Options, option => Assert.Equal(!command.Hidden && !option.Hidden,
+                section.Contains($"\\fB{option.Name}\\fR", StringComparison.Ordinal)));
+        }
+        Assert.DoesNotContain(s_home + "/", page, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("cl", "cluster client")]
+    [InlineData("cluster st", "start stop")]
+    [InlineData("cluster start --f", "--foreground")]
+    [InlineData("rel", "")]
+    [InlineData("help quota l", "list")]
+    [InlineData("umount --l", "--lazy")]
+    [InlineData("status --wait ", "")]
+    [InlineData("status --cluster ", "-o dirnames")]
+    [InlineData("status --cluster =", "-o dirnames")]
+    [InlineData("status --cluster = /sr", "-o dirnames")]
+    [InlineData("mount --foreground /m", "-o dirnames")]
+    public void Bash_completes_commands_options_and_directories(string line, string candidates)
+    {
+        string[] words = line.Split(' ');
+        var answer = new StringWriter();
+        int exitCode = Completion.Answer(_root, words, answer);
+        // The script as it is, with a stand-in that checks the request and gives the program's answer.
+        Assert.Equal(candidates, Programs.Output("bash", ["-c", $$"""
+            {{Run("completion", "bash").Output}}
+            bfs() { [ "$*" = "{{Completion.Request}} {{line}}" ] && echo '{{answer}}' && return {{exitCode}}; }
+            compopt() { echo "$*"; }
+            COMP_WORDS=(bfs "$@" after) COMP_CWORD=$#
+            $(complete -p bfs | cut -d ' ' -f 3) bfs
+            echo "${COMPREPLY[*]}"
+            """, "bash", .. words]));
+    }
+
+    /// <summary>These would look up the value as a host, make it a directory, or print a report.</summary>
+    private static bool ActsWithoutCluster(Command command, Symbol symbol) =>
+        command.Name == "doctor" || (command.Name == "init" && symbol is Option<string> and not { Name: "--size" });
+
+    /// <summary>A line that is in order but for one value.</summary>
+    private string[] Line(Command command, Symbol symbol, string value)
+    {
+        string missing = _temp.File(Guid.NewGuid().ToString("N"));
+        return
+        [
+            .. CommandTree.PathOf(command),
+            .. command.Arguments.Select(a => a == symbol ? value : a.Name == "ID" ? "1" : missing),
+            .. command.Options.Where(o => o != symbol && (o.Required || o.Name is "--cluster" or "--space"))
+                .SelectMany(o => new[] { o.Name, o.Name == "--space" ? "1G" : missing }),
+            .. symbol is not Option ? [] : value.Trim().Length == 0 ? [symbol.Name, value]
+                : (string[])[$"{symbol.Name}={value}"],
+        ];
+    }
+
+    private static (int ExitCode, string Output, string Error) Run(params string[] arguments)
+    {
+        using StringWriter output = new(), error = new();
+        return (CommandTree.Run(arguments, output, error), output.ToString(), error.ToString());
+    }
+
+    [GeneratedRegex(@"System\.|Exception|U?Int(32|64)|Nullable|Parameter '|\nforged|[\p{Cc}-[\n]]")]
+    private static partial Regex Leak();
+}
