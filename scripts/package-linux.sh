@@ -8,28 +8,31 @@ publish() {
     -p:DebugType=none -p:GenerateDocumentationFile=false -p:UseAppHost=false "$@"
 }
 
-# add_runtime FOLDER RID TRIPLET: the .NET runtime, and a program "dotnet" that starts others with it. NuGet has the
-# runtime for all processors, but not that program; its work is done by a function of the runtime's own library.
+# runtime_pack RID: the directory of the NuGet package with the .NET runtime.
+runtime_pack() {
+  dotnet msbuild "$BFS_ROOT/BfsReplica" -t:ResolveFrameworkReferences -getItem:ResolvedRuntimePack \
+    -p:Configuration=Release "-p:RuntimeIdentifier=$1" -p:PublishReadyToRun=true "-p:ArtifactsPath=$build" |
+    sed -n 's/.*"PackageDirectory": "\(.*microsoft\.netcore\.app\.runtime.*\)".*/\1/p'
+}
+
+# add_runtime FOLDER PACK RID TRIPLET: the .NET runtime, and a program "dotnet" that starts others with it.
 add_runtime() {
-  local folder=$1 rid=$2 triplet=$3 pack shared
-  pack=$(dotnet msbuild "$BFS_ROOT/BfsReplica" -t:ResolveFrameworkReferences -getItem:ResolvedRuntimePack \
-    -p:Configuration=Release "-p:RuntimeIdentifier=$rid" -p:PublishReadyToRun=true "-p:ArtifactsPath=$build" |
-    sed -n 's/.*"PackageDirectory": "\(.*microsoft\.netcore\.app\.runtime.*\)".*/\1/p')
+  local folder=$1 pack=$2 rid=$3 triplet=$4 shared
   [ -d "$pack" ] || die "the .NET runtime for $rid cannot be found in '$pack'"
   shared=$folder/shared/Microsoft.NETCore.App/$(basename "$pack")
   mkdir -p "$shared"
   cp "$pack/runtimes/$rid"/lib/net*/* "$pack/runtimes/$rid"/native/* "$shared/"
   mv "$shared/libhostfxr.so" "$folder/"
-  rm -f "$shared"/{createdump,libmscordbi.so,libmscordaccore.so}
-  cp "$pack/LICENSE.TXT" "$folder/LICENSE-dotnet"
-  cp "$pack/THIRD-PARTY-NOTICES.TXT" "$folder/THIRD-PARTY-NOTICES-dotnet"
+  # For debuggers and tracers.
+  rm -f "$shared"/{createdump,libmscordbi.so,libmscordaccore.so,libcoreclrtraceptprovider.so}
+  # BFS compresses nothing, and a private copy of zlib would miss the distribution's security updates.
+  ! grep -qF System.IO.Compression "$folder"/{bfs,BfsCore,replica/BfsReplica}.dll ||
+    die "BFS uses System.IO.Compression now: keep its native library in the package"
+  rm "$shared/libSystem.IO.Compression.Native.so"
   command -v "$triplet-gcc" >/dev/null || install_packages "gcc-${triplet//_/-}" ||
     die "$triplet-gcc is missing, the C compiler for $rid"
-  "$triplet-gcc" -O2 -s -o "$folder/dotnet" -x c - -x none "$folder/libhostfxr.so" -Wl,--allow-shlib-undefined \
-    '-Wl,-rpath,$ORIGIN' <<'END'
-int hostfxr_main(int count, char **arguments);
-int main(int count, char **arguments) { return hostfxr_main(count, arguments); }
-END
+  "$triplet-gcc" -O2 -s -o "$folder/dotnet" "$BFS_ROOT/packaging/launcher.c" "$folder/libhostfxr.so" \
+    -Wl,--allow-shlib-undefined,--wrap=__libc_start_main,-z,now '-Wl,-rpath,$ORIGIN'
 }
 
 # add_docs FOLDER PAGE...: CHANGELOG.md and these pages of docs, without their links to pages that are not there.
@@ -49,36 +52,34 @@ add_docs() {
 
 # package_linux ARCHITECTURE RID TRIPLET: a tarball and a Debian package that need no .NET.
 package_linux() {
-  local architecture=$1 rid=$2 triplet=$3 name folder root
+  local architecture=$1 rid=$2 triplet=$3 name folder pack
   name=bfs-$version-$rid
   folder=$build/$name
   say "making $name.tar.gz and bfs-drive_${version}_$architecture.deb"
   publish BfsClient "$folder" -r "$rid" -p:PublishReadyToRun=true
   publish BfsReplica "$folder/replica" -r "$rid" -p:PublishReadyToRun=true
-  add_runtime "$folder" "$rid" "$triplet"
+  pack=$(runtime_pack "$rid")
+  add_runtime "$folder" "$pack" "$rid" "$triplet"
+  { say "$pack"; shipped_packages "$folder"; } | notices >"$folder/THIRD-PARTY-NOTICES"
   cp "$BFS_ROOT/packaging/bfs" "$BFS_ROOT/LICENSE" "$folder/"
   add_docs "$folder" using operating service
+  # By the project's own build, since the package's may be for another processor.
+  build_if_needed
+  run_bfs manual-page >"$folder/bfs.1"
+  # NuGet unpacks every file as executable.
+  find "$folder" -type f -exec chmod 644 {} +
+  chmod 755 "$folder"/{bfs,dotnet}
   chmod -R go=u-w "$folder"
   tar -C "$build" --owner=0 --group=0 -czf "$output/$name.tar.gz" "$name"
-
-  root=$build/root
-  mkdir -p "$root"/{DEBIAN,usr/bin,usr/sbin,usr/lib,usr/share/doc/bfs-drive}
-  mv "$folder/docs" "$folder/CHANGELOG.md" "$root/usr/share/doc/bfs-drive/"
-  mv "$folder" "$root/usr/lib/bfs"
-  ln -s ../lib/bfs/bfs "$root/usr/bin/bfs"
-  for helper in mount.bfs mount.fuse.bfs umount.fuse.bfs; do
-    ln -s ../lib/bfs/bfs "$root/usr/sbin/$helper"
-  done
-  cp "$BFS_ROOT/LICENSE" "$root/usr/share/doc/bfs-drive/copyright"
-  sed "s/@VERSION@/$version/; s/@ARCHITECTURE@/$architecture/" "$BFS_ROOT/packaging/control" >"$root/DEBIAN/control"
-  chmod -R go=u-w "$root"
-  dpkg-deb --root-owner-group --build "$root" "$output/bfs-drive_${version}_$architecture.deb" >/dev/null
+  package_debian "$folder" "$architecture"
 }
 
 # package_tool: for machines that have .NET.
 package_tool() {
   say "making the .NET tool bfs-drive"
   publish BfsReplica "$build/replica"
+  publish BfsClient "$build/client"
+  shipped_packages "$build"/{replica,client} | notices >"$build/THIRD-PARTY-NOTICES"
   build_quietly "the tool cannot be packed" pack "$BFS_ROOT/BfsClient" -o "$output" -p:DebugType=none \
-    "-p:ReplicaProgram=$build/replica"
+    "-p:ReplicaProgram=$build/replica" "-p:Notices=$build/THIRD-PARTY-NOTICES"
 }

@@ -5,17 +5,123 @@ set -euo pipefail
 BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
 . "$BFS_ROOT/scripts/common.sh"
 
+# The last release with a Debian package.
+release=8c01875
+
 usage() {
   cat <<'END'
-Usage: scripts/package-trial.sh [--packages DIR] [--user NAME]
+Usage: scripts/package-trial.sh [--packages DIR] [--released FILE] [--user NAME]
 
-Installs the tarball, the Debian package and the .NET tool for this machine in a temporary directory, hides the
-project's directory, and with each of them makes a cluster, mounts its drive and copies files. As root.
+Checks the tarball, the Debian package and the .NET tool for this machine; as root, on Debian or Ubuntu:
+
+  - lintian, licence notices, the manual page, completion in three shells, and the glibc that the launcher needs;
+  - installing, upgrading and removing beside Debian's own package bfs, in a temporary root;
+  - with the project's directory hidden, each of them makes a cluster, mounts its drive and copies files.
 
   --packages DIR   what scripts/package.sh has made (default: it makes them now)
+  --released FILE  the Debian package of the last release (default: it is built from the project's history)
   --user NAME      who does it, with access to /dev/fuse (default: games)
   --help           this text
 END
+}
+
+# expect WHAT EXPECTED ACTUAL
+expect() { [ "$2" = "$3" ] || die "$1: expected '$2', found '$3'"; }
+
+# newest_glibc FILE...: the highest version of glibc that these programs and libraries ask for.
+newest_glibc() { objdump -p "$@" | grep -o 'GLIBC_[0-9.]*' | sort -V | tail -n 1; }
+
+check_launcher() {
+  local launcher runtime
+  launcher=$(newest_glibc "$scratch/tarball/dotnet")
+  runtime=$(newest_glibc "$scratch"/tarball/libhostfxr.so "$scratch"/tarball/shared/*/*/*.so)
+  say "the launcher needs $launcher, the runtime $runtime"
+  expect "the newest glibc" "$runtime" "$(printf '%s\n' "$launcher" "$runtime" | sort -V | tail -n 1)"
+}
+
+# check_notices NOTICES FOLDER: each library there is ours, or a file of a NuGet package that the notices name.
+check_notices() {
+  local cache library known
+  cache=$(dotnet nuget locals global-packages --list | sed 's/^[^ ]* //')
+  known=$(sed -En '/^========/q; s|^([A-Za-z][^ ]*) ([0-9][^ ]*)$|\L\1/\2|p' "$1" |
+    (cd "$cache" && xargs -I {} find {} -type f -printf '%f\n'))
+  while read -r library; do
+    grep -qxF "$library" <<<"$known" || die "$1 does not cover $library"
+  done < <(find "$2" -type f \( -name '*.dll' -o -name '*.so' \) -not -iname 'bfs*' -printf '%f\n')
+  grep -q '^Permission is hereby granted' "$1" || die "$1 lacks the licence's text"
+}
+
+# check_manual FILE: it is formatted without warnings, and has the commands' options.
+check_manual() {
+  expect "warnings about $1" "" "$(LC_ALL=C.UTF-8 MANWIDTH=80 man --warnings -l "$1" 2>&1 >"$scratch/manual")"
+  grep -q -- --root-squash "$scratch/manual" || die "$1 lacks the options"
+}
+
+# check_completion NAME: each shell completes that command with what is installed in the temporary root.
+check_completion() {
+  local name=$1 share=$root/usr/share
+  local -x PATH=$root/usr/bin:$PATH HOME=$scratch
+  expect "bash's completion of $name" "start stop" "$(bash -c '. "$1"
+    COMP_WORDS=("$0" cluster st) COMP_CWORD=2; "_$0_complete" "$0"; echo "${COMPREPLY[*]}"' \
+    "$name" "$share/bash-completion/completions/$name")"
+  expect "zsh's completion of $name" "-- start stop" "$(zsh -fc 'fpath=($1 $fpath); autoload compinit; compinit -uD
+    compadd() { print -r -- $* }; words=($0 cluster st) CURRENT=3; $_comps[$0]' \
+    "$name" "$share/zsh/vendor-completions")"
+  expect "fish's completion of $name" "start stop" \
+    "$(fish -Nc "source $share/fish/vendor_completions.d/$name.fish; complete -C '$name cluster st'" | xargs)"
+}
+
+# step OWNER ARGUMENT...: runs dpkg in the temporary root; then bfs is the command of that package, or of "nobody".
+step() {
+  local owner=$1 found=nobody
+  shift
+  # The root has no other package; the programs run with this machine's libraries.
+  dpkg --root "$root" --log /dev/null --force-script-chrootless --force-depends "$@" >"$scratch/log" 2>&1 ||
+    { cat "$scratch/log"; die "dpkg $* failed"; }
+  if cmp -s "$root/usr/bin/bfs" "$scratch/other/usr/bin/bfs"; then
+    found=bfs
+  elif [ "$root/usr/bin/bfs" -ef "$root/usr/lib/bfs/bfs" ]; then
+    found=bfs-drive
+  fi
+  expect "the command bfs after dpkg $*" "$owner" "$found"
+  expect "changed files after dpkg $*" "" "$(dpkg --root "$root" --verify 2>&1)"
+  expect "unfinished packages after dpkg $*" "" "$(dpkg --root "$root" --audit 2>&1 | grep -E 'configured|trigger')"
+  expect "broken links after dpkg $*" "" "$(find "$root" -xtype l)"
+  [ "$owner" != bfs ] || expect "links named bfs after dpkg $*" "" \
+    "$(find "$root" -type l \( -name bfs -o -name _bfs -o -name 'bfs.*' \))"
+  [ "$owner" != nobody ] ||
+    expect "files after dpkg $*" "" "$(find "$root" -path "$root/var" -prune -o -not -type d -print)"
+}
+
+check_coexistence() {
+  local other
+  say "installing beside Debian's package bfs"
+  (cd "$scratch" && apt-get download -qq -o APT::Sandbox::User=root bfs) || die "run apt-get update first"
+  other=$(echo "$scratch"/bfs_*.deb)
+  dpkg-deb -x "$other" "$scratch/other"
+  mkdir -p "$root/var/lib/dpkg"/{info,updates}
+  touch "$root/var/lib/dpkg/status"
+
+  step bfs-drive --install "$deb"
+  step bfs --install "$other"
+  "$root/usr/bin/bfs-drive" help >/dev/null
+  step bfs-drive --remove bfs
+  step nobody --purge bfs-drive
+
+  step bfs --install "$other"
+  step bfs --install "$deb"
+  step bfs --install "$deb"
+  step bfs --remove bfs-drive
+  step nobody --purge bfs bfs-drive
+
+  dpkg --compare-versions "$(dpkg-deb -f "$deb" Version)" gt "$(dpkg-deb -f "$released" Version)" ||
+    die "the version is not above that of the last release"
+  step bfs-drive --install "$released"
+  step bfs-drive --install "$deb"
+  step bfs-drive --install "$released"
+  step bfs --install "$deb" "$other"
+  step bfs-drive --purge bfs
+  step bfs-drive --install "$deb"
 }
 
 # try NAME COMMAND: a cluster and a drive with an installed command, as the user.
@@ -27,8 +133,8 @@ try() {
   setpriv --reuid "$user" --regid "$user" --clear-groups \
     env -i PATH="$PATH" HOME="$home" ${DOTNET_ROOT:+DOTNET_ROOT="$DOTNET_ROOT"} bash -euo pipefail -c '
       bfs=$1
-      "$bfs" cluster init --size 256M >/dev/null
-      trap "\"$bfs\" unmount --lazy ~/drive || true; \"$bfs\" cluster stop --force" EXIT
+      "$bfs" cluster init --cluster=~/.bfs/ --size 0.25 GB >/dev/null
+      trap "\"$bfs\" umount --lazy ~/drive || true; \"$bfs\" cluster stop --force" EXIT
       "$bfs" cluster start
       "$bfs" mount ~/drive
       cp -r /etc/ssl ~/drive/copy 2>/dev/null || true
@@ -36,10 +142,10 @@ try() {
       "$bfs" status --check' - "$command"
 }
 
-packages="" user=games
+packages="" released="" user=games
 while [ $# -gt 0 ]; do
   case "$1" in
-    --packages | --user)
+    --packages | --released | --user)
       [ $# -ge 2 ] || misused "$1 needs a value"
       declare "${1#--}=$2"
       shift
@@ -64,11 +170,38 @@ if [ -z "$packages" ]; then
   "$BFS_ROOT/scripts/package.sh" --output "$packages" "$rid" tool
 fi
 require_sdk
+if [ -z "$released" ]; then
+  say "building the package of the last release"
+  mkdir "$scratch/release"
+  git -C "$BFS_ROOT" archive "$release" | tar x -C "$scratch/release" || die "there is no commit $release here"
+  "$scratch/release/scripts/package.sh" --output "$scratch/release" "$rid" >/dev/null
+  released=$(echo "$scratch"/release/*.deb)
+fi
+for need in lintian:lintian man:man-db objdump:binutils zsh:zsh fish:fish; do
+  command -v "${need%:*}" >/dev/null || install_packages "${need#*:}" || die "install the package ${need#*:}"
+done
+deb=$(echo "$packages"/bfs-drive_*_"$architecture".deb)
+root=$scratch/deb
 mkdir "$scratch/tarball"
 tar -xzf "$packages"/bfs-*-"$rid".tar.gz -C "$scratch/tarball" --strip-components 1
-dpkg-deb -x "$packages"/bfs-drive_*_"$architecture".deb "$scratch/deb"
+check_coexistence
 dotnet tool install bfs-drive --tool-path "$scratch/tool" --source "$packages" >/dev/null
 chmod -R go=u-w "$scratch"/{tarball,deb,tool}
+
+say "running lintian"
+lintian --allow-root --no-override --fail-on error "$deb" || die "lintian has found errors"
+check_launcher
+say "checking notices, manual pages and completion"
+check_notices "$scratch/tarball/THIRD-PARTY-NOTICES" "$scratch/tarball"
+check_notices "$root/usr/share/doc/bfs-drive/THIRD-PARTY-NOTICES" "$root"
+check_notices "$(find "$scratch/tool" -name THIRD-PARTY-NOTICES)" "$scratch/tool"
+[ ! -d "$packages/bfs-win-x64" ] ||
+  check_notices "$packages/bfs-win-x64/THIRD-PARTY-NOTICES.txt" "$packages/bfs-win-x64"
+check_manual "$scratch/tarball/bfs.1"
+for name in bfs bfs-drive; do
+  check_manual "$root/usr/share/man/man1/$name.1.gz"
+  check_completion "$name"
+done
 
 # Nobody else sees what is hidden here.
 export -f try say

@@ -4,7 +4,9 @@ set -euo pipefail
 
 BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
 . "$BFS_ROOT/scripts/common.sh"
+. "$BFS_ROOT/scripts/package-debian.sh"
 . "$BFS_ROOT/scripts/package-linux.sh"
+. "$BFS_ROOT/scripts/package-notices.sh"
 
 usage() {
   cat <<'END'
@@ -44,6 +46,7 @@ package_windows() {
   build_quietly "bfs.exe cannot be built" publish "$BFS_ROOT/BfsClient" -r win-x64 --self-contained -o "$folder" \
     -p:DebugType=none
   cp "$BFS_ROOT/LICENSE" "$folder/"
+  shipped_packages "$folder" | notices >"$folder/THIRD-PARTY-NOTICES.txt"
   # Without the links to pages that are not there.
   sed -Ez 's/\[([^]]*)\]\([a-z-]+\.md[^)]*\)/\1/g' "$BFS_ROOT/docs/windows.md" >"$folder/README.md"
 }
