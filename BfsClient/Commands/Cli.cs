@@ -16,7 +16,8 @@ internal static class Cli
         DefaultValueFactory = _ => HomePath.Expand(ClusterDirectory.DefaultPath),
     };
 
-    public static ClusterDirectory Directory(ParseResult parsed, Option<string> option) => new(parsed.GetValue(option)!);
+    public static ClusterDirectory Directory(ParseResult parsed, Option<string> option) =>
+        new(parsed.GetValue(option)!);
 
     /// <summary>Fetches the changes of members that this machine has missed, from the replicas that answer.</summary>
     public static ClusterConfig PresentMembers(ClusterDirectory directory, ClusterConfig known) =>

@@ -166,9 +166,10 @@ public sealed partial class CommandLineTests : IDisposable
             """, "bash", .. words]));
     }
 
-    /// <summary>These would look up the value as a host, make it a directory, or print a report.</summary>
+    /// <summary>These would look up the value as a host, make it a directory, or print to the console.</summary>
     private static bool ActsWithoutCluster(Command command, Symbol symbol) =>
-        command.Name == "doctor" || (command.Name == "init" && symbol is Option<string> and not { Name: "--size" });
+        command.Name is "doctor" or "relay"
+        || (command.Name == "init" && symbol is Option<string> and not { Name: "--size" });
 
     /// <summary>A line that is in order but for one value.</summary>
     private string[] Line(Command command, Symbol symbol, string value)
