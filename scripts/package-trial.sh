@@ -75,8 +75,7 @@ check_completion() {
 step() {
   local owner=$1 found=nobody
   shift
-  # The root has no other package; the programs run with this machine's libraries.
-  dpkg --root "$root" --log /dev/null --force-script-chrootless --force-depends "$@" >"$scratch/log" 2>&1 ||
+  dpkg --root "$root" --log /dev/null --force-script-chrootless "$@" >"$scratch/log" 2>&1 ||
     { cat "$scratch/log"; die "dpkg $* failed"; }
   if cmp -s "$root/usr/bin/bfs" "$scratch/other/usr/bin/bfs"; then
     found=bfs
@@ -85,7 +84,7 @@ step() {
   fi
   expect "the command bfs after dpkg $*" "$owner" "$found"
   expect "changed files after dpkg $*" "" "$(dpkg --root "$root" --verify 2>&1)"
-  expect "unfinished packages after dpkg $*" "" "$(dpkg --root "$root" --audit 2>&1 | grep -E 'configured|trigger')"
+  expect "unfinished packages after dpkg $*" "" "$(dpkg --root "$root" --audit 2>&1)"
   expect "broken links after dpkg $*" "" "$(find "$root" -xtype l)"
   [ "$owner" != bfs ] || expect "links named bfs after dpkg $*" "" \
     "$(find "$root" -type l \( -name bfs -o -name _bfs -o -name 'bfs.*' \))"
@@ -100,7 +99,11 @@ check_coexistence() {
   other=$(echo "$scratch"/bfs_*.deb)
   dpkg-deb -x "$other" "$scratch/other"
   mkdir -p "$root/var/lib/dpkg"/{info,updates}
-  touch "$root/var/lib/dpkg/status"
+  # The programs run with this machine's libraries, so one empty package provides all that they depend on.
+  touch "$root/var/lib/dpkg/info/base."{list,md5sums}
+  printf '%s\n' "Package: base" "Status: install ok installed" "Version: 1" "Architecture: all" "Maintainer: nobody" \
+    "Description: dependencies" "Provides: $({ dpkg-deb -f "$deb" Depends; dpkg-deb -f "$other" Depends; } |
+      paste -sd , | sed 's/>=[^)]*/= 99:0/g; s/ |/,/g')" >"$root/var/lib/dpkg/status"
 
   step bfs-drive --install "$deb"
   step bfs --install "$other"
