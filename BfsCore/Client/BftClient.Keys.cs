@@ -33,8 +33,8 @@ public sealed partial class BftClient
             {
                 slot.ResetReplies();
                 Seal(slot.Message[..Request.SizeFor(slot.OperationBytes, _format)]);
-                slot.DeadlineMicros =
-                    Math.Min(slot.DeadlineMicros, _now.MonotonicMicros + _ordered.TimeoutMicros(0, Jitter()));
+                slot.DeadlineMicros = slot.Held ? long.MaxValue
+                    : Math.Min(slot.DeadlineMicros, _now.MonotonicMicros + _ordered.TimeoutMicros(0, Jitter()));
             }
         }
     }
@@ -45,17 +45,18 @@ public sealed partial class BftClient
     /// </summary>
     private void ChooseKeysIfDue()
     {
-        if (_unreplicated)
-        {
-            return;
-        }
-        long period = Math.Min(KeyPeriodMicros, _trustDeadlineMicros - _keysChosenMicros);
-        long late = _now.MonotonicMicros - _keysChosenMicros - period;
-        if (late >= 0 && (_free.Count == _slots.Length || late >= period / 4))
+        if (KeysAreDue && (_free.Count == _slots.Length || KeysLateMicros >= KeyLifeMicros / 4
+            || _gate?.HasDrained(_now.MonotonicMicros) == true))
         {
             ChooseKeys();
         }
     }
+
+    private bool KeysAreDue => !_unreplicated && KeysLateMicros >= 0;
+
+    private long KeysLateMicros => _now.MonotonicMicros - _keysChosenMicros - KeyLifeMicros;
+
+    private long KeyLifeMicros => Math.Min(KeyPeriodMicros, _trustDeadlineMicros - _keysChosenMicros);
 
     private long KeyPeriodMicros => _config.KeyRefreshMillis > 0 ? _config.KeyRefreshMillis * 1000L : long.MaxValue;
 
@@ -120,7 +121,7 @@ public sealed partial class BftClient
         _network.SendToReplica(replica, _newKey);
         foreach (ClientSlot slot in _slots)
         {
-            if (slot.Busy && !IsLarge(slot))
+            if (slot.Busy && !slot.Held && !IsLarge(slot))
             {
                 _network.SendToReplica(replica, slot.Message);
             }
@@ -188,7 +189,10 @@ public sealed partial class BftClient
             if (slot.Busy && !slot.ReadOnly && !slot.Signed)
             {
                 Authenticate(slot, sign: true);
-                _network.MulticastToReplicas(slot.Message);
+                if (!slot.Held)
+                {
+                    _network.MulticastToReplicas(slot.Message);
+                }
             }
         }
     }

@@ -33,7 +33,7 @@ public sealed partial class BftClient
         {
             _overtakenAt |= 1UL << reply.Replica.Value;
         }
-        if (!slot.Busy || reply.Session != _session || reply.Timestamp != slot.Timestamp
+        if (!slot.Busy || slot.Held || reply.Session != _session || reply.Timestamp != slot.Timestamp
             || (reply.Flags & ReplyFlags.Stale) != 0
             || (slot.CommittedOnly && (reply.Flags & ReplyFlags.Tentative) != 0)
             || !IsAuthentic(reply))
@@ -50,6 +50,10 @@ public sealed partial class BftClient
         if (slot.ReadOnly && reply.HasResult && reply.Replica.Value == slot.Replier)
         {
             _results.Measured(slot.Replier, _now.MonotonicMicros - slot.SentMicros);
+        }
+        if (_transit is not null && reply.HasResult && (slot.Silent >> reply.Replica.Value & 1) != 0)
+        {
+            TransitTimers.OnResult(slot, reply, _slots, _now.MonotonicMicros);
         }
         // A replica with damaged memory may name the right digest beside a wrong result: its word on the digest counts
         // as any other's.

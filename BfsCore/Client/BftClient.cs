@@ -64,6 +64,11 @@ public sealed partial class BftClient
     private readonly ReplicaChoice _choice;
     private readonly ClientMembers _members;
 
+    // Null where the network monitors no links.
+    private readonly LinkSurvey? _links;
+    private readonly RequestGate? _gate;
+    private readonly TransitTimers? _transit;
+
     /// <summary>Per slot, a certificate that waits for the check of the members, and since when.</summary>
     private readonly (Digest Digest, long SinceMicros)?[] _unchecked;
     private ulong _session;
@@ -101,6 +106,11 @@ public sealed partial class BftClient
         {
             _slots[i] = new ClientSlot(_n);
             _free.Push(i);
+        }
+        _links = LinkSurvey.Of(network, config);
+        if (_links is not null)
+        {
+            (_gate, _transit) = (new RequestGate(_links, _slots, config), new TransitTimers(_links, config));
         }
     }
 
@@ -159,7 +169,7 @@ public sealed partial class BftClient
 
     /// <summary>Whether an operation has been in flight for so long.</summary>
     internal bool HasWaited(long micros) =>
-        Array.Exists(_slots, slot => slot.Busy && _now.MonotonicMicros - slot.SentMicros >= micros);
+        Array.Exists(_slots, slot => slot.Busy && !slot.Held && _now.MonotonicMicros - slot.SentMicros >= micros);
 
     /// <summary>The NEW-KEY that its present session keys came with.</summary>
     internal ReadOnlySpan<byte> LastNewKey => _newKey;
@@ -178,7 +188,7 @@ public sealed partial class BftClient
             {
                 next = slot.Busy && slot.DeadlineMicros < next ? slot.DeadlineMicros : next;
             }
-            return next;
+            return _gate?.HeldCount > 0 ? Math.Min(next, _now.MonotonicMicros + RequestGate.PollMicros) : next;
         }
     }
 
@@ -216,19 +226,27 @@ public sealed partial class BftClient
         ClientSlot slot = _slots[index];
         slot.Begin(tag, kind == RequestKind.ReadOnly && !_config.ReadOnlyOptimization ? RequestKind.Ordered : kind);
         BuildRequest(index, slot, operation);
+        if (_gate?.Holds(slot, KeysAreDue, _now.MonotonicMicros) != true)
+        {
+            SendFirst(slot);
+        }
+        return true;
+    }
+
+    private void SendFirst(ClientSlot slot)
+    {
         ComplainIfSlow(slot);
         Send(slot, retransmission: false);
-        return true;
     }
 
     /// <summary>
     /// While operations take longer than they did, one goes out now and then like one that is sent again, to all: so
-    /// backups learn what the primary makes clients wait for (pitfall 9).
+    /// backups learn what the primary makes clients wait for (pitfall 9). A full link is not the primary's fault.
     /// </summary>
     private void ComplainIfSlow(ClientSlot slot)
     {
         if (!slot.ReadOnly && !_unreplicated && EstimateFor(slot).IsSlow
-            && _now.MonotonicMicros - _complainedMicros >= ComplaintMicros)
+            && _now.MonotonicMicros - _complainedMicros >= ComplaintMicros && _links?.AreQueueing != true)
         {
             _complainedMicros = _now.MonotonicMicros;
             MarkForAll(slot);
@@ -346,11 +364,33 @@ public sealed partial class BftClient
         ChooseKeysIfDue();
         foreach (ClientSlot slot in _slots)
         {
-            if (slot.Busy && now.MonotonicMicros >= slot.DeadlineMicros)
+            if (slot.Busy && now.MonotonicMicros >= slot.DeadlineMicros && !TryPostpone(slot))
             {
                 TakesTooLong(slot);
             }
         }
+        while (_gate?.HeldCount > 0 && _gate.TryRelease(KeysAreDue, now.MonotonicMicros) is { } released)
+        {
+            SendFirst(released);
+        }
+    }
+
+    /// <summary>Nothing is sent again while the request or its result is in transit.</summary>
+    private bool TryPostpone(ClientSlot slot)
+    {
+        if (_transit is null)
+        {
+            return false;
+        }
+        RoundTripEstimate estimate = EstimateFor(slot);
+        long extension = _transit.ExtensionMicros(slot, Array.IndexOf(_slots, slot), View.Primary(_n),
+            slot.Asked != _choice.All ? estimate.QuorumWaitMicros : estimate.TimeoutMicros(0, 0, IsLarge(slot)),
+            _now.MonotonicMicros);
+        if (extension > 0)
+        {
+            slot.DeadlineMicros = _now.MonotonicMicros + extension;
+        }
+        return extension > 0;
     }
 
     private void TakesTooLong(ClientSlot slot)

@@ -19,6 +19,9 @@ internal sealed class ClientSlot(int n)
     private bool _hasResult;
 
     public bool Busy { get; set; }
+
+    /// <summary>The request has not been sent yet: see <see cref="RequestGate"/>.</summary>
+    public bool Held { get; set; }
     public RequestKind Kind { get; set; }
     public bool ReadOnly => Kind == RequestKind.ReadOnly;
     public long Tag { get; private set; }
@@ -48,6 +51,9 @@ internal sealed class ClientSlot(int n)
     /// <summary>Which of them have not answered.</summary>
     public ulong Silent => Asked & ~_received;
     public long SentMicros { get; set; }
+
+    /// <summary>When it was last seen to advance in a queue: see <see cref="TransitTimers"/>.</summary>
+    public long ProgressMicros { get; set; }
 
     /// <summary>
     /// Which replicas had promised to tell of changes when it was sent, and the lease's stamp of then.
@@ -114,6 +120,8 @@ internal sealed class ClientSlot(int n)
     }
 
     public bool AnyReply => _received != 0;
+
+    public int ReplyCount => BitOperations.PopCount(_received);
 
     public bool AnyTentative => (_received & ~_final) != 0;
 

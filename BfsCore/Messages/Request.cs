@@ -68,7 +68,7 @@ public readonly ref struct Request
     public ushort Replier => U16(Message, 8);
     public Digest Digest => MessageHeader.Digest(Message, DigestAt);
     public ClientId Client => new((int)U32(Message, 48));
-    public int Slot => U16(Message, 52);
+    public int Slot => SlotOf(Message);
     public RequestKind Kind => (RequestKind)U16(Message, 54);
     public bool ReadOnly => Kind == RequestKind.ReadOnly;
     public bool Durable => Kind == RequestKind.Durable;
@@ -85,6 +85,8 @@ public readonly ref struct Request
 
     /// <summary>The client's signature of the header; only of a signed request.</summary>
     public ReadOnlySpan<byte> Signature => Message[^SignatureBytes..];
+
+    internal static int SlotOf(ReadOnlySpan<byte> request) => U16(request, 52);
 
     /// <summary>Size without a signature.</summary>
     public static int SizeFor(int operationBytes, MessageFormat format) =>

@@ -9,21 +9,25 @@ namespace BfsCore.Replication;
 /// compared with a digest that is known, so that it does not matter who sent it.
 /// </summary>
 internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Execution execution, CheckpointVotes votes,
-    Outbox outbox, ReplicaCounters counters)
+    Outbox outbox, ReplicaCounters counters, LinkSurvey? links)
 {
     /// <summary>How long an answer to a FETCH may take; doubled each time that it was asked for in vain.</summary>
     private const long FetchTimeoutMicros = 50_000;
+
+    /// <summary>On a slow link it may take as long as so many large messages do, within a bound.</summary>
+    private const int TimeoutTransfers = 3;
+    private const long MaxTimeoutMicros = 5_000_000;
 
     /// <summary>An answer that others have overtaken for so many times that long is lost.</summary>
     private const int OvertakenTimeouts = 4;
 
     /// <summary>
-    /// After so long without any right answer the checkpoint is no longer there, and a later one is fetched.
+    /// After so many timeouts without a right answer the checkpoint is no longer there, and a later one is fetched.
     /// </summary>
-    private const long FetchStalledMicros = 3 * FetchTimeoutMicros;
+    private const int StalledTimeouts = 3;
 
-    /// <summary>After so long nobody may have it any more.</summary>
-    private const long HopelessMicros = 60 * FetchTimeoutMicros;
+    /// <summary>After so many nobody may have it any more.</summary>
+    private const int HopelessTimeouts = 60;
 
     private readonly FetchSources _sources = new(n);
     private readonly long[] _answeredMicros = new long[n];
@@ -31,6 +35,7 @@ internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Executio
     private long _startMicros;
     private long _lastFetchedMicros;
     private ulong _holders;
+    private long _timeoutMicros = FetchTimeoutMicros;
 
     /// <summary>When <see cref="Tick"/> has something to do.</summary>
     public long DeadlineMicros { get; private set; } = long.MaxValue;
@@ -56,12 +61,12 @@ internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Executio
     public long PartitionsUnknown => _transfer?.PartitionsUnknown ?? 0;
 
     /// <summary>Nothing that is right has come for long: what the others still hold may have moved on.</summary>
-    public bool IsStalled(long nowMicros) =>
-        _transfer is not null && nowMicros >= DeadlineMicros && nowMicros - _lastFetchedMicros >= FetchStalledMicros;
+    public bool IsStalled(long nowMicros) => _transfer is not null && nowMicros >= DeadlineMicros
+        && nowMicros - _lastFetchedMicros >= StalledTimeouts * _timeoutMicros;
 
     /// <summary>Nothing that is right has come for so long that what was there before may be all there is.</summary>
     public bool IsHopeless(long nowMicros) =>
-        _transfer is not null && nowMicros - _lastFetchedMicros >= HopelessMicros;
+        _transfer is not null && nowMicros - _lastFetchedMicros >= HopelessTimeouts * _timeoutMicros;
 
     /// <summary>The state that was there before is to be used again.</summary>
     public void GiveUp() => (_transfer, DeadlineMicros) = (null, long.MaxValue);
@@ -93,6 +98,8 @@ internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Executio
         {
             return;
         }
+        _timeoutMicros = links?.Any(static link => link.IsReceiving) != true ? FetchTimeoutMicros
+            : Math.Clamp(TimeoutTransfers * links.TransferMicros, FetchTimeoutMicros, MaxTimeoutMicros);
         for (int i = _transfer.Asked.Count - 1; i >= 0; i--)
         {
             FetchItem item = _transfer.Asked[i];
@@ -120,7 +127,7 @@ internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Executio
     /// </summary>
     private long DeadlineOf(FetchItem item)
     {
-        long timeout = FetchTimeoutMicros << Math.Min(item.Failures, 3);
+        long timeout = _timeoutMicros << Math.Min(item.Failures, 3);
         long since = Math.Max(item.AskedMicros, _answeredMicros[item.Source.Value]);
         return Math.Min(since + timeout, item.AskedMicros + (OvertakenTimeouts * timeout));
     }

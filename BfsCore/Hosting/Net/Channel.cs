@@ -44,20 +44,15 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
     /// </summary>
     private const int AtATime = 16;
 
-    /// <summary>A packet is lost when so many later ones have arrived.</summary>
-    private const int OvertakenBy = 3;
-
     /// <summary>A peer that has said nothing for so long gets nothing any more until it does.</summary>
     private const long SilenceMicros = 3_000_000;
 
-    private const int MostUnderWay = 4096;
-    private const int MostTimeouts = 6;
     private const int KeysKept = 3;
     private const int UnfinishedMessages = 32;
 
-    private readonly OutgoingPackets _waiting = new(spare);
-    private readonly PacketBody?[] _underWay = new PacketBody?[MostUnderWay];
-    private readonly Pace _pace = new(OutgoingPackets.PacketBytes);
+    private readonly PacketSender _sender = new(spare, isClient: self >= Limits.FirstClientId);
+    private readonly FragmentArrivals _arrivals = new();
+    private readonly ulong _life = PacketNumber.First().Life;
     private readonly List<PacketKey> _opening = [];
     private readonly Reassembler _reassembler = new(UnfinishedMessages);
     private ReplayWindows _windows = new();
@@ -68,24 +63,17 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
 
     /// <summary>The place in <see cref="_opening"/> of the newest key that the peer has used, or -1.</summary>
     private int _usedKey = -1;
-    private PacketNumber _next = PacketNumber.First();
     private PacketKey? _sealing;
 
     /// <summary>Chosen here: it seals once the peer has used it too.</summary>
     private PacketKey? _sealingLater;
     private uint _ownKey;
     private bool _ownKeyKnown = true;
-    private long _oldest;
-    private long _latestArrived = -1;
-    private long _underWayBytes;
-    private int _timeouts;
-    private long _timerMicros = long.MaxValue;
     private long _heardMicros;
     private long _latestCameMicros;
     private long _receiptDueMicros = long.MaxValue;
     private int _receiptsOwed;
     private long _sent;
-    private long _sentAgain;
 
     /// <summary>A replica's index or a client's identifier.</summary>
     public int Peer => peer;
@@ -106,12 +94,22 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
     /// Whether the peer has the last key for packets from it, as far as one can tell: it has used it, and says what it
     /// receives.
     /// </summary>
-    public bool KnowsOwnKey => _ownKeyKnown && _timeouts < 2;
+    public bool KnowsOwnKey => _ownKeyKnown && _sender.Timeouts < 2;
 
     public bool CanSeal => _sealing is not null;
 
     public LinkReport Report =>
-        new(_sent, _sentAgain, _pace.RoundTripMicros) { LeastRoundTripMicros = _pace.LeastRoundTripMicros };
+        new(_sent, _sender.SentAgain, _sender.RoundTripMicros) { LeastRoundTripMicros = _sender.LeastRoundTripMicros };
+
+    public LinkState StateAt(long nowMicros) => _sender.StateAt(nowMicros) with
+    {
+        IsReceiving = _arrivals.IsReceiving(nowMicros),
+        TransferMicros = _arrivals.TransferMicros,
+    };
+
+    /// <summary>See <see cref="ILinkMonitor.MicrosSinceDelivery"/>.</summary>
+    public long MicrosSinceDelivery(int slot, long nowMicros) =>
+        CanSeal ? _sender.MicrosSinceDelivery(slot, nowMicros) : long.MaxValue;
 
     public void UseSecret(bool chosenHere, ulong counter, ReadOnlySpan<byte> secret, long nowMicros)
     {
@@ -156,12 +154,12 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         {
             return;
         }
-        if (!_waiting.Any && _underWayBytes == 0 && nowMicros - _heardMicros > SilenceMicros / 2)
+        if (_sender.IsIdle && nowMicros - _heardMicros > SilenceMicros / 2)
         {
             // It had no reason to say anything.
             _heardMicros = nowMicros;
         }
-        _waiting.Add(message);
+        _sender.Add(message, nowMicros);
     }
 
     /// <summary>Opens a packet; the contents are messages as in a <see cref="Bundle"/>, or a fragment.</summary>
@@ -206,10 +204,18 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         {
             _receiptDueMicros = nowMicros + ReceiptDelayMicros;
         }
-        _pace.PeerHasRoom(receipt.Room);
-        if (receipt.IsGiven && receipt.Life == (uint)_next.Life && receipt.Latest < _next.Value)
+        if (receipt.IsWantedAtOnce)
         {
-            OnReceipt(receipt, nowMicros);
+            _receiptDueMicros = nowMicros;
+        }
+        _sender.PeerHasRoom(receipt.Room);
+        if (receipt.IsGiven && receipt.Life == (uint)_life && receipt.Latest < _sender.Next)
+        {
+            _sender.OnReceipt(receipt, nowMicros);
+        }
+        if (Fragment.Is(contents))
+        {
+            _arrivals.Add(contents, nowMicros);
         }
         return Opened.Current;
     }
@@ -229,189 +235,109 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
     /// <summary>A fragment of a large message; returns the message if it is whole now.</summary>
     public ReadOnlySpan<byte> Assemble(ReadOnlySpan<byte> fragment) => _reassembler.Add(fragment, Source);
 
-    private void OnReceipt(in PacketReceipt receipt, long nowMicros)
-    {
-        PacketBody? latest = receipt.Latest >= _oldest ? _underWay[receipt.Latest % MostUnderWay] : null;
-        (long then, long thenMicros, long sentMicros) = latest is null
-            ? default : (latest.DeliveredThen, latest.DeliveredThenMicros, latest.SentMicros);
-        _latestArrived = Math.Max(_latestArrived, receipt.Latest);
-        for (long number = _oldest; number <= receipt.Latest; number++)
-        {
-            if (_underWay[number % MostUnderWay] is not { } body)
-            {
-                continue;
-            }
-            if (receipt.Has(number))
-            {
-                Forget(number, body);
-                _pace.Arrived(body.SizeBytes, nowMicros);
-                _waiting.Done(body);
-                _timeouts = 0;
-            }
-            else if (receipt.Latest - number >= OvertakenBy)
-            {
-                OnLost(number, body);
-            }
-        }
-        if (latest is not null)
-        {
-            // Who rests when a packet is sent has nothing else under way.
-            _pace.Measured(nowMicros - sentMicros - receipt.SinceMicros, then, thenMicros,
-                wasAlone: thenMicros == sentMicros, nowMicros);
-        }
-        SetTimer();
-    }
-
-    private void Forget(long number, PacketBody body)
-    {
-        _underWay[number % MostUnderWay] = null;
-        _underWayBytes -= body.SizeBytes;
-        while (_oldest < _next.Value && _underWay[_oldest % MostUnderWay] is null)
-        {
-            _oldest++;
-        }
-    }
-
-    private void OnLost(long number, PacketBody body)
-    {
-        Forget(number, body);
-        _pace.Lost();
-        if (body.End == PacketBody.Start)
-        {
-            // It only asked for a receipt.
-            _waiting.Done(body);
-            return;
-        }
-        _sentAgain++;
-        _waiting.SendAgain(body);
-    }
-
-    /// <summary>For the oldest packet under way: when it is late, sooner if a later one has arrived.</summary>
-    private void SetTimer()
-    {
-        if (_oldest >= _next.Value || _underWay[_oldest % MostUnderWay] is not { } body)
-        {
-            _timerMicros = long.MaxValue;
-            return;
-        }
-        long patience = _latestArrived > _oldest ? (_pace.RoundTripMicros * 5 / 4) + 1_000
-            : _pace.PatienceMicros(ReceiptDelayMicros);
-        _timerMicros = body.SentMicros + (patience << _timeouts);
-    }
-
     /// <summary>When <see cref="Pump"/> is wanted at the latest.</summary>
-    public long NextDeadlineMicros => !CanSeal ? _timerMicros
-        : Math.Min(Math.Min(_timerMicros, _receiptDueMicros),
-            _waiting.Any && _underWayBytes < _pace.WindowBytes ? _pace.NextCreditMicros : long.MaxValue);
+    public long NextDeadlineMicros => !CanSeal ? _sender.TimerMicros
+        : Math.Min(Math.Min(_sender.TimerMicros, _receiptDueMicros), _sender.NextSendMicros);
 
     /// <summary>Sends some of what may go now; returns whether there is more.</summary>
     /// <param name="ownRoom">Packets that this process' socket has place for.</param>
-    public bool Pump(UdpSocket socket, int ownRoom, long nowMicros)
+    public bool Pump(IPacketSink socket, int ownRoom, long nowMicros)
     {
-        if (nowMicros >= _timerMicros)
+        if (nowMicros >= _sender.TimerMicros || !CanSeal)
         {
-            OnTimer(nowMicros);
+            GiveUpIfSilent(nowMicros);
         }
         if (!CanSeal)
         {
-            GiveUpIfSilent(nowMicros);
             return false;
         }
+        if (nowMicros >= _sender.TimerMicros && _sender.OnTimer(nowMicros))
+        {
+            Ask(socket, ownRoom, nowMicros);
+        }
         int count = 0;
-        while (count < AtATime && _waiting.Any && _next.Value - _oldest < MostUnderWay
-            && _pace.MaySend(_underWayBytes, nowMicros) && _waiting.TryTake(out PacketBody body))
+        for (; count < AtATime && _sender.TryTake(nowMicros, out PacketBody body); count++)
         {
             Send(socket, body, ownRoom, nowMicros);
-            count++;
         }
         if (_receiptsOwed >= ReceiptAtOnce || nowMicros >= _receiptDueMicros)
         {
-            Write(socket, [], wantsReceipt: false, ownRoom, nowMicros);
+            Span<byte> room = stackalloc byte[PacketBody.Start];
+            Write(socket, _sender.SendUntracked(), AddReceipt(room, ReceiptWish.None, ownRoom, nowMicros));
         }
         return count == AtATime;
     }
 
     /// <summary>Asks for a sign of life.</summary>
-    public void Ask(UdpSocket socket, int ownRoom, long nowMicros)
+    public void Ask(IPacketSink socket, int ownRoom, long nowMicros)
     {
-        if (CanSeal && _next.Value - _oldest < MostUnderWay)
+        if (CanSeal && _sender.HasFreeNumber)
         {
-            PacketBody body = spare.Count > 0 ? spare.Pop() : new PacketBody();
-            (body.End, body.LargeMessage) = (PacketBody.Start, 0);
-            Send(socket, body, ownRoom, nowMicros);
+            Send(socket, PacketBody.Take(spare, PacketKind.Ping), ownRoom, nowMicros);
         }
-    }
-
-    private void OnTimer(long nowMicros)
-    {
-        if (_latestArrived < _oldest)
-        {
-            // Nothing at all arrives: with every question the next one waits longer.
-            _timeouts = Math.Min(_timeouts + 1, MostTimeouts);
-        }
-        OnLost(_oldest, _underWay[_oldest % MostUnderWay]!);
-        GiveUpIfSilent(nowMicros);
-        SetTimer();
     }
 
     private void GiveUpIfSilent(long nowMicros)
     {
-        if (nowMicros - _heardMicros <= SilenceMicros || Silent)
+        if (Silent || nowMicros - _heardMicros > SilenceMicros)
         {
-            return;
+            Silent = true;
+            _sender.Clear();
         }
-        Silent = true;
-        for (; _oldest < _next.Value; _oldest++)
-        {
-            if (_underWay[_oldest % MostUnderWay] is { } body)
-            {
-                _underWay[_oldest % MostUnderWay] = null;
-                spare.Push(body);
-            }
-        }
-        (_underWayBytes, _timeouts) = (0, 0);
-        _waiting.Clear();
-        SetTimer();
     }
 
-    private void Send(UdpSocket socket, PacketBody body, int ownRoom, long nowMicros)
+    private void Send(IPacketSink socket, PacketBody body, int ownRoom, long nowMicros)
     {
-        if (_underWayBytes == 0)
+        long number = _sender.Send(body, nowMicros);
+        bool atOnce = body.Kind == PacketKind.Ping || _sender.IsBlockedBelow(2 * ReceiptAtOnce);
+        Span<byte> contents = AddReceipt(body.Bytes.AsSpan(0, body.End),
+            atOnce ? ReceiptWish.AtOnce : ReceiptWish.Soon, ownRoom, nowMicros);
+        if (body.Kind == PacketKind.MtuProbe)
         {
-            _pace.Rested(nowMicros);
+            WriteProbe(socket, number, contents);
         }
-        (body.SentMicros, body.DeliveredThen, body.DeliveredThenMicros) =
-            (nowMicros, _pace.DeliveredBytes, _pace.DeliveredMicros);
-        _underWay[_next.Value % MostUnderWay] = body;
-        _underWayBytes += body.SizeBytes;
-        _pace.Sent(body.SizeBytes, nowMicros);
-        bool first = _oldest == _next.Value;
-        Write(socket, body.Bytes.AsSpan(0, body.End), wantsReceipt: true, ownRoom, nowMicros);
-        if (first)
+        else
         {
-            SetTimer();
+            Write(socket, number, contents);
         }
     }
 
-    /// <param name="body">With room for a receipt before it; empty for the receipt alone.</param>
-    private void Write(UdpSocket socket, Span<byte> body, bool wantsReceipt, int ownRoom, long nowMicros)
+    /// <param name="body">Begins with room for a receipt.</param>
+    /// <returns>The contents of the packet.</returns>
+    private Span<byte> AddReceipt(Span<byte> body, ReceiptWish wish, int ownRoom, long nowMicros)
     {
         int words = _receiptsOwed == 0 ? 0 : Math.Min(PacketReceipt.MostWords, 1 + (_receiptsOwed / 16));
-        int bytes = PacketReceipt.SizeFor(words);
-        Span<byte> contents = body.IsEmpty ? stackalloc byte[bytes] : body[(PacketBody.Start - bytes)..];
-        PacketReceipt.Write(contents, wantsReceipt, ownRoom, words, _received, nowMicros - _latestCameMicros);
+        Span<byte> contents = body[(PacketBody.Start - PacketReceipt.SizeFor(words))..];
+        PacketReceipt.Write(contents, wish, ownRoom, words, _received, nowMicros - _latestCameMicros);
         (_receiptsOwed, _receiptDueMicros) = (0, long.MaxValue);
+        return contents;
+    }
+
+    private void Write(IPacketSink socket, long number, ReadOnlySpan<byte> contents)
+    {
         if (Address is { } to)
         {
-            _sealing!.Seal(socket.Reserve(to, contents.Length + SealedPacket.OverheadBytes), self, _next, contents,
-                readable);
-            _sent++;
+            Seal(socket.Reserve(to, contents.Length + SealedPacket.OverheadBytes), number, contents);
         }
-        _next = _next with { Value = _next.Value + 1 };
-        if (!wantsReceipt && _oldest == _next.Value - 1)
+    }
+
+    /// <summary>Zeros are no message, so every version ignores the padding.</summary>
+    private void WriteProbe(IPacketSink socket, long number, ReadOnlySpan<byte> receipt)
+    {
+        if (Address is { } to)
         {
-            _oldest++;
+            byte[] padded = new byte[PathMtu.MaxBytes - SealedPacket.OverheadBytes];
+            byte[] packet = new byte[PathMtu.MaxBytes];
+            receipt.CopyTo(padded);
+            Seal(packet, number, padded);
+            socket.SendUnfragmented(to, packet);
         }
+    }
+
+    private void Seal(Span<byte> packet, long number, ReadOnlySpan<byte> contents)
+    {
+        _sealing!.Seal(packet, self, new PacketNumber(_life, number), contents, readable);
+        _sent++;
     }
 
     public void Dispose()

@@ -129,7 +129,7 @@ internal sealed class Channels : IDisposable
     private static bool BringsKeys(MessageTag tag) => tag is MessageTag.NewKey or MessageTag.KeyRequest
         or MessageTag.Member or MessageTag.MemberQuery;
 
-    public LinkReport? ReportOf(int replica) => _peers[replica]?.Channel.Report;
+    public Channel? To(int replica) => _peers[replica]?.Channel;
 
     /// <summary>A message came in a plain datagram.</summary>
     public void OnPlain(ReadOnlySpan<byte> message, SourceAddress source)

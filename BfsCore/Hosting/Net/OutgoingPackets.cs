@@ -1,36 +1,16 @@
 using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using BfsCore.Messages;
 
 namespace BfsCore.Hosting.Net;
-
-/// <summary>What a packet carries, kept until it has arrived: it may have to go again, in another packet.</summary>
-internal sealed class PacketBody
-{
-    /// <summary>Before the messages there is room for a <see cref="PacketReceipt"/>.</summary>
-    public const int Start = PacketReceipt.MostBytes;
-
-    public readonly byte[] Bytes = new byte[OutgoingPackets.PacketBytes - SealedPacket.OverheadBytes];
-    public int End;
-
-    /// <summary>Of a part of a large message: which one.</summary>
-    public ulong LargeMessage;
-    public long SentMicros;
-    public long DeliveredThen;
-    public long DeliveredThenMicros;
-
-    public int RoomBytes => Bytes.Length - End;
-    public int SizeBytes => End - Start + SealedPacket.OverheadBytes;
-}
 
 /// <summary>
 /// What waits to go to one peer: small messages together, large ones in fragments. What was lost goes first, then votes
 /// and the like, then requests and large messages in their order.
 /// </summary>
-internal sealed class OutgoingPackets(Stack<PacketBody> spare)
+/// <param name="requests">Where a client's requests are tracked; null at a replica.</param>
+internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, RequestsInTransit? requests)
 {
-    /// <summary>Fits every path that people have, tunnels included.</summary>
-    public const int PacketBytes = 1_400;
-
     /// <summary>
     /// What else a peer is to get is dropped: the protocol does without, or asks for it. Twice what a client's slots
     /// can have under way.
@@ -40,10 +20,14 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare)
     /// <summary>Not of large messages.</summary>
     private const int MostUrgent = 1 << 20;
 
+    private const int MaxWholeBytes = PathMtu.BaseBytes - SealedPacket.OverheadBytes - PacketBody.Start;
+
     private readonly Queue<PacketBody> _again = new();
     private readonly Queue<PacketBody> _urgent = new();
     private readonly Queue<PacketBody> _others = new();
-    private readonly Dictionary<ulong, int> _large = [];
+
+    /// <summary>For each named message in transit, the number of its packets that have not arrived.</summary>
+    private readonly Dictionary<ulong, int> _named = [];
     private PacketBody? _lastUrgent;
     private PacketBody? _lastOther;
 
@@ -52,132 +36,172 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare)
 
     public bool Any => _again.Count + _urgent.Count + _others.Count > 0;
 
-    public void Add(ReadOnlySpan<byte> message)
+    public bool AnyUrgent => _urgent.Count > 0;
+
+    /// <summary>Roughly, of requests and large messages.</summary>
+    public long BulkBytes => (long)_others.Count * mtu.PacketBytes;
+
+    public bool IsFragmentNext => _others.TryPeek(out PacketBody? next) && next.Kind == PacketKind.Fragment;
+
+    /// <summary>A large message that is in transit is not queued again, however impatient its sender is.</summary>
+    /// <param name="congested">Nor is a small one. On a fast path it is not worth the search.</param>
+    public void Add(ReadOnlySpan<byte> message, bool congested)
     {
         var tag = (MessageTag)BinaryPrimitives.ReadUInt16LittleEndian(message);
         bool urgent = tag != MessageTag.Request && message.Length <= Bundle.MaxMessageBytes;
         Queue<PacketBody> queue = urgent ? _urgent : _others;
-        if (queue.Count * (long)PacketBytes > (urgent ? MostUrgent : MostWaiting))
+        ulong name = message.Length > MaxWholeBytes ? NameOfLarge(message, tag) : congested ? Hash(0, message) : 0;
+        if (queue.Count * (long)PathMtu.MaxBytes > (urgent ? MostUrgent : MostWaiting)
+            || (name != 0 && _named.ContainsKey(name)))
         {
             return;
         }
+        int slot = requests is not null && tag == MessageTag.Request ? Request.SlotOf(message) : -1;
         ref PacketBody? last = ref urgent ? ref _lastUrgent : ref _lastOther;
-        if (message.Length > PacketBytes - SealedPacket.OverheadBytes - PacketBody.Start)
+        if (message.Length > MaxWholeBytes)
         {
             last = null;
-            AddFragments(queue, message, tag);
+            AddFragments(queue, message, name, slot);
             return;
         }
-        if (last is null || last.RoomBytes < message.Length)
+        if (last is null || last.RoomBytes(PathMtu.BaseBytes) < message.Length)
         {
-            last = Take();
+            last = PacketBody.Take(spare, PacketKind.Messages);
             queue.Enqueue(last);
         }
-        message.CopyTo(last.Bytes.AsSpan(last.End));
-        last.End += message.Length;
+        last.Append(message);
+        Track(last, name, slot);
     }
 
-    /// <summary>
-    /// A large message that is on its way is not sent a second time, however impatient its sender is.
-    /// </summary>
-    private void AddFragments(Queue<PacketBody> queue, ReadOnlySpan<byte> message, MessageTag tag)
+    private void AddFragments(Queue<PacketBody> queue, ReadOnlySpan<byte> message, ulong name, int slot)
     {
-        ulong name = NameOf(message, tag);
-        if (name != 0 && _large.ContainsKey(name))
-        {
-            return;
-        }
         uint number = ++_messageNumber;
-        int parts = 0;
-        for (int offset = 0; offset < message.Length; parts++)
+        int step = mtu.PacketBytes - SealedPacket.OverheadBytes - PacketBody.Start - Fragment.HeaderBytes;
+        for (int offset = 0; offset < message.Length; offset += step)
         {
-            PacketBody body = Take();
-            Fragment.WriteHeader(body.Bytes.AsSpan(body.End), number, message.Length, offset);
-            int count = Math.Min(body.RoomBytes - Fragment.HeaderBytes, message.Length - offset);
-            message.Slice(offset, count).CopyTo(body.Bytes.AsSpan(body.End + Fragment.HeaderBytes));
-            body.End += Fragment.HeaderBytes + count;
-            body.LargeMessage = name;
+            PacketBody body = NewFragment(number, message.Length, offset,
+                message.Slice(offset, Math.Min(step, message.Length - offset)));
+            Track(body, name, slot);
             queue.Enqueue(body);
-            offset += count;
         }
+    }
+
+    private PacketBody NewFragment(uint number, int totalBytes, int offset, ReadOnlySpan<byte> bytes)
+    {
+        PacketBody body = PacketBody.Take(spare, PacketKind.Fragment);
+        Fragment.WriteHeader(body.Bytes.AsSpan(body.End), number, totalBytes, offset);
+        body.End += Fragment.HeaderBytes;
+        body.Append(bytes);
+        return body;
+    }
+
+    /// <param name="name">Zero for none.</param>
+    /// <param name="slot">Negative for none.</param>
+    private void Track(PacketBody body, ulong name, int slot)
+    {
         if (name != 0)
         {
-            _large[name] = parts;
+            body.Names.Add(name);
+            CollectionsMarshal.GetValueRefOrAddDefault(_named, name, out _)++;
+        }
+        if (slot >= 0)
+        {
+            body.Slots.Add(slot);
+            requests!.AddPacket(slot);
         }
     }
 
     /// <summary>
-    /// From the fields that tell messages of a kind apart, a digest of the rest among them; zero for those that differ
-    /// further on. A request sent again differs from the first in its flags and replier only.
+    /// From the fields that tell messages of a kind apart, a digest of the rest among them. A request sent again
+    /// differs from the first in its flags and replier only.
     /// </summary>
-    private static ulong NameOf(ReadOnlySpan<byte> message, MessageTag tag)
+    private static ulong NameOfLarge(ReadOnlySpan<byte> message, MessageTag tag) => tag switch
     {
-        if (tag is MessageTag.StatusActive or MessageTag.StatusPending)
+        MessageTag.StatusActive or MessageTag.StatusPending => 0,
+        MessageTag.Request => Hash((ulong)tag, message[16..80]),
+        _ => Hash((ulong)tag, message[8..80]),
+    };
+
+    private static ulong Hash(ulong hash, ReadOnlySpan<byte> bytes)
+    {
+        Span<byte> tail = stackalloc byte[sizeof(ulong)];
+        bytes[(bytes.Length & ~7)..].CopyTo(tail);
+        foreach (ulong word in MemoryMarshal.Cast<byte, ulong>(bytes))
         {
-            return 0;
+            hash = Mix(hash ^ word);
         }
-        ulong name = (ulong)tag;
-        for (int at = tag == MessageTag.Request ? 16 : 8; at < 80; at += 8)
-        {
-            name = (name ^ BinaryPrimitives.ReadUInt64LittleEndian(message[at..])) * 0x9E3779B97F4A7C15;
-            name ^= name >> 32;
-        }
-        return name;
+        return Mix(hash ^ BinaryPrimitives.ReadUInt64LittleEndian(tail));
+    }
+
+    private static ulong Mix(ulong value)
+    {
+        value *= 0x9E3779B97F4A7C15;
+        return value ^ (value >> 32);
     }
 
     /// <summary>The next one to send, if there is any.</summary>
-    public bool TryTake(out PacketBody body)
+    public bool TryTake(bool urgentOnly, out PacketBody body)
     {
-        if (_again.TryDequeue(out body!))
+        if (!((!urgentOnly && _again.TryDequeue(out body!)) || _urgent.TryDequeue(out body!)
+            || (!urgentOnly && _others.TryDequeue(out body!))))
         {
-            return true;
+            return false;
         }
-        if (_urgent.TryDequeue(out body!))
+        _lastUrgent = body == _lastUrgent ? null : _lastUrgent;
+        _lastOther = body == _lastOther ? null : _lastOther;
+        if (body.RoomBytes(mtu.PacketBytes) < 0)
         {
-            _lastUrgent = body == _lastUrgent ? null : _lastUrgent;
-            return true;
+            Split(body);
         }
-        if (_others.TryDequeue(out body!))
-        {
-            _lastOther = body == _lastOther ? null : _lastOther;
-            return true;
-        }
-        return false;
+        return true;
+    }
+
+    /// <summary>
+    /// Halves a fragment that was cut before the path MTU fell. Both halves exceed <see cref="Fragment.LeastBytes"/>.
+    /// </summary>
+    private void Split(PacketBody body)
+    {
+        ReadOnlySpan<byte> fragment = body.Bytes.AsSpan(PacketBody.Start..body.End);
+        BfsAssert.That(Fragment.TryParse(fragment, out uint number, out int totalBytes, out int offset));
+        int kept = (fragment.Length - Fragment.HeaderBytes) / 2;
+        PacketBody rest = NewFragment(number, totalBytes, offset + kept, fragment[(Fragment.HeaderBytes + kept)..]);
+        body.End = PacketBody.Start + Fragment.HeaderBytes + kept;
+        Track(rest, body.Names.Count > 0 ? body.Names[0] : 0, body.Slots.Count > 0 ? body.Slots[0] : -1);
+        _again.Enqueue(rest);
     }
 
     /// <summary>It got lost.</summary>
-    public void SendAgain(PacketBody body) => _again.Enqueue(body);
+    public void SendAgain(PacketBody body)
+    {
+        body.WasLost = true;
+        _again.Enqueue(body);
+    }
 
     /// <summary>It has arrived.</summary>
-    public void Done(PacketBody body)
+    public void Done(PacketBody body, long nowMicros)
     {
-        if (body.LargeMessage != 0 && _large.TryGetValue(body.LargeMessage, out int parts))
+        foreach (ulong name in body.Names)
         {
-            if (parts == 1)
+            if (--CollectionsMarshal.GetValueRefOrNullRef(_named, name) == 0)
             {
-                _large.Remove(body.LargeMessage);
+                _named.Remove(name);
             }
-            else
-            {
-                _large[body.LargeMessage] = parts - 1;
-            }
+        }
+        foreach (int slot in body.Slots)
+        {
+            requests!.Delivered(slot, nowMicros);
         }
         spare.Push(body);
     }
 
+    /// <summary>Drops what waits. Packets in flight must have been dropped too.</summary>
     public void Clear()
     {
-        while (TryTake(out PacketBody body))
+        while (TryTake(urgentOnly: false, out PacketBody body))
         {
             spare.Push(body);
         }
-        _large.Clear();
-    }
-
-    private PacketBody Take()
-    {
-        PacketBody body = spare.Count > 0 ? spare.Pop() : new PacketBody();
-        (body.End, body.LargeMessage) = (PacketBody.Start, 0);
-        return body;
+        _named.Clear();
+        requests?.Clear();
     }
 }

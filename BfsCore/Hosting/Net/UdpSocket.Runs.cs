@@ -15,16 +15,16 @@ internal sealed unsafe partial class UdpSocket
     private const int MostSent = 64;
     private const int MostReceived = 128;
 
-    /// <summary>Each has to fit the way, which is not known here: those of channels do.</summary>
-    private const int MostSegmentBytes = OutgoingPackets.PacketBytes;
+    /// <summary>The kernel does not fragment segments, so each has to fit the path.</summary>
+    private const int MostSegmentBytes = PathMtu.MaxBytes;
 
     private const int InvalidArgument = 22;
     private const int InputOutputError = 5;
+    private const int MessageTooLong = 90;
 
     private readonly Place[] _received = new Place[BatchSize * MostReceived];
     private readonly Control* _controls = (Control*)NativeMemory.AllocZeroed(2 * BatchSize, (nuint)sizeof(Control));
     private readonly MMsgHdr* _runs = (MMsgHdr*)NativeMemory.AllocZeroed(BatchSize, (nuint)sizeof(MMsgHdr));
-    private bool _sendsRuns = true;
     private bool _receivesRuns;
 
     /// <summary>Where a datagram lies that was received.</summary>
@@ -81,14 +81,16 @@ internal sealed unsafe partial class UdpSocket
     [UnsupportedOSPlatform("windows")]
     private void SendRuns()
     {
+        int singlyUntil = 0;
         for (int next = 0; next < _queued;)
         {
-            int sent = LibC.SendMessages(_fd, _runs, (uint)GatherRuns(next), MsgDontWait);
+            int sent = LibC.SendMessages(_fd, _runs, (uint)GatherRuns(next, singlyUntil), MsgDontWait);
             if (sent <= 0 && _runs[0].Header.VectorCount > 1
-                && Marshal.GetLastPInvokeError() is InvalidArgument or InputOutputError)
+                && Marshal.GetLastPInvokeError() is InvalidArgument or InputOutputError or MessageTooLong)
             {
-                // The system or the way there does not know them.
-                _sendsRuns = false;
+                // This route has no segmentation offload, or a smaller MTU (EMSGSIZE since Linux 6.14, EINVAL before).
+                // Single datagrams are fragmented. Other routes are not affected.
+                singlyUntil = next + (int)_runs[0].Header.VectorCount;
                 continue;
             }
             if (sent <= 0)
@@ -106,12 +108,12 @@ internal sealed unsafe partial class UdpSocket
     }
 
     /// <returns>How many runs there are, from a datagram on.</returns>
-    private int GatherRuns(int first)
+    private int GatherRuns(int first, int singlyUntil)
     {
         int count = 0;
         for (int at = first; at < _queued; count++)
         {
-            int length = _sendsRuns ? LengthOfRun(at) : 1;
+            int length = at < singlyUntil ? 1 : LengthOfRun(at);
             ref MsgHdr run = ref _runs[count].Header;
             run = _send[at].Header;
             run.VectorCount = (nuint)length;

@@ -3,7 +3,7 @@ using System.Net;
 namespace BfsCore.Hosting.Net;
 
 // What is known of the ways to other parties: keys, addresses, loss; and what tests do to them.
-public sealed partial class UdpTransport
+public sealed partial class UdpTransport : ILinkMonitor
 {
     /// <summary>Between the loop's clock and the one that channels read.</summary>
     private long _loopClockMicros;
@@ -17,7 +17,15 @@ public sealed partial class UdpTransport
     public long RoundTripMicros(ReplicaId replica) => LinkTo(replica).RoundTripMicros;
 
     /// <summary>One of <see cref="Links"/>.</summary>
-    public LinkReport LinkTo(ReplicaId replica) => _channels?.ReportOf(replica.Value) ?? default;
+    public LinkReport LinkTo(ReplicaId replica) => _channels?.To(replica.Value)?.Report ?? default;
+
+    bool ILinkMonitor.MonitorsLinks => _channels is not null;
+
+    LinkState ILinkMonitor.StateOf(ReplicaId replica) =>
+        _channels?.To(replica.Value)?.StateAt(WaitSet.ClockMicros) ?? default;
+
+    long ILinkMonitor.MicrosSinceDelivery(ReplicaId replica, int slot) =>
+        _channels?.To(replica.Value)?.MicrosSinceDelivery(slot, WaitSet.ClockMicros) ?? long.MaxValue;
 
     private IEnumerable<IPEndPoint> OtherEndPoints =>
         Enumerable.Range(0, _config.N).Where(i => i != _self).Select(i => _endPoints[i]).OfType<IPEndPoint>();

@@ -1,0 +1,80 @@
+using System.Numerics;
+using BfsCore.Messages;
+
+namespace BfsCore.Client;
+
+/// <summary>
+/// Postpones a slot's timeout while its request or its result is still in transit. Every postponement rests on f+1
+/// links or is bounded, so faulty replicas cannot keep a client from retransmitting.
+/// </summary>
+internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
+{
+    private const long PollMicros = 20_000;
+
+    /// <summary>Longest wait for a single replica's copy of a request, while the client's own link is full.</summary>
+    private const long MaxLagMicros = 4_000_000;
+
+    /// <summary>
+    /// A result may take this many times as long as those of f+1 replicas did: these may have had the link alone.
+    /// </summary>
+    private const int ResultTransfers = 8;
+
+    /// <summary>Until f+1 replicas have sent large results: 64 KB at 1 Mbit/s.</summary>
+    private const long DefaultTransferMicros = 500_000;
+
+    /// <summary>A replica's first reply to a request. If it is large, those to later requests waited for it.</summary>
+    public static void OnResult(ClientSlot answered, in Reply reply, ClientSlot[] slots, long nowMicros)
+    {
+        if (reply.Result.Length <= RequestGate.BulkBytes)
+        {
+            return;
+        }
+        int replica = reply.Replica.Value;
+        foreach (ClientSlot slot in slots)
+        {
+            if (slot.Busy && slot.SentMicros >= answered.SentMicros && (slot.Replier == replica || slot.ForAll))
+            {
+                slot.ProgressMicros = nowMicros;
+            }
+        }
+    }
+
+    /// <summary>How much longer to wait for a slot whose timer has expired; zero or less: not at all.</summary>
+    /// <param name="timeoutMicros">What replicas are given once they have the request.</param>
+    public long ExtensionMicros(ClientSlot slot, int index, ReplicaId primary, long timeoutMicros, long nowMicros)
+    {
+        if (IsResultInTransit(slot, nowMicros))
+        {
+            return PollMicros;
+        }
+        if (slot.ReplyCount >= config.Quorum)
+        {
+            return 0;
+        }
+        long since = links.MicrosSinceQuorumDelivery(index);
+        if (since == 0)
+        {
+            slot.ProgressMicros = nowMicros;
+        }
+        else if (nowMicros - Math.Max(slot.SentMicros, slot.ProgressMicros) < MaxLagMicros && links.AreQueueing)
+        {
+            for (ulong rest = slot.ReadOnly ? slot.Silent : 1UL << primary.Value; rest != 0; rest &= rest - 1)
+            {
+                since = Math.Min(since, links.MicrosSinceDelivery(BitOperations.TrailingZeroCount(rest), index));
+            }
+        }
+        return timeoutMicros - since;
+    }
+
+    private bool IsResultInTransit(ClientSlot slot, long nowMicros)
+    {
+        bool receiving = false;
+        for (ulong rest = slot.Silent & (slot.ForAll ? ulong.MaxValue : 1UL << slot.Replier); rest != 0;
+            rest &= rest - 1)
+        {
+            receiving |= links[BitOperations.TrailingZeroCount(rest)].IsReceiving;
+        }
+        return receiving && !slot.HasAnyResult && nowMicros - Math.Max(slot.SentMicros, slot.ProgressMicros)
+            < ResultTransfers * (links.TransferMicros is > 0 and var micros ? micros : DefaultTransferMicros);
+    }
+}

@@ -1,0 +1,237 @@
+namespace BfsCore.Hosting.Net;
+
+/// <summary>
+/// The sending half of a <see cref="Channel"/>: packet numbers, congestion control and loss recovery. A packet counts as
+/// lost only when a later one has been acknowledged. A timeout sends a ping to bring that about (the probe timeout of
+/// RFC 9002), so data that waits in a queue on the path is not sent twice.
+/// </summary>
+internal sealed class PacketSender
+{
+    /// <summary>A packet is lost when so many later ones have arrived.</summary>
+    private const int OvertakenBy = 3;
+
+    private const int MaxInFlight = 4096;
+    private const int MaxTimeouts = 6;
+
+    /// <summary>Urgent messages may exceed the delay window by this much.</summary>
+    private const long UrgentBytes = 8 * PathMtu.MaxBytes;
+
+    /// <summary>Without an acknowledgment for so long, the peer is unresponsive rather than slow.</summary>
+    private const long StalledMicros = 1_000_000;
+
+    private readonly Stack<PacketBody> _spare;
+    private readonly OutgoingPackets _waiting;
+    private readonly RequestsInTransit? _requests;
+    private readonly PacketBody?[] _inFlight = new PacketBody?[MaxInFlight];
+    private readonly Pace _pace = new(PathMtu.MaxBytes);
+    private readonly DelayWindow _window = new();
+    private readonly PathMtu _mtu = new();
+    private long _oldest;
+    private long _latestArrived = -1;
+    private long _inFlightBytes;
+    private long _timedOutMicros;
+    private long _polledMicros;
+    private long _restedMicros;
+
+    /// <param name="spare">Packets to use again, of all channels.</param>
+    public PacketSender(Stack<PacketBody> spare, bool isClient)
+    {
+        (_spare, _requests) = (spare, isClient ? new RequestsInTransit() : null);
+        _waiting = new OutgoingPackets(spare, _mtu, _requests);
+    }
+
+    /// <summary>The number of the next packet.</summary>
+    public long Next { get; private set; }
+
+    /// <summary>Since the last acknowledgment, up to a bound.</summary>
+    public int Timeouts { get; private set; }
+
+    public long TimerMicros { get; private set; } = long.MaxValue;
+
+    public long SentAgain { get; private set; }
+
+    public long RoundTripMicros => _pace.RoundTripMicros;
+
+    public long LeastRoundTripMicros => _pace.LeastRoundTripMicros;
+
+    public bool IsIdle => !_waiting.Any && _inFlightBytes == 0;
+
+    public bool HasFreeNumber => Next - _oldest < MaxInFlight;
+
+    /// <summary>When pacing lets waiting packets go, unless they wait for an acknowledgment.</summary>
+    public long NextSendMicros => _inFlightBytes < _pace.WindowBytes && HasFreeNumber
+        && (_waiting.AnyUrgent ? UrgentBytes : 0) + _window.BytesAt(_polledMicros) > _inFlightBytes && _waiting.Any
+        ? _pace.NextCreditMicros : long.MaxValue;
+
+    /// <summary>Whether the window is full with fewer packets than make the peer acknowledge at once.</summary>
+    public bool IsBlockedBelow(int packets) =>
+        _inFlightBytes >= _window.BytesAt(_polledMicros) && _inFlightBytes < (long)packets * PathMtu.MaxBytes;
+
+    public LinkState StateAt(long nowMicros) => new(
+        BacklogBytes: Math.Max(0, _waiting.BulkBytes - (2 * _window.Bytes)),
+        HasRequests: _requests is { Any: true } && !IsStalled(nowMicros),
+        _window.IsQueueing(nowMicros), IsReceiving: false, TransferMicros: 0);
+
+    /// <summary>See <see cref="ILinkMonitor.MicrosSinceDelivery"/>.</summary>
+    public long MicrosSinceDelivery(int slot, long nowMicros) =>
+        _requests is null || IsStalled(nowMicros) ? long.MaxValue : _requests.MicrosSinceDelivery(slot, nowMicros);
+
+    private bool IsStalled(long nowMicros) => _inFlightBytes > 0 && nowMicros - _pace.DeliveredMicros > StalledMicros;
+
+    public void Add(ReadOnlySpan<byte> message, long nowMicros) => _waiting.Add(message, _window.IsQueueing(nowMicros));
+
+    /// <summary>The next packet that may be sent now.</summary>
+    public bool TryTake(long nowMicros, out PacketBody body)
+    {
+        (body, _polledMicros) = (null!, nowMicros);
+        long excess = _inFlightBytes - _window.BytesAt(nowMicros);
+        if (!_waiting.Any || !HasFreeNumber || !_pace.MaySend(_inFlightBytes, nowMicros) || excess >= UrgentBytes)
+        {
+            return false;
+        }
+        if (excess < 0 && _waiting.IsFragmentNext && _mtu.TryStartProbe(nowMicros))
+        {
+            body = PacketBody.Take(_spare, PacketKind.MtuProbe);
+            return true;
+        }
+        return _waiting.TryTake(urgentOnly: excess >= 0, out body);
+    }
+
+    /// <summary>Gives a packet its number, and keeps it until it has arrived.</summary>
+    public long Send(PacketBody body, long nowMicros)
+    {
+        if (_inFlightBytes == 0)
+        {
+            _pace.Rested(_restedMicros = nowMicros);
+        }
+        body.WasAlone = _restedMicros == nowMicros;
+        (body.SentMicros, body.DeliveredThen, body.DeliveredThenMicros) =
+            (nowMicros, _pace.DeliveredBytes, _pace.DeliveredMicros);
+        _inFlight[Next % MaxInFlight] = body;
+        _inFlightBytes += body.SizeBytes;
+        _pace.Sent(body.SizeBytes, nowMicros);
+        if (_oldest == Next++)
+        {
+            SetTimer();
+        }
+        return Next - 1;
+    }
+
+    /// <summary>The number for a packet that is not acknowledged: a receipt alone.</summary>
+    public long SendUntracked()
+    {
+        _oldest += _oldest == Next ? 1 : 0;
+        return Next++;
+    }
+
+    public void PeerHasRoom(int packets) => _pace.PeerHasRoom(packets);
+
+    public void OnReceipt(in PacketReceipt receipt, long nowMicros)
+    {
+        PacketBody? latest = receipt.Latest >= _oldest ? _inFlight[receipt.Latest % MaxInFlight] : null;
+        (long then, long thenMicros, long sentMicros, bool wasAlone) = latest is null
+            ? default : (latest.DeliveredThen, latest.DeliveredThenMicros, latest.SentMicros, latest.WasAlone);
+        long before = _pace.DeliveredBytes;
+        _latestArrived = Math.Max(_latestArrived, receipt.Latest);
+        for (long number = _oldest; number <= receipt.Latest; number++)
+        {
+            if (_inFlight[number % MaxInFlight] is not { } body)
+            {
+                continue;
+            }
+            if (receipt.Has(number))
+            {
+                Remove(number, body);
+                _pace.Arrived(body.SizeBytes, nowMicros);
+                _mtu.Arrived(body, nowMicros);
+                _waiting.Done(body, nowMicros);
+                Timeouts = 0;
+            }
+            else if (receipt.Latest - number >= OvertakenBy)
+            {
+                OnLost(number, body, nowMicros);
+            }
+        }
+        if (latest is not null)
+        {
+            long roundTrip = Math.Max(1, nowMicros - sentMicros - receipt.SinceMicros);
+            _pace.Measured(roundTrip, then, thenMicros, wasAlone, nowMicros);
+            _window.Measured(_pace.DeliveredBytes - before, _pace.DeliveredBytes - then, roundTrip,
+                _pace.LeastRoundTripMicros, _pace.WindowBytes, nowMicros);
+        }
+        SetTimer();
+    }
+
+    /// <summary><see cref="TimerMicros"/> has come.</summary>
+    /// <returns>Whether to send a ping.</returns>
+    public bool OnTimer(long nowMicros)
+    {
+        if (_latestArrived > _oldest)
+        {
+            OnLost(_oldest, _inFlight[_oldest % MaxInFlight]!, nowMicros);
+            SetTimer();
+            return false;
+        }
+        (Timeouts, _timedOutMicros) = (Math.Min(Timeouts + 1, MaxTimeouts), nowMicros);
+        // A peer that is heard but acknowledges nothing would use up the numbers, and then get no ping.
+        while (!HasFreeNumber)
+        {
+            OnLost(_oldest, _inFlight[_oldest % MaxInFlight]!, nowMicros);
+        }
+        SetTimer();
+        return true;
+    }
+
+    /// <summary>Drops all that waits or is in flight.</summary>
+    public void Clear()
+    {
+        while (_oldest < Next)
+        {
+            PacketBody body = _inFlight[_oldest % MaxInFlight]!;
+            Remove(_oldest, body);
+            _spare.Push(body);
+        }
+        Timeouts = 0;
+        _waiting.Clear();
+        _mtu.Reset();
+        SetTimer();
+    }
+
+    private void Remove(long number, PacketBody body)
+    {
+        _inFlight[number % MaxInFlight] = null;
+        _inFlightBytes -= body.SizeBytes;
+        while (_oldest < Next && _inFlight[_oldest % MaxInFlight] is null)
+        {
+            _oldest++;
+        }
+    }
+
+    private void OnLost(long number, PacketBody body, long nowMicros)
+    {
+        Remove(number, body);
+        _mtu.Lost(body, nowMicros);
+        if (body.Kind is PacketKind.Ping or PacketKind.MtuProbe)
+        {
+            _spare.Push(body);
+            return;
+        }
+        _pace.Lost();
+        SentAgain++;
+        _waiting.SendAgain(body);
+    }
+
+    /// <summary>For the oldest packet in flight. While earlier ones are acknowledged, it only waits its turn.</summary>
+    private void SetTimer()
+    {
+        if (_oldest == Next)
+        {
+            TimerMicros = long.MaxValue;
+            return;
+        }
+        long sentMicros = _inFlight[_oldest % MaxInFlight]!.SentMicros;
+        TimerMicros = _latestArrived > _oldest ? sentMicros + (_pace.RoundTripMicros * 5 / 4) + 1_000
+            : Math.Max(sentMicros, Math.Max(_timedOutMicros, _pace.DeliveredMicros))
+                + (_pace.PatienceMicros(Channel.ReceiptDelayMicros) << Timeouts);
+    }
+}
