@@ -51,7 +51,7 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
         bool urgent = tag != MessageTag.Request && message.Length <= Bundle.MaxMessageBytes;
         Queue<PacketBody> queue = urgent ? _urgent : _others;
         ulong name = message.Length > MaxWholeBytes ? NameOfLarge(message, tag) : congested ? Hash(0, message) : 0;
-        if (queue.Count * (long)PathMtu.MaxBytes > (urgent ? MostUrgent : MostWaiting)
+        if (queue.Count * (long)PathMtu.BaseBytes > (urgent ? MostUrgent : MostWaiting)
             || (name != 0 && _named.ContainsKey(name)))
         {
             return;

@@ -42,6 +42,26 @@ public sealed class UdpSocketTests
         Check(second, from, every: 7);
     }
 
+    /// <summary>The socket's own MTU stands in for a link's, which takes privileges to change.</summary>
+    [Fact]
+    public void Above_the_MTU_a_run_is_fragmented_and_a_probe_is_not()
+    {
+        Assert.SkipUnless(OperatingSystem.IsLinux(), "IPV6_MTU is Linux's");
+        const int IpV6Level = 41, IpV6Mtu = 24;
+        using UdpSocket from = new(new IPEndPoint(IPAddress.IPv6Loopback, 0),
+            socket => socket.SetRawSocketOption(IpV6Level, IpV6Mtu, BitConverter.GetBytes(1_280)));
+        using UdpSocket to = new(new IPEndPoint(IPAddress.IPv6Loopback, 0));
+        from.SendUnfragmented(to.LocalEndPoint.Serialize(), Content(0, PathMtu.MaxBytes));
+        Assert.Equal(1, from.Dropped);
+        for (int i = 0; i < s_sizes.Length; i++)
+        {
+            from.Queue(to.LocalEndPoint.Serialize(), default, Content(i, s_sizes[i]));
+        }
+        from.Flush();
+        Assert.Equal(1, from.Dropped);
+        Check(to, from, every: 1);
+    }
+
     private static void Check(UdpSocket to, UdpSocket from, int every)
     {
         int next = 0;

@@ -23,7 +23,7 @@ internal sealed class InMemoryCluster : IDisposable
     private readonly long _start = 1_700_000_000_000_000_000;
 
     public InMemoryCluster(Func<ClusterConfig, ClusterConfig>? adjust = null, int n = 4, int clients = 2,
-        Func<int, IService>? service = null, int speaks = 1)
+        Func<int, IService>? service = null, int speaks = 1, INetwork? clientNetwork = null)
     {
         ECParameters[] keys = [.. Enumerable.Range(0, n + clients).Select(_ => NewKeyPair())];
         var config = new ClusterConfig
@@ -53,7 +53,8 @@ internal sealed class InMemoryCluster : IDisposable
             var results = new ClientResults();
             Results.Add(results);
             _exchanges.Add(Exchange(keys[n + i]));
-            Clients.Add(new BftClient(Config.Clients[i].Id, Config, new Port(this, Config.Clients[i].Id.Value),
+            Clients.Add(new BftClient(Config.Clients[i].Id, Config,
+                clientNetwork ?? new Port(this, Config.Clients[i].Id.Value),
                 new TestEntropy((ulong)(100 + i)), _exchanges[n + i], results));
             results.Client = Clients[i];
         }
