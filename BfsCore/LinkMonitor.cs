@@ -5,7 +5,7 @@ namespace BfsCore;
 /// <param name="HasRequests">It is responsive, and some of this client's requests are in transit to it.</param>
 /// <param name="IsQueueing">The latest packets waited in a queue on the path.</param>
 /// <param name="IsReceiving">Fragments of large messages are arriving from it.</param>
-/// <param name="TransferMicros">How long 64 KB from it took lately.</param>
+/// <param name="TransferMicros">How long 64 KB from it took lately; zero if that is not known.</param>
 internal readonly record struct LinkState(long BacklogBytes, bool HasRequests, bool IsQueueing, bool IsReceiving,
     long TransferMicros);
 
@@ -30,6 +30,12 @@ internal interface ILinkMonitor
 /// <summary>What holds for the links to f+1 replicas, and so for a correct one: f liars cannot bring it about.</summary>
 internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
 {
+    /// <summary>64 KB at 1 Mbit/s.</summary>
+    private const long SlowestTransferMicros = 500_000;
+
+    /// <summary>64 KB at 10 Mbit/s.</summary>
+    private const long SlowTransferMicros = 50_000;
+
     private readonly long[] _values = new long[n];
 
     /// <returns>Null if the network monitors no links.</returns>
@@ -55,6 +61,14 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
             return _values[n - weakQuorum];
         }
     }
+
+    /// <summary>As <see cref="TransferMicros"/>, but links are taken for slow until more is known.</summary>
+    public long ExpectedTransferMicros => TransferMicros is > 0 and var micros ? micros : SlowestTransferMicros;
+
+    public bool AnyIsReceiving => Any(static link => link.IsReceiving);
+
+    /// <summary>Whether requests or results spend long in transit.</summary>
+    public bool AreBusy => AreQueueing || (AnyIsReceiving && ExpectedTransferMicros > SlowTransferMicros);
 
     public bool Any(Func<LinkState, bool> condition) => Count(condition) > 0;
 

@@ -16,7 +16,7 @@ public sealed partial class BftClient
         _entropy.Fill(secrets);
         _keyCounter = _exchange.NextCounter();
         _session = _session == 0 ? _keyCounter : _session;
-        _keysChosenMicros = _now.MonotonicMicros;
+        (_keysChosenMicros, _keysDemandedMicros) = (_now.MonotonicMicros, long.MaxValue);
         (_mustSign, _trustDeadlineMicros, _overtakenAt) = (false, long.MaxValue, 0);
         _exchange.Create(_newKey, Id.Value, _keyCounter, _session, secrets);
         for (int i = 0; i < _n; i++)
@@ -29,7 +29,13 @@ public sealed partial class BftClient
         _members.OnNewKeys(_now.MonotonicMicros);
         foreach (ClientSlot slot in _slots)
         {
-            if (slot.Busy)
+            if (slot is { Busy: true, ReadOnly: true, Held: false } && _links?.AreBusy == true)
+            {
+                // As retransmissions, all these reads would be answered at once, and in full by every replica.
+                Rebuild(slot);
+                _gate!.HoldAgain(slot);
+            }
+            else if (slot.Busy)
             {
                 slot.ResetReplies();
                 Seal(slot.Message[..Request.SizeFor(slot.OperationBytes, _format)]);
@@ -45,7 +51,7 @@ public sealed partial class BftClient
     /// </summary>
     private void ChooseKeysIfDue()
     {
-        if (KeysAreDue && (_free.Count == _slots.Length || KeysLateMicros >= KeyLifeMicros / 4
+        if (KeysAreDue && (_free.Count == _slots.Length || KeysLateMicros >= KeyGraceMicros
             || _gate?.HasDrained(_now.MonotonicMicros) == true))
         {
             ChooseKeys();
@@ -54,7 +60,12 @@ public sealed partial class BftClient
 
     private bool KeysAreDue => !_unreplicated && KeysLateMicros >= 0;
 
-    private long KeysLateMicros => _now.MonotonicMicros - _keysChosenMicros - KeyLifeMicros;
+    private long KeysLateMicros => Math.Max(_now.MonotonicMicros - _keysChosenMicros - KeyLifeMicros,
+        _now.MonotonicMicros - _keysDemandedMicros);
+
+    /// <summary>New keys void all that is in transit: on a slow link nothing would complete between two.</summary>
+    private long KeyGraceMicros => Math.Max(_keysDemandedMicros == long.MaxValue ? KeyLifeMicros / 4 : 0,
+        _links?.AreBusy == true ? Math.Min(KeyPeriodMicros / 4, KeyDrainMicros) : 0);
 
     private long KeyLifeMicros => Math.Min(KeyPeriodMicros, _trustDeadlineMicros - _keysChosenMicros);
 
@@ -115,7 +126,11 @@ public sealed partial class BftClient
         if (request.LastCounter >= _keyCounter && _now.MonotonicMicros - _keysChosenMicros >= KeyDemandMicros)
         {
             // It knew our keys and takes them no longer: it has forgotten them, or recovers.
-            ChooseKeys();
+            _keysDemandedMicros = Math.Min(_keysDemandedMicros, _now.MonotonicMicros);
+            if (_links?.AreBusy != true)
+            {
+                ChooseKeys();
+            }
         }
         var replica = new ReplicaId(request.Principal);
         _network.SendToReplica(replica, _newKey);

@@ -30,6 +30,9 @@ public sealed partial class BftClient
     /// </summary>
     private const long KeyDemandMicros = 250_000;
 
+    /// <summary>An early change of keys waits so long for what is in transit on a slow link.</summary>
+    private const long KeyDrainMicros = 4_000_000;
+
     /// <summary>
     /// A client that must sign changes its keys so soon, since replicas trust it again by that; doubled each time, up
     /// to T_k.
@@ -74,6 +77,7 @@ public sealed partial class BftClient
     private ulong _session;
     private ulong _keyCounter;
     private long _keysChosenMicros;
+    private long _keysDemandedMicros = long.MaxValue;
     private Instant _now;
     private long _complainedMicros = -ComplaintMicros;
     private bool _mustSign;
@@ -478,9 +482,15 @@ public sealed partial class BftClient
     {
         ReadOnlyRetries++;
         slot.Kind = RequestKind.Ordered;
+        Rebuild(slot);
+        Send(slot, retransmission: false);
+    }
+
+    /// <summary>The same operation as a new request.</summary>
+    private void Rebuild(ClientSlot slot)
+    {
         BfsAssert.That(Request.TryParse(slot.Message, _format, out Request request));
         // The operation moves within the slot's own buffer: it is written back to where it is.
         BuildRequest(Array.IndexOf(_slots, slot), slot, request.Operation);
-        Send(slot, retransmission: false);
     }
 }

@@ -19,7 +19,7 @@ internal sealed class RequestGate(LinkSurvey links, ClientSlot[] slots, ClusterC
     /// <summary>A replica that is further behind has a slow link of its own, and is not waited for.</summary>
     private const long MaxLagBytes = 256 << 10;
 
-    /// <summary>Reads in flight are limited to what arrives in this time, while large results do arrive.</summary>
+    /// <summary>Reads in flight are limited to as many as could return large results in this time.</summary>
     private const long ReadBacklogMicros = 1_500_000;
 
     /// <summary>A change of keys waits so long for copies to replicas that were not needed for the result.</summary>
@@ -37,13 +37,20 @@ internal sealed class RequestGate(LinkSurvey links, ClientSlot[] slots, ClusterC
     {
         List<ClientSlot> queue = slot.ReadOnly ? _reads : _writes;
         slot.Held = true;
-        if (queue.Count == 0 && !(keysAreDue && (HeldCount > 0 || links.AreQueueing)) && HasRoomFor(slot))
+        if (queue.Count == 0 && !(keysAreDue && (HeldCount > 0 || links.AreBusy)) && HasRoomFor(slot))
         {
             return slot.Held = false;
         }
         (slot.SentMicros, slot.DeadlineMicros) = (nowMicros, long.MaxValue);
         queue.Add(slot);
         return true;
+    }
+
+    /// <summary>A read that was sent in vain goes first.</summary>
+    public void HoldAgain(ClientSlot slot)
+    {
+        (slot.Held, slot.DeadlineMicros) = (true, long.MaxValue);
+        _reads.Insert(0, slot);
     }
 
     /// <summary>The next held request that may be sent now, or null.</summary>
@@ -106,7 +113,7 @@ internal sealed class RequestGate(LinkSurvey links, ClientSlot[] slots, ClusterC
         {
             reads += slot.Busy && slot.ReadOnly && !slot.Held ? 1 : 0;
         }
-        return reads <= config.Quorum || reads * links.TransferMicros < config.Quorum * ReadBacklogMicros
-            || !links.Any(static link => link.IsReceiving);
+        return reads <= config.Quorum || reads * (links.AnyIsReceiving ? links.ExpectedTransferMicros
+            : links.TransferMicros) < config.Quorum * ReadBacklogMicros;
     }
 }

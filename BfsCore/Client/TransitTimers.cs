@@ -19,9 +19,6 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
     /// </summary>
     private const int ResultTransfers = 8;
 
-    /// <summary>Until f+1 replicas have sent large results: 64 KB at 1 Mbit/s.</summary>
-    private const long DefaultTransferMicros = 500_000;
-
     /// <summary>A replica's first reply to a request. If it is large, those to later requests waited for it.</summary>
     public static void OnResult(ClientSlot answered, in Reply reply, ClientSlot[] slots, long nowMicros)
     {
@@ -68,13 +65,14 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
 
     private bool IsResultInTransit(ClientSlot slot, long nowMicros)
     {
-        bool receiving = false;
+        // Behind a full link, the first fragment may be late too.
+        bool receiving = links.AnyIsReceiving && links.AreBusy && (slot.Silent >> slot.Replier & 1) != 0;
         for (ulong rest = slot.Silent & (slot.ForAll ? ulong.MaxValue : 1UL << slot.Replier); rest != 0;
             rest &= rest - 1)
         {
             receiving |= links[BitOperations.TrailingZeroCount(rest)].IsReceiving;
         }
         return receiving && !slot.HasAnyResult && nowMicros - Math.Max(slot.SentMicros, slot.ProgressMicros)
-            < ResultTransfers * (links.TransferMicros is > 0 and var micros ? micros : DefaultTransferMicros);
+            < ResultTransfers * links.ExpectedTransferMicros;
     }
 }

@@ -98,7 +98,7 @@ internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Executio
         {
             return;
         }
-        _timeoutMicros = links?.Any(static link => link.IsReceiving) != true ? FetchTimeoutMicros
+        _timeoutMicros = links is not { AnyIsReceiving: true } ? FetchTimeoutMicros
             : Math.Clamp(TimeoutTransfers * links.TransferMicros, FetchTimeoutMicros, MaxTimeoutMicros);
         for (int i = _transfer.Asked.Count - 1; i >= 0; i--)
         {

@@ -104,7 +104,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
     public LinkState StateAt(long nowMicros) => _sender.StateAt(nowMicros) with
     {
         IsReceiving = _arrivals.IsReceiving(nowMicros),
-        TransferMicros = _arrivals.TransferMicros,
+        TransferMicros = _arrivals.TransferMicros(nowMicros),
     };
 
     /// <summary>See <see cref="ILinkMonitor.MicrosSinceDelivery"/>.</summary>
@@ -116,6 +116,12 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         _heardMicros = _heardMicros == 0 ? nowMicros : _heardMicros;
         // Between replicas a key is for messages to who chose it; of a client there is one secret for both directions.
         bool both = self >= Limits.FirstClientId || peer >= Limits.FirstClientId;
+        if (both)
+        {
+            // Queued requests and replies have MACs under the old key. They would be refused, and a replica would ask
+            // for yet another key.
+            _sender.DropBulk(nowMicros);
+        }
         if (chosenHere || both)
         {
             _opening.Add(new PacketKey(secret, counter, peer, self));

@@ -9,10 +9,16 @@ internal sealed class FragmentArrivals
     private const int FragmentsPerTransfer = 50;
     private const int Smoothing = 16;
 
-    private long _lastMicros = long.MinValue / 2;
+    /// <summary>After such a pause the link may be another one.</summary>
+    private const long ExpiryMicros = 60_000_000;
 
-    /// <summary>See <see cref="LinkState.TransferMicros"/>.</summary>
-    public long TransferMicros { get; private set; }
+    private long _lastMicros = long.MinValue / 2;
+    private long _transferMicros;
+    private int _samples;
+
+    /// <summary>See <see cref="LinkState.TransferMicros"/>. A first burst says too little.</summary>
+    public long TransferMicros(long nowMicros) =>
+        _samples < FragmentsPerTransfer / 2 || nowMicros - _lastMicros > ExpiryMicros ? 0 : _transferMicros;
 
     public bool IsReceiving(long nowMicros) => nowMicros - _lastMicros < MaxGapMicros;
 
@@ -22,8 +28,10 @@ internal sealed class FragmentArrivals
         if (IsReceiving(nowMicros) && Fragment.TryParse(fragment, out _, out _, out int offset) && offset > 0)
         {
             long sample = (nowMicros - _lastMicros) * FragmentsPerTransfer;
-            TransferMicros = Math.Max(1, TransferMicros + ((sample - TransferMicros) / Smoothing));
+            _transferMicros = Math.Max(1, _transferMicros + ((sample - _transferMicros) / Smoothing));
+            _samples = Math.Min(_samples + 1, FragmentsPerTransfer);
         }
+        _samples = nowMicros - _lastMicros > ExpiryMicros ? 0 : _samples;
         _lastMicros = nowMicros;
     }
 }

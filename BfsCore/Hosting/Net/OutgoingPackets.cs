@@ -194,6 +194,16 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
         spare.Push(body);
     }
 
+    /// <summary>Drops the packets of requests and large messages that have not been sent yet.</summary>
+    public void DropBulk(long nowMicros)
+    {
+        _lastOther = null;
+        while (_others.TryDequeue(out PacketBody? body))
+        {
+            Done(body, nowMicros);
+        }
+    }
+
     /// <summary>Drops what waits. Packets in flight must have been dropped too.</summary>
     public void Clear()
     {

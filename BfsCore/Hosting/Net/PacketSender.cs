@@ -80,6 +80,8 @@ internal sealed class PacketSender
 
     public void Add(ReadOnlySpan<byte> message, long nowMicros) => _waiting.Add(message, _window.IsQueueing(nowMicros));
 
+    public void DropBulk(long nowMicros) => _waiting.DropBulk(nowMicros);
+
     /// <summary>The next packet that may be sent now.</summary>
     public bool TryTake(long nowMicros, out PacketBody body)
     {

@@ -83,10 +83,11 @@ public sealed class PathTests : IDisposable
 
         _up.MaxDatagramBytes = int.MaxValue;
         _sender.Sizes.Clear();
+        Pass(30_000_000);
         for (int i = 0; i < 2; i++)
         {
             Send(1);
-            Pass(1_000_000);
+            Pass(100_000);
         }
         Assert.True(_sender.Sizes.Max() > PathMtu.BaseBytes);
     }
@@ -110,12 +111,11 @@ public sealed class PathTests : IDisposable
         (_up.Megabits, _up.BufferMicros) = (1, 10_000_000);
         Send(125);
         Pass(1_000_000);
-        Send(1, bytes: 64);
         for (int second = 0; second < 120; second++)
         {
             Send(second % 2 * 2);
             Pass(1_000_000);
-            Assert.InRange(_up.QueueMicros, 0, 150_000);
+            Assert.True(_up.QueueMicros < 150_000, $"{_up.QueueMicros} us after {second} s");
         }
         Assert.InRange(_arrived.Count * 60_000, 120 * 125_000 * 8 / 10, int.MaxValue);
     }

@@ -14,6 +14,7 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
     private readonly VirtualLink _up, _down;
     private readonly (VirtualEnd Client, VirtualEnd Replica)[] _ends;
     private long _invoked;
+    private bool _asksForKeys;
 
     /// <summary>Overrides what is reported of replica 0, as a liar can.</summary>
     private LinkState? _lie;
@@ -50,6 +51,12 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
 
     private void Step()
     {
+        if (_asksForKeys && _cluster.NowMicros % 300_000 == 0)
+        {
+            byte[] request = new byte[KeyRequest.SizeBytes];
+            KeyRequest.Write(request, 3, ulong.MaxValue);
+            _ends[3].Replica.Send(request);
+        }
         _up.Deliver();
         _down.Deliver();
         _cluster.Pass(1_000, 1_000);
@@ -116,6 +123,22 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         AssertGoodput(81L * Bytes, micros, _down);
     }
 
+    /// <summary>They are all sent before anything is known of the link, and the keys change under them.</summary>
+    [Fact]
+    public void A_first_burst_of_reads_does_not_swamp_a_slow_downlink()
+    {
+        _down.Megabits = 1;
+        Assert.InRange(Invoke(64, 16, Bytes), 0, 64L * Bytes * 8 * 10 / 7);
+    }
+
+    [Fact]
+    public void A_replica_that_keeps_asking_for_new_keys_does_not_stop_slow_writes()
+    {
+        _up.Megabits = 1;
+        _asksForKeys = true;
+        Assert.InRange(Invoke(5, Bytes), 0, 20_000_000);
+    }
+
     [Fact]
     public void A_small_request_does_not_wait_for_a_minute_of_writes()
     {
@@ -165,6 +188,12 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         {
             client.Send(message);
         }
+    }
+
+    void INetwork.UseSecret(int self, int peer, bool chosenHere, ulong counter, ReadOnlySpan<byte> secret)
+    {
+        _ends[peer].Client.Channel.UseSecret(chosenHere, counter + 1, secret, _cluster.NowMicros);
+        _ends[peer].Replica.Channel.UseSecret(!chosenHere, counter + 1, secret, _cluster.NowMicros);
     }
 
     void INetwork.SendToClient(ClientId to, ReadOnlySpan<byte> message) => Assert.Fail("only replicas do");
