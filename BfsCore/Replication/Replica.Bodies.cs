@@ -18,6 +18,10 @@ public sealed partial class Replica
     /// <summary>And no longer than until one part in so many of the log has gone by.</summary>
     private const int LateBodyPart = 8;
 
+    /// <summary>On a full link it waits for this part of the view-change timeout.</summary>
+    private const int QueuedBodyPart = 3;
+
+    private readonly LinkSurvey? _links;
     private long _bodiesDeadlineMicros = long.MaxValue;
 
     /// <summary>When the primary may order the next large request that others may not have yet.</summary>
@@ -55,11 +59,17 @@ public sealed partial class Replica
         }
     }
 
+    private bool MayStillCome(LogEntry entry) => OthersGoOnWithout(entry) || MayBeQueued(entry);
+
+    /// <summary>This replica's link is full: the client's copy waits there, and a second one would too.</summary>
+    private bool MayBeQueued(LogEntry entry) => _links is { AreQueueing: true }
+        && _now.MonotonicMicros < entry.LackingSinceMicros + (_config.ViewChangeTimeoutMillis * 1000L / QueuedBodyPart);
+
     /// <summary>
     /// The others go on without this replica, to which the way is slower: the client's own copies still come. It must
     /// not fall so far behind that it has to fetch the state.
     /// </summary>
-    private bool MayStillCome(LogEntry entry) => OthersPrepared(entry) >= PreparesNeeded(entry)
+    private bool OthersGoOnWithout(LogEntry entry) => OthersPrepared(entry) >= PreparesNeeded(entry)
         && _now.MonotonicMicros < entry.LackingSinceMicros + LateBodyMicros
         && _log.Find(entry.Seq + (_config.LogSize / LateBodyPart)) is not { HasPrePrepare: true };
 

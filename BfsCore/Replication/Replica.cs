@@ -82,8 +82,8 @@ public sealed partial class Replica : IServerEngine
         _deferredReads = new DeferredReads(_pending.Length, _pool);
         _checkpoints = new CheckpointVotes(config);
         _answers = new FetchAnswers(id, config, pages, _outbox, Counters);
-        _fetch = new StateFetch(id, _n, pages, _execution, _checkpoints, _outbox, Counters,
-            LinkSurvey.Of(network, config));
+        _links = LinkSurvey.Of(network, config);
+        _fetch = new StateFetch(id, _n, pages, _execution, _checkpoints, _outbox, Counters, _links);
         _scratch = new byte[12 + (config.MaxBatchRequests * Digest.SizeBytes)];
 
         _stable = _lastIssued = pages.LastCheckpoint;
