@@ -88,6 +88,7 @@ internal static class MountCommand
     {
         RelayProcess.Run(plan, client =>
         {
+            GiveToOwner(plan.Directory);
             Cli.Say($"mounted {plan.MountPoint} as client {client.Value} of {plan.Directory.Path}; Ctrl-C unmounts");
             Console.Out.Flush();
             if (OperatingSystem.IsLinux())
@@ -106,6 +107,7 @@ internal static class MountCommand
         var log = new LogTail(logPath);
         using Process relay = Programs.StartDetached(CommandLine(plan, options), logPath, pipeOutput: true);
         string? line = Progress.While($"mounting {plan.MountPoint}", relay.StandardOutput.ReadLine);
+        GiveToOwner(plan.Directory);
         if (line is null || !line.StartsWith(RelayCommand.Ready, StringComparison.Ordinal))
         {
             relay.WaitForExit();
@@ -124,6 +126,16 @@ internal static class MountCommand
         Cli.Say($"mounted {plan.MountPoint}: client {line[RelayCommand.Ready.Length..]} of {plan.Directory.Path}, "
             + $"process {relay.Id}; unmount with: bfs unmount {plan.MountPoint}");
         return 0;
+    }
+
+    /// <summary>Files that root has made there would keep the cluster's owner from mounting the drive.</summary>
+    private static void GiveToOwner(ClusterDirectory directory)
+    {
+        if (OperatingSystem.IsLinux() && Native.EffectiveUser() == 0 && Directory.Exists(directory.Clients))
+        {
+            Programs.Output("chown", "--recursive", "--no-dereference", "--reference=" + directory.Path, "--",
+                directory.Clients);
+        }
     }
 
     private static List<string> CommandLine(RelayPlan plan, string options)

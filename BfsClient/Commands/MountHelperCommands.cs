@@ -1,5 +1,4 @@
 using System.CommandLine;
-using BfsClient.Fuse;
 using BfsCore.Hosting;
 
 namespace BfsClient.Commands;
@@ -41,15 +40,8 @@ internal static class MountHelperCommands
                     parsed.GetValue(sloppy) ? Understood(words) : words);
                 return 0;
             }
-            try
-            {
-                return MountCommand.Mount(directory, parsed.GetValue(mountPoint)!,
-                    parsed.GetValue(sloppy) ? Understood(words) : words, Patience);
-            }
-            finally
-            {
-                GiveToOwner(directory);
-            }
+            return MountCommand.Mount(directory, parsed.GetValue(mountPoint)!,
+                parsed.GetValue(sloppy) ? Understood(words) : words, Patience);
         });
         return command;
     }
@@ -73,16 +65,6 @@ internal static class MountHelperCommands
     /// <summary>Only the words that mean something here, for "mount -s".</summary>
     internal static string Understood(string options) => string.Join(',', options.Split(',')
         .Where(word => MountOptions.TryParse(word, out _, out _)));
-
-    /// <summary>Files that root has made there would keep the cluster's owner from mounting the drive.</summary>
-    private static void GiveToOwner(ClusterDirectory directory)
-    {
-        if (Native.EffectiveUser() == 0 && Directory.Exists(directory.Clients))
-        {
-            Programs.Output("chown", "--recursive", "--no-dereference", "--reference=" + directory.Path, "--",
-                directory.Clients);
-        }
-    }
 
     /// <summary>Verbose, without mtab, and the type, which is known.</summary>
     private static void AddIgnored(Command command)

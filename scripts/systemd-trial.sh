@@ -1,0 +1,324 @@
+#!/usr/bin/env bash
+# Runs the commands of docs/operating.md and docs/service.md under a real systemd. See usage below.
+set -euo pipefail
+
+BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
+. "$BFS_ROOT/scripts/common.sh"
+. "$BFS_ROOT/scripts/systemd-container.sh"
+
+usage() {
+  cat <<'END'
+Usage: scripts/systemd-trial.sh [--packages DIR] [PART...]
+
+Boots systemd in a container with files and a network of its own, and runs there, as an ordinary user, the commands
+that docs/operating.md and docs/service.md show. It takes them from the pages. As root.
+
+  one          one machine: status, recovery, upgrade, lost and restored state, quotas
+  several      five machines in network namespaces: members that change
+  install      the packages; the later parts then use the Debian package
+  service      units, metrics, a reboot, paths with control characters
+  fstab        /etc/fstab and mount(8)
+  automount    x-systemd.automount; where the kernel has no autofs:
+               scripts/kernel-trial.sh --run 'scripts/systemd-trial.sh automount'
+
+Without a part, all of them; then the trial also fails if the pages have a command that it has not run.
+
+  --packages DIR   what scripts/package.sh has made (default: it makes them now)
+  --help           this text
+END
+}
+
+# commands_of_pages: the lines of code blocks, and commands in backquotes, without comments.
+commands_of_pages() {
+  local pages=("$BFS_ROOT"/docs/{operating,service}.md) programs='bfs|sudo|curl|mount|umount|tar|dotnet|mkdir'
+  {
+    sed -En "s/^    (($programs) .*)/\1/p" "${pages[@]}" | sed -E 's/ +#.*//'
+    cat "${pages[@]}" | tr '\n' ' ' | grep -o '`[^`]*`' | tr -d '`' | tr -s ' ' | grep -E "^($programs) "
+  } | awk '!seen[$0]++'
+}
+
+# run SCRIPT: as $user (default: you) on $machine (default: the container itself), in the project's directory.
+run() {
+  local home=/home/you${machine:+/$machine}
+  inside ${machine:+nsenter "--net=/run/netns/$machine"} \
+    setpriv --reuid "${user:-you}" --regid "${user:-you}" --init-groups \
+    env HOME="$home" timeout --foreground 900 bash -euo pipefail -c "cd /home/you/project; $1" </dev/null
+}
+
+# check SCRIPT: the same, quiet unless it fails.
+check() { run "$1" >"$scratch/output" 2>&1 || fail "$1"; }
+
+fail() {
+  cat "$scratch/output"
+  inside journalctl --no-pager -n 30 || true
+  die "failed: $1"
+}
+
+# doc PATTERN [SCRIPT]: runs the pages' first command that matches, with 2 for N and /mnt/bfs for DIR. SCRIPT is run
+# instead, with the command in place of "{}".
+doc() {
+  local command script=${2:-'{}'}
+  while IFS= read -r command; do
+    # shellcheck disable=SC2053
+    [[ $command == $1 ]] || continue
+    say "${machine:+$machine}\$ $command"
+    printf '%s\n' "$command" >>"$scratch/done"
+    command=$(sed -E 's/\bN\b/2/; s|\bDIR\b|/mnt/bfs|' <<<"$command")
+    check "${script//'{}'/"$command"}"
+    return
+  done <"$scratch/commands"
+  die "the pages have no command '$1' any more"
+}
+
+# said TEXT: the last command must have printed it.
+said() { grep -q -F -- "$1" "$scratch/output" || fail "expected '$1'"; }
+
+# until_true SCRIPT: for two minutes at most.
+until_true() { check "until $1; do [ \$SECONDS -lt 120 ]; sleep 0.5; done"; }
+
+# background PATTERN CONDITION: a command that stays, until the condition has held; then it is asked to end.
+background() { doc "$1" "{} & until $2; do kill -0 \$!; sleep 0.5; done; kill \$!; wait \$!"; }
+
+# No scheduled recovery is to come between the commands.
+no_schedule() { check 'sed -i "s/\"watchdogSeconds\": *[0-9]*/\"watchdogSeconds\": 0/" ~/.bfs/cluster.json'; }
+
+new_cluster() {
+  check 'rm -rf ~/.bfs; sudo install -d -o you /mnt/bfs; bfs cluster init '"$*"
+  no_schedule
+}
+
+part_one() {
+  doc 'bfs cluster init'
+  no_schedule
+  doc 'bfs cluster start'
+  doc 'mkdir -p ~/bfs'
+  doc 'bfs mount ~/bfs'
+  check 'echo kept > ~/bfs/file'
+  doc 'bfs status'
+  doc 'bfs doctor'
+  doc 'bfs replica stop 2'
+  doc 'bfs replica start 2'
+  doc 'bfs status --wait 600'
+  doc 'bfs recover 2'
+  doc 'bfs recoveries'
+  doc 'bfs replica stop N'
+  doc 'bfs replica start N --vote'
+  # A lost disk.
+  check 'bfs replica stop 2; rm -r ~/.bfs/replica-2'
+  doc 'bfs replica start N'
+  check 'bfs status --wait 600'
+  doc 'bfs unmount ~/bfs'
+  doc 'bfs cluster stop'
+
+  check 'cd ~/.bfs/replica-2; mkdir -p evidence/state-20260517-112233; cp -a state.* evidence/state-20260517-112233'
+  check 'bfs cluster start'
+  doc 'bfs replica restore 2'
+  doc 'bfs replica stop 2'
+  doc 'bfs replica restore 2 state-*'
+  check 'bfs cluster stop; cd ~/.bfs; mkdir ~/away; mv replica-[013] ~/away'
+  doc 'bfs cluster start --vote'
+  doc 'bfs mount ~/bfs' '{}; grep kept ~/bfs/file; bfs unmount ~/bfs'
+
+  check 'sudo bfs mount ~/bfs --cluster ~/.bfs -o allow_other; mkdir ~/bfs/projects'
+  user=root doc 'bfs quota set * --space * --files *'
+  user=root doc 'bfs quota set * --user *'
+  user=root doc 'bfs quota list *'
+  said anna
+  user=root doc 'bfs quota clear *'
+  check 'sudo bfs unmount ~/bfs; bfs cluster stop; sudo rm -r ~/.bfs ~/away'
+
+  # As earlier versions made it.
+  new_cluster --size 64M
+  check 'sed -i "/\"administrator\"/d" ~/.bfs/cluster.json; rm ~/.bfs/keys/administrator.key'
+  doc 'bfs cluster administrator'
+}
+
+part_several() {
+  local name i=0
+  user=root check 'ip link add hub type bridge; ip link set hub up'
+  for name in a b c d e; do
+    i=$((i + 1))
+    user=root check "ip netns add $name; ip link add to-$name master hub up type veth peer eth0 netns $name
+      ip -n $name address add 10.50.0.$i/24 dev eth0; ip -n $name link set eth0 up; ip -n $name link set lo up
+      echo 10.50.0.$i $name.example >>/etc/hosts; install -d -o you ~/$name ~/$name/bfs"
+  done
+  machine=a doc 'bfs cluster init --host a.example,*'
+  machine=a no_schedule
+  i=0
+  for name in b c d; do
+    i=$((i + 1))
+    check "cd ~/a/.bfs; to=~/$name/.bfs; mkdir -p \$to/keys; cp cluster.json \$to; mv replica-$i \$to
+      mv keys/replica-$i.key keys/client-$((1024 + i)).key \$to/keys"
+  done
+  for name in a b c d; do machine=$name doc 'bfs cluster start'; done
+  machine=b doc 'bfs mount ~/bfs' '{}; echo kept > ~/bfs/file'
+  machine=a doc 'bfs replica replace 3 *'
+  machine=a doc 'bfs client add *'
+  check 'cd ~/a/.bfs; mkdir -p ~/e/.bfs/keys; cp -r cluster.json members ~/e/.bfs
+    mv keys/replica-3.key "$(ls -t keys/client-*.key | head -1)" ~/e/.bfs/keys'
+  machine=e doc 'bfs replica start 3'
+  machine=e doc 'bfs status --wait 600'
+  machine=e doc 'bfs mount ~/bfs' '{}; grep kept ~/bfs/file; bfs unmount ~/bfs'
+  machine=a doc 'bfs client list'
+  said laptop
+  machine=a doc 'bfs client revoke *'
+  machine=b check 'bfs unmount ~/bfs'
+  for name in a b c d e; do machine=$name check 'bfs cluster stop'; done
+}
+
+part_install() {
+  local rid=linux-x64 replace='s/x/x/'
+  [ "$(uname -m)" = x86_64 ] || rid=linux-arm64 replace='s/linux-x64/linux-arm64/g; s/amd64/arm64/g'
+  sed -i "$replace" "$scratch/commands"
+  if [ -z "$packages" ]; then
+    packages=$scratch/packages
+    "$BFS_ROOT/scripts/package.sh" --output "$packages" "$rid" tool
+  fi
+  tar -C "$packages" -c . | inside sh -c 'cd /home/you/project; mkdir -p artifacts; tar -C artifacts -x; chmod -R a+rX artifacts'
+  check 'sudo rm /usr/local/bin/bfs'
+  doc 'tar *'
+  doc 'dotnet tool install *'
+  check '~/.dotnet/tools/bfs --version'
+  doc 'sudo apt install *'
+  check 'bfs --version'
+}
+
+part_service() {
+  new_cluster --size 64M
+  check 'sudo rmdir /mnt/bfs'
+  doc 'bfs service install --dry-run *'
+  doc 'sudo bfs service install --cluster ~/.bfs --mount *'
+  check 'echo kept > /mnt/bfs/file'
+  doc 'bfs service status'
+  doc 'bfs doctor'
+  doc 'bfs metrics' '{} & until curl -sf http://localhost:9470/health; do kill -0 $!; sleep 0.5; done; kill $!; wait $!'
+  doc 'sudo bfs service install * --metrics 9470'
+  doc 'curl *'
+  said 'bfs_health '
+  check 'curl -f4 http://localhost:9470/health; curl -f6 http://localhost:9470/health'
+  check 'chmod 0 ~/.bfs/cluster.json; sleep 1; curl -f http://localhost:9470/health; chmod 644 ~/.bfs/cluster.json'
+  said cluster.json
+
+  say "killing the relay"
+  check 'sudo systemctl kill --signal KILL bfs-mount-mnt-bfs; sleep 1'
+  until_true 'grep kept /mnt/bfs/file'
+  say "rebooting"
+  check 'echo late > /mnt/bfs/late'
+  container_reboot
+  check 'grep late /mnt/bfs/late; bfs service status'
+  doc 'sudo journalctl *'
+  said 'mounted /mnt/bfs'
+  doc 'sudo bfs service uninstall *'
+  check '! mountpoint /mnt/bfs && ! bfs status'
+
+  background 'bfs cluster start --foreground' 'bfs status --check'
+  check 'bfs cluster start'
+  background 'bfs mount DIR --foreground' 'grep kept /mnt/bfs/file'
+  doc 'sudo bfs mount DIR * -o suid' '{}; ! findmnt -no OPTIONS /mnt/bfs | grep nosuid && sudo bfs unmount /mnt/bfs'
+  check 'bfs mount /mnt/bfs; bfs unmount /mnt/bfs; bfs cluster stop'
+
+  say "paths with control characters, quotes, backslashes, % and \$"
+  check 'odd=$(printf "a b\n\t\r\033%%h \${HOME} \"\047;\\\\"); mv ~/.bfs ~/"$odd"
+    sudo bfs service install --cluster ~/"$odd" --mount "/mnt/$odd"
+    grep kept "/mnt/$odd/file"
+    bfs service status --cluster ~/"$odd"
+    sudo bfs service uninstall --cluster ~/"$odd"
+    [ ! -e "/mnt/$odd/file" ]'
+}
+
+# set_fstab [OPTIONS]: the page's line, with these options instead.
+set_fstab() {
+  grep -h '^    bfs:' "$BFS_ROOT/docs/service.md" | OPTIONS=${1:-} awk 'ENVIRON["OPTIONS"] { $4 = ENVIRON["OPTIONS"] } 1' |
+    inside tee /etc/fstab
+  check 'sudo systemctl daemon-reload'
+}
+
+# replicas_at_boot [OPTIONS OF INIT]: sets after to the option that names their unit.
+replicas_at_boot() {
+  new_cluster --size 64M "$@"
+  check 'sudo bfs service install --cluster ~/.bfs; bfs service status'
+  after=x-systemd.after=$(grep -o 'bfs-replicas-[^ ]*' "$scratch/output" | tail -1)
+}
+
+no_fstab() { check 'sudo truncate -s 0 /etc/fstab; sudo bfs service uninstall --cluster ~/.bfs'; }
+
+part_fstab() {
+  replicas_at_boot
+  set_fstab
+  container_reboot
+  until_true 'mountpoint /mnt/bfs'
+  check 'echo kept > /mnt/bfs/file'
+  user=root doc 'mount -o remount,ro *'
+  check '! touch /mnt/bfs/file && sudo mount -o remount,rw /mnt/bfs && touch /mnt/bfs/file'
+  check 'sudo umount /mnt/bfs'
+  set_fstab "allow_other,_netdev,$after"
+  check 'sudo mount /mnt/bfs; echo late > /mnt/bfs/late'
+  container_reboot
+  check 'grep late /mnt/bfs/late; sudo umount /mnt/bfs'
+  set_fstab noauto,user
+  doc 'mount /mnt/bfs' '{}; grep kept /mnt/bfs/file; umount /mnt/bfs; ! mountpoint /mnt/bfs'
+  no_fstab
+}
+
+part_automount() {
+  if [ ! -e /dev/autofs ]; then
+    say "NOT TRIED: x-systemd.automount, as this kernel has no autofs; see --help"
+    return
+  fi
+  # One server is enough here, and much quicker under emulation.
+  replicas_at_boot --no-rep
+  set_fstab "allow_other,_netdev,nofail,x-systemd.automount,$after"
+  check 'sudo systemctl start mnt-bfs.automount; ! grep fuse.bfs /proc/mounts'
+  say "first use"
+  check 'echo kept > /mnt/bfs/file; grep fuse.bfs /proc/mounts'
+  say "unmounted, and used again"
+  check 'sudo umount /mnt/bfs; ! grep fuse.bfs /proc/mounts && grep "/mnt/bfs autofs" /proc/mounts'
+  check 'grep kept /mnt/bfs/file; sudo systemctl stop mnt-bfs.mount mnt-bfs.automount'
+  no_fstab
+}
+
+# A command in a sentence may be only the beginning of one that was run: "bfs status", "bfs replica stop".
+report_unrun() {
+  local command missing=""
+  while IFS= read -r command; do
+    COMMAND=$command awk '{ sub(/^sudo /, ""); c = ENVIRON["COMMAND"]; sub(/^sudo /, "", c) }
+      index($0 " ", c " ") == 1 { found = 1 } END { exit !found }' "$scratch/done" || missing+=$'\n'"  $command"
+  done <"$scratch/commands"
+  [ -z "$missing" ] || die "the pages have commands that this script does not run:$missing"
+}
+
+packages="" parts=() all=""
+while [ $# -gt 0 ]; do
+  case "$1" in
+    --packages)
+      [ $# -ge 2 ] || misused "$1 needs a value"
+      packages=$2
+      shift
+      ;;
+    one | several | install | service | fstab | automount) parts+=("$1") ;;
+    -h | --help) usage; exit 0 ;;
+    *) misused "unknown argument '$1'" ;;
+  esac
+  shift
+done
+[ ${#parts[@]} -gt 0 ] || all=1 parts=(one several install service fstab automount)
+[ "$(id -u)" = 0 ] || die "only root can make the container"
+for program in /lib/systemd/systemd dbus-daemon sudo curl ip fusermount3; do
+  command -v "$program" >/dev/null || install_packages systemd dbus sudo curl iproute2 fuse3 || die "$program is missing"
+done
+build_if_needed
+[ -x /usr/bin/dotnet ] || die "the container's user needs .NET as /usr/bin/dotnet"
+
+scratch=$(mktemp -d "${TMPDIR:-/tmp}/bfs-systemd-XXXXXX")
+trap 'container_remove; rm -rf -- "$scratch"' EXIT
+trap 'exit 130' INT TERM
+commands_of_pages >"$scratch/commands"
+container_boot
+inside systemctl --version | sed -n 1p
+doc 'sudo ln -s *'
+for part in "${parts[@]}"; do
+  say "== $part"
+  "part_$part"
+done
+[ -z "$all" ] || report_unrun
+say "the commands work: ${parts[*]}"
