@@ -30,7 +30,7 @@ END
 
 # commands_of_pages: the lines of code blocks, and commands in backquotes, without comments.
 commands_of_pages() {
-  local pages=("$BFS_ROOT"/docs/{operating,service}.md) programs='bfs|sudo|curl|mount|umount|tar|dotnet|mkdir'
+  local pages=("$BFS_ROOT"/docs/{operating,service}.md) programs='bfs|sudo|curl|mount|umount|tar|dotnet|man|mkdir'
   {
     sed -En "s/^    (($programs) .*)/\1/p" "${pages[@]}" | sed -E 's/ +#.*//'
     cat "${pages[@]}" | tr '\n' ' ' | grep -o '`[^`]*`' | tr -d '`' | tr -s ' ' | grep -E "^($programs) "
@@ -54,8 +54,8 @@ fail() {
   die "failed: $1"
 }
 
-# doc PATTERN [SCRIPT]: runs the pages' first command that matches, with 2 for N and /mnt/bfs for DIR. SCRIPT is run
-# instead, with the command in place of "{}".
+# doc PATTERN [SCRIPT]: runs the pages' first command that matches, with values for N, DIR and the like. SCRIPT is
+# run instead, with the command in place of "{}".
 doc() {
   local command script=${2:-'{}'}
   while IFS= read -r command; do
@@ -63,7 +63,7 @@ doc() {
     [[ $command == $1 ]] || continue
     say "${machine:+$machine}\$ $command"
     printf '%s\n' "$command" >>"$scratch/done"
-    command=$(sed -E 's/\bN\b/2/; s|\bDIR\b|/mnt/bfs|' <<<"$command")
+    command=$(sed -E 's/\bN\b/2/; s|\bDIR\b|/mnt/bfs|; s/\bCOMMAND\b/mount/; s/\bSHELL\b/bash/' <<<"$command")
     check "${script//'{}'/"$command"}"
     return
   done <"$scratch/commands"
@@ -77,7 +77,7 @@ said() { grep -q -F -- "$1" "$scratch/output" || fail "expected '$1'"; }
 until_true() { check "until $1; do [ \$SECONDS -lt 120 ]; sleep 0.5; done"; }
 
 # background PATTERN CONDITION: a command that stays, until the condition has held; then it is asked to end.
-background() { doc "$1" "{} & until $2; do kill -0 \$!; sleep 0.5; done; kill \$!; wait \$!"; }
+background() { doc "$1" "{} & until $2; do kill -0 \$!; [ \$SECONDS -lt 120 ]; sleep 0.5; done; kill \$!; wait \$!"; }
 
 # No scheduled recovery is to come between the commands.
 no_schedule() { check 'sed -i "s/\"watchdogSeconds\": *[0-9]*/\"watchdogSeconds\": 0/" ~/.bfs/cluster.json'; }
@@ -180,7 +180,11 @@ part_install() {
   doc 'dotnet tool install *'
   check '~/.dotnet/tools/bfs --version'
   doc 'sudo apt install *'
-  check 'bfs --version'
+  doc 'bfs help COMMAND'
+  doc 'bfs completion SHELL'
+  doc 'man bfs-drive'
+  doc 'man ./bfs.1' 'cd ~/bfs-*; {}'
+  doc 'sudo ln -s /usr/bin/bfs-drive *'
 }
 
 part_service() {
@@ -191,7 +195,7 @@ part_service() {
   check 'echo kept > /mnt/bfs/file'
   doc 'bfs service status'
   doc 'bfs doctor'
-  doc 'bfs metrics' '{} & until curl -sf http://localhost:9470/health; do kill -0 $!; sleep 0.5; done; kill $!; wait $!'
+  background 'bfs metrics' 'curl -fsS http://localhost:9470/health'
   doc 'sudo bfs service install * --metrics 9470'
   doc 'curl *'
   said 'bfs_health '
@@ -199,6 +203,7 @@ part_service() {
   check 'chmod 0 ~/.bfs/cluster.json; sleep 1; curl -f http://localhost:9470/health; chmod 644 ~/.bfs/cluster.json'
   said cluster.json
 
+  doc 'sudo systemctl restart *' '{}; grep kept /mnt/bfs/file; bfs service status'
   say "killing the relay"
   check 'sudo systemctl kill --signal KILL bfs-mount-mnt-bfs; sleep 1'
   until_true 'grep kept /mnt/bfs/file'
@@ -303,8 +308,9 @@ while [ $# -gt 0 ]; do
 done
 [ ${#parts[@]} -gt 0 ] || all=1 parts=(one several install service fstab automount)
 [ "$(id -u)" = 0 ] || die "only root can make the container"
-for program in /lib/systemd/systemd dbus-daemon sudo curl ip fusermount3; do
-  command -v "$program" >/dev/null || install_packages systemd dbus sudo curl iproute2 fuse3 || die "$program is missing"
+for program in /lib/systemd/systemd dbus-daemon sudo curl ip fusermount3 man; do
+  command -v "$program" >/dev/null || install_packages systemd dbus sudo curl iproute2 fuse3 man-db ||
+    die "$program is missing"
 done
 build_if_needed
 [ -x /usr/bin/dotnet ] || die "the container's user needs .NET as /usr/bin/dotnet"
@@ -315,7 +321,7 @@ trap 'exit 130' INT TERM
 commands_of_pages >"$scratch/commands"
 container_boot
 inside systemctl --version | sed -n 1p
-doc 'sudo ln -s *'
+doc 'sudo ln -s *PWD*'
 for part in "${parts[@]}"; do
   say "== $part"
   "part_$part"

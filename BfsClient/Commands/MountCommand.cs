@@ -131,10 +131,18 @@ internal static class MountCommand
     /// <summary>Files that root has made there would keep the cluster's owner from mounting the drive.</summary>
     private static void GiveToOwner(ClusterDirectory directory)
     {
-        if (OperatingSystem.IsLinux() && Native.EffectiveUser() == 0 && Directory.Exists(directory.Clients))
+        if (!OperatingSystem.IsLinux() || Native.EffectiveUser() != 0)
+        {
+            return;
+        }
+        try
         {
             Programs.Output("chown", "--recursive", "--no-dereference", "--reference=" + directory.Path, "--",
                 directory.Clients);
+        }
+        catch (CommandException e)
+        {
+            Cli.Warn($"{e.Message}; if the cluster's owner cannot mount the drive, see bfs doctor");
         }
     }
 

@@ -60,7 +60,9 @@ internal static class MountHelperCommands
 
     /// <summary>The cluster's directory, as fstab and the mount table name it.</summary>
     internal static ClusterDirectory ClusterOf(string source) =>
-        new(source.StartsWith(SourcePrefix, StringComparison.Ordinal) ? source[SourcePrefix.Length..] : source);
+        source is "" or SourcePrefix
+            ? throw new CommandException("name the cluster's directory, as in bfs:/srv/bfs") { ExitCode = 2 }
+            : new(source.StartsWith(SourcePrefix, StringComparison.Ordinal) ? source[SourcePrefix.Length..] : source);
 
     /// <summary>Only the words that mean something here, for "mount -s".</summary>
     internal static string Understood(string options) => string.Join(',', options.Split(',')

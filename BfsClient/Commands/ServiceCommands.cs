@@ -190,8 +190,8 @@ internal static class ServiceCommands
             {
                 string state = Systemd.PropertyOf(unit.Name, "ActiveState");
                 allRun &= state == "active";
-                table.AddRow(Markup.Escape(unit.Name), Markup.Escape(state),
-                    Markup.Escape(Systemd.PropertyOf(unit.Name, "UnitFileState")));
+                table.AddRow(UserText.Markup(unit.Name), UserText.Markup(state),
+                    UserText.Markup(Systemd.PropertyOf(unit.Name, "UnitFileState")));
             }
             Progress.Console.Write(table);
             return allRun ? 0 : 1;

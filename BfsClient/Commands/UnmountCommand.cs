@@ -60,7 +60,7 @@ internal static class UnmountCommand
                 : $"{mountPoint} has a file system of type {entry.FileSystemType}, not a BFS drive");
         }
         ClusterDirectory? directory = cluster is not null ? new ClusterDirectory(cluster)
-            : entry.Source.StartsWith(SourcePrefix, StringComparison.Ordinal)
+            : entry.Source != SourcePrefix && entry.Source.StartsWith(SourcePrefix, StringComparison.Ordinal)
             ? new ClusterDirectory(entry.Source[SourcePrefix.Length..])
             : null;
         ClusterConfig? config = directory is not null && File.Exists(directory.ClusterFile)

@@ -91,6 +91,7 @@ public sealed class ServiceUnitTests
     {
         Assert.Equal("/srv/b", MountHelperCommands.ClusterOf("bfs:/srv/b").Path);
         Assert.Equal("/srv/b", MountHelperCommands.ClusterOf("/srv/b").Path);
+        Assert.Throws<CommandException>(() => MountHelperCommands.ClusterOf("bfs:"));
         Assert.Equal("rw,_netdev,timeo=5", MountHelperCommands.Understood("rw,vers=4,_netdev,timeo=5,timeo=x"));
     }
 

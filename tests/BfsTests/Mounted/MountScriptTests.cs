@@ -37,7 +37,7 @@ public sealed class MountScriptTests : IDisposable
         string drive = _cluster.NewMountPoint("a drive");
         string cluster = _cluster.PathOf("a cluster");
         _cluster.MountScript("--cluster", cluster, "--size", "64M", drive).Succeeded();
-        Assert.Contains("mounted already", _cluster.MountScript("--cluster", cluster, drive).Succeeded().Output,
+        Assert.Contains("mounted already", _cluster.MountScript("--cluster=" + cluster, drive).Succeeded().Output,
             StringComparison.Ordinal);
         _cluster.MountScript("--unmount", drive).Succeeded();
     }

@@ -114,7 +114,10 @@ public sealed class ServiceTests : IDisposable
     public void A_drive_becomes_read_only_and_writable_again_while_it_is_mounted()
     {
         _cluster.Start("--size", "64M");
+        _cluster.Work(_cluster.Home, "chown nobody .");
         string drive = _cluster.Mount("drive", "-o", "xattr,allow_other"), helper = _cluster.PathOf("helper");
+        // Root's mount leaves nothing that would keep the cluster's owner from mounting.
+        Assert.Equal("", _cluster.Work(_cluster.Home, "find client ! -user nobody"));
         File.WriteAllText(helper, MountHelpers.Script([$"{ClusterFixture.Project}/bfs"], "mount-helper"));
         string output = _cluster.Work(drive, $"""
             echo 1 > file
