@@ -98,9 +98,17 @@ internal sealed record MountScenario
     /// <summary>The pause after a step that was skipped. Without one, skipping may use up a phase at once.</summary>
     public int BackoffMicros { get; init; }
 
-    /// <summary>Every fifth seed has episodes of all kinds, and every tenth many dropouts.</summary>
-    public static MountScenario Draw(long seed, SimRandom random) => seed % 5 == 0 ? Draw(random).WithEpisodes(random)
-        : seed % 10 == 9 ? Draw(random).WithDropouts(random) : Draw(random);
+    /// <summary>A rest before the work in which a mount stalls: its changes of names are sent then.</summary>
+    public int RestMicros { get; init; }
+
+    /// <summary>The seed's last digit says which episodes there are.</summary>
+    public static MountScenario Draw(long seed, SimRandom random) => (seed % 10) switch
+    {
+        0 or 5 => Draw(random).WithEpisodes(random),
+        1 => Draw(random).WithStalls(random),
+        9 => Draw(random).WithDropouts(random),
+        _ => Draw(random),
+    };
 
     public override string ToString() =>
         $"{Mounts.Count} mounts ({string.Join("; ", Mounts.Select(Describe))}) with {Processes} processes each, "
@@ -161,6 +169,18 @@ internal sealed record MountScenario
             RacedChange = reading is null ? null : random.Choose(s_racedChanges),
         };
     }
+
+    /// <summary>Mounts stall while they write under locks, also to files that they have just made.</summary>
+    private MountScenario WithStalls(SimRandom random) => this with
+    {
+        Episodes = [Episode.StalledDelegation],
+        ReadingMount = random.PerMille(500) ? Mounts.Count - 1 : null,
+        Steps = [.. Steps.Select<Step[], Step[]>((_, i) => i == Mounts.Count - 1 ? [Step.Visit, Step.Lock]
+            : [Step.Replace, .. Enumerable.Repeat(Step.Write, random.Choose(4, 12))])],
+        Disciplines = [random.Choose(Discipline.Flock, Discipline.RecordLocks)],
+        BackoffMicros = 20_000,
+        RestMicros = 300_000,
+    };
 
     /// <summary>A dropout stops each process in one call only, so it takes many to stop one at every point.</summary>
     private MountScenario WithDropouts(SimRandom random) => this with

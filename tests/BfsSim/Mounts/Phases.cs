@@ -125,6 +125,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         // The delegation is granted again ten seconds after a recall.
         await scheduler.SleepAsync(11 * Second);
         await WorkAsync(mount.Index);
+        await (tree.Scenario.RestMicros > 0 ? scheduler.SleepAsync(tree.Scenario.RestMicros) : Task.CompletedTask);
         Task working = await BeginWorkAsync(mount.Index);
         if (random.PerMille(500))
         {
