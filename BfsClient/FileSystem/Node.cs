@@ -25,6 +25,9 @@ internal sealed class Node(KnownFile known)
     /// <summary>Of these, how many were opened with <see cref="OpenMode.Truncate"/>.</summary>
     public int TruncatingCount { get; set; }
 
+    /// <summary>Calls that have looked it up, and must be able to open it.</summary>
+    public int Pins { get; set; }
+
     /// <summary>It was unlocked under the delegation, and pages changed through memory maps were not written.</summary>
     public bool NeedsWriteBack { get; set; }
 
@@ -47,5 +50,5 @@ internal sealed class Node(KnownFile known)
     /// <summary>Null while nobody has locked it since it was opened.</summary>
     public LockedFile? Locked { get; set; }
 
-    public bool InUse => OpenCount > 0 || !Writes.IsEmpty || Locked is { IsIdle: false };
+    public bool InUse => OpenCount > 0 || Pins > 0 || !Writes.IsEmpty || Locked is { IsIdle: false };
 }

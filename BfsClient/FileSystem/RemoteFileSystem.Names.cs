@@ -5,6 +5,11 @@ namespace BfsClient.FileSystem;
 // Operations that change names.
 public sealed partial class RemoteFileSystem
 {
+    private readonly PendingRemovals _removals = new();
+
+    /// <summary>Counts this mount's unlinks and renames; see <see cref="PinAsync"/>.</summary>
+    internal long Removals => _removals.Ended;
+
     public ValueTask<Outcome<FileAttributes>> MknodAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         uint mode, uint rdev) =>
         MakeAsync(new NewFile(FileOp.Mknod, AskerOf(caller), parent, name.ToArray(), mode, rdev), caller.Call);
@@ -57,7 +62,7 @@ public sealed partial class RemoteFileSystem
     /// </summary>
     private async ValueTask<Errno> LoseNameAsync(Change change, CallToken? call)
     {
-        Errno status = await _drive.ChangeAsync(change, call);
+        Errno status = await _removals.TrackAsync(_drive.ChangeAsync(change, call));
         if (status == Errno.Ok && change.Result.IsOrphaned)
         {
             if (_nodes.TryGetValue(change.Result.Lost.Packed, out Node? node))

@@ -25,7 +25,16 @@ public sealed partial class RemoteFileSystem
         return await OpenAsync(caller, open);
     }
 
-    private ValueTask<Outcome<OpenFile>> OpenAsync(in Caller caller, OpenFile open)
+    private ValueTask<Outcome<OpenFile>> OpenAsync(in Caller caller, OpenFile open) =>
+        _removals.IsEmpty ? OpenNowAsync(caller, open) : OpenAfterRemovalsAsync(caller, open);
+
+    private async ValueTask<Outcome<OpenFile>> OpenAfterRemovalsAsync(Caller caller, OpenFile open)
+    {
+        await _removals.WaitAsync();
+        return await OpenNowAsync(caller, open);
+    }
+
+    private ValueTask<Outcome<OpenFile>> OpenNowAsync(in Caller caller, OpenFile open)
     {
         open.Node.Known.Revalidate();
         if (open.Truncates)
@@ -61,6 +70,29 @@ public sealed partial class RemoteFileSystem
 
     /// <summary>Files that are looked up after this stay usable for a while when another mount removes them.</summary>
     internal ValueTask KeepRemovedFilesAsync() => WhenCountedOnAsync();
+
+    /// <summary>Until <see cref="Unpin"/>, a file that was looked up outlasts its removal by this mount.</summary>
+    /// <param name="removals"><see cref="Removals"/> before the lookup.</param>
+    /// <returns>Null if it has been removed since.</returns>
+    internal async ValueTask<Node?> PinAsync(Caller caller, FileHandle file, long removals)
+    {
+        Node node = NodeOf(file);
+        node.Pins++;
+        await _removals.WaitAsync();
+        if (Removals != removals && await _drive.OpenAsync(AskerOf(caller), file, withContent: false, caller.Call)
+            is { Error: Errno.ESTALE } or { Failed: false, Value.Nlink: 0 })
+        {
+            Unpin(node);
+            return null;
+        }
+        return node;
+    }
+
+    internal void Unpin(Node node)
+    {
+        node.Pins--;
+        DropIfUnused(node, Housekeeping);
+    }
 
     public ValueTask<Outcome<OpenFile>> CreateAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         uint mode, OpenMode openMode)
@@ -113,7 +145,7 @@ public sealed partial class RemoteFileSystem
         DropIfUnused(file.Node, file.Opener);
     }
 
-    private OpenFile Use(in Caller caller, FileHandle file, OpenMode mode)
+    private Node NodeOf(FileHandle file)
     {
         if (!_nodes.TryGetValue(file.Packed, out Node? node))
         {
@@ -121,6 +153,12 @@ public sealed partial class RemoteFileSystem
             node.Known.IsInUse = true;
             _nodes.Add(file.Packed, node);
         }
+        return node;
+    }
+
+    private OpenFile Use(in Caller caller, FileHandle file, OpenMode mode)
+    {
+        Node node = NodeOf(file);
         node.OpenCount++;
         OpenFile open = new(node, AskerOf(caller), mode);
         node.MappableCount += open.IsMappable ? 1 : 0;

@@ -8,10 +8,10 @@ namespace BfsClient.Fuse;
 // by such a name gets ESTALE; the kernel then repeats it once, looking up every name. That repetition must succeed.
 internal sealed partial class FuseSession
 {
-    /// <summary>Lookups of a symbolic link that is replaced each time before its target is read.</summary>
-    private const int MostLinkLookups = 64;
+    /// <summary>Lookups of a name that is replaced each time before a link is read, or a file pinned.</summary>
+    private const int MostLookups = 64;
 
-    private readonly RepeatedCalls _repeated = new();
+    private readonly RepeatedCalls _repeated;
     private bool _isTicking;
 
     // Requests that were in progress at the last tick.
@@ -50,6 +50,7 @@ internal sealed partial class FuseSession
         await _files.KeepRemovedFilesAsync();
         for (int attempt = 1; ; attempt++)
         {
+            long removals = _files.Removals;
             Outcome<FileAttributes> found = await _files.LookupAsync(caller, parent, name);
             if (found.Failed)
             {
@@ -61,13 +62,21 @@ internal sealed partial class FuseSession
                 // The replicas keep only regular files after their removal.
                 target = new byte[FileLimits.MaxSymlinkBytes];
                 Outcome<int> length = await _files.ReadlinkAsync(caller, found.Value.Handle, target);
-                if (length.Error == Errno.ESTALE && attempt < MostLinkLookups)
+                if (length.Error == Errno.ESTALE && attempt < MostLookups)
                 {
                     continue;
                 }
                 target = length.Failed ? null : target[..length.Value];
             }
-            _repeated.Finds(caller.Pid, found.Value, target);
+            // Against this mount's own removals, a file is kept only while it is in use here.
+            Node? pinned = null;
+            if ((found.Value.Mode & ModeBits.TypeMask) == ModeBits.Regular
+                && (pinned = await _files.PinAsync(caller, found.Value.Handle, removals)) is null
+                && attempt < MostLookups)
+            {
+                continue;
+            }
+            _repeated.Finds(caller.Pid, found.Value, target, pinned);
             return found;
         }
     }

@@ -67,6 +67,7 @@ internal sealed partial class FuseSession
         files.WriteBackPages = _pages.DropAsync;
         files.InvalidateCaches = InvalidateCachesAsync;
         _work = new BackgroundWork(Fail);
+        _repeated = new RepeatedCalls(files.Unpin);
         _capabilities = new CapabilityCheck(files, _kernel.Rights, _names, options.ExtendedAttributes,
             caller => CapabilitiesOf(caller));
     }

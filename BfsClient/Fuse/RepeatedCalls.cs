@@ -1,3 +1,4 @@
+using BfsClient.FileSystem;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
@@ -7,7 +8,8 @@ namespace BfsClient.Fuse;
 /// when a call ends: the repetition is the thread's next chain of lookups, each in the directory that the last found
 /// or, as the kernel follows ".." without a lookup, in one above it.
 /// </summary>
-internal sealed class RepeatedCalls
+/// <param name="unpin">Takes each pinned file when its call is forgotten.</param>
+internal sealed class RepeatedCalls(Action<Node> unpin)
 {
     /// <summary>A thread is forgotten so many seconds after the last lookup of its repetition.</summary>
     private const int LifeTicks = 3;
@@ -31,6 +33,7 @@ internal sealed class RepeatedCalls
     {
         if (thread != UnknownThread || !_calls.TryGetValue(thread, out Call? call))
         {
+            Forget(thread);
             _calls[thread] = call = new Call();
         }
         (call.Node, call.Opens, call.Age) = (node, opens, 0);
@@ -60,17 +63,20 @@ internal sealed class RepeatedCalls
     }
 
     /// <param name="target">Of a symbolic link.</param>
-    public void Finds(uint thread, in FileAttributes file, byte[]? target)
+    /// <param name="pinned">Of a regular file.</param>
+    public void Finds(uint thread, in FileAttributes file, byte[]? target, Node? pinned)
     {
         if (Repetition(thread) is not { } call)
         {
+            Unpin(pinned);
             return;
         }
         if (call.Found.Count == MostFound)
         {
+            Unpin(call.Found[0].Pinned);
             call.Found.RemoveAt(0);
         }
-        call.Found.Add((file, target));
+        call.Found.Add((file, target, pinned));
         call.Directory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory ? file.Handle.Packed : 0;
         call.Age = thread == UnknownThread ? call.Age : 0;
     }
@@ -102,7 +108,7 @@ internal sealed class RepeatedCalls
     {
         if (thread != UnknownThread)
         {
-            _calls.Remove(thread);
+            Forget(thread);
         }
     }
 
@@ -113,8 +119,24 @@ internal sealed class RepeatedCalls
         {
             if (++call.Age == LifeTicks)
             {
-                _calls.Remove(thread);
+                Forget(thread);
             }
+        }
+    }
+
+    private void Forget(uint thread)
+    {
+        if (_calls.Remove(thread, out Call? call))
+        {
+            call.Found.ForEach(found => Unpin(found.Pinned));
+        }
+    }
+
+    private void Unpin(Node? pinned)
+    {
+        if (pinned is not null)
+        {
+            unpin(pinned);
         }
     }
 
@@ -123,7 +145,7 @@ internal sealed class RepeatedCalls
 
     private sealed class Call
     {
-        public List<(FileAttributes File, byte[]? Target)> Found { get; } = [];
+        public List<(FileAttributes File, byte[]? Target, Node? Pinned)> Found { get; } = [];
 
         /// <summary>The directories of its lookups.</summary>
         public HashSet<ulong> Searched { get; } = [];

@@ -26,6 +26,22 @@ public sealed class HeldLocksTests : IDisposable
         }
     }
 
+    [Fact]
+    public void A_file_that_is_opened_while_this_mount_removes_it_is_not_handed_out_freed()
+    {
+        OpenFile made = _other.Create("file");
+        _other.Files.Release(made);
+        // No other mount has used the drive for so long that the replicas keep no removed file.
+        _drive.Idle(60);
+        _other.Files.Release(_other.Open(made.Handle));
+        _drive.CutOff(1);
+        ValueTask<Errno> removal = _other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, "file"u8);
+        ValueTask<Outcome<OpenFile>> opening =
+            _other.Files.OpenAsync(FileSystemFixture.Root, made.Handle, OpenMode.Read);
+        _drive.Reconnect(1);
+        Assert.Equal((Errno.Ok, Errno.ESTALE), (_drive.Wait(removal), _drive.Wait(opening).Error));
+    }
+
     private void RemoveThere(string name) => Assert.Equal(Errno.Ok,
         _drive.Wait(_other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, VolatileMount.Bytes(name))));
 
