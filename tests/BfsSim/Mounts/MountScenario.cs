@@ -98,8 +98,8 @@ internal sealed record MountScenario
     /// <summary>The pause after a step that was skipped. Without one, skipping may use up a phase at once.</summary>
     public int BackoffMicros { get; init; }
 
-    /// <summary>A rest before the work in which a mount stalls: its changes of names are sent then.</summary>
-    public int RestMicros { get; init; }
+    /// <summary>Names stop changing before a mount stalls, so that it can stall with unsent writes.</summary>
+    public bool FreezesNames { get; init; }
 
     /// <summary>The seed's last digit says which episodes there are.</summary>
     public static MountScenario Draw(long seed, SimRandom random) => (seed % 10) switch
@@ -174,12 +174,14 @@ internal sealed record MountScenario
     private MountScenario WithStalls(SimRandom random) => this with
     {
         Episodes = [Episode.StalledDelegation],
-        ReadingMount = random.PerMille(500) ? Mounts.Count - 1 : null,
+        // After a revocation there is no delegation for ten minutes.
+        Phases = 1,
+        ReadingMount = Mounts.Count - 1,
         Steps = [.. Steps.Select<Step[], Step[]>((_, i) => i == Mounts.Count - 1 ? [Step.Visit, Step.Lock]
-            : [Step.Replace, .. Enumerable.Repeat(Step.Write, random.Choose(4, 12))])],
+            : [Step.Replace, .. Enumerable.Repeat(Step.Write, random.Choose(2, 6))])],
         Disciplines = [random.Choose(Discipline.Flock, Discipline.RecordLocks)],
         BackoffMicros = 20_000,
-        RestMicros = 300_000,
+        FreezesNames = true,
     };
 
     /// <summary>A dropout stops each process in one call only, so it takes many to stop one at every point.</summary>

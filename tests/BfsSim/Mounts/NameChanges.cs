@@ -106,7 +106,8 @@ internal sealed class NameChanges(UserProcess process, SimRandom random, Func<De
 
     private async Task ReservingAsync(NameHistory[] names, Func<Task> change)
     {
-        if (process.Thread.IsKilled || names.Any(n => n.IsReserved || n.Creators > 0 || n.Path == SharedTree.LogName))
+        if (process.Thread.IsKilled || _tree.AreNamesFrozen
+            || names.Any(n => n.IsReserved || n.Creators > 0 || n.Path == SharedTree.LogName))
         {
             return;
         }

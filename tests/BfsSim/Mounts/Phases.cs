@@ -125,7 +125,11 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
         // The delegation is granted again ten seconds after a recall.
         await scheduler.SleepAsync(11 * Second);
         await WorkAsync(mount.Index);
-        await (tree.Scenario.RestMicros > 0 ? scheduler.SleepAsync(tree.Scenario.RestMicros) : Task.CompletedTask);
+        if (tree.Scenario.FreezesNames)
+        {
+            tree.AreNamesFrozen = true;
+            await scheduler.SleepAsync(Second / 3);
+        }
         Task working = await BeginWorkAsync(mount.Index);
         if (random.PerMille(500))
         {
@@ -139,6 +143,7 @@ internal sealed class Phases(IReadOnlyList<MountNode> mounts, SharedTree tree, V
             tree.Files.ToList().ForEach(file => file.DoubtWrites(mount.Absences, mount.DrainedMicros));
         }
         LeaveAlone(null);
+        tree.AreNamesFrozen = false;
         await BeAbsentAsync(mount, working);
     }
 

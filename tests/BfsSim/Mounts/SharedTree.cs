@@ -46,6 +46,9 @@ internal sealed class SharedTree(MountScenario scenario, EventQueue events, SimR
     /// <summary>The change that the first mount is repeating while the others open the path; null if none.</summary>
     public Step? Race { get; set; }
 
+    /// <summary>Programs skip the steps that would rename, link or remove.</summary>
+    public bool AreNamesFrozen { get; set; }
+
     /// <summary>All that were ever opened.</summary>
     public IEnumerable<FileHistory> Files => _files.Values.Select(node => node.Content).OfType<FileHistory>();
 
