@@ -41,6 +41,9 @@ public sealed class ReplicaKeys
     /// <summary>The serial of the last message that proved each client's address, under its present key.</summary>
     private readonly ulong[] _addressSerial;
 
+    /// <summary>Where the last request for each client's key went.</summary>
+    private readonly SourceAddress[] _askedAt;
+
     // When each principal's keys up to now were due, had they come evenly.
     private readonly long[] _keysMicros;
     private readonly ulong[] _lastCounter;
@@ -67,6 +70,7 @@ public sealed class ReplicaKeys
         _clientKeyMicros = new long[config.Clients.Count];
         _forgotten = new bool[config.Clients.Count];
         _addressSerial = new ulong[config.Clients.Count];
+        _askedAt = new SourceAddress[config.Clients.Count];
         _keysMicros = new long[config.N + config.Clients.Count];
         _lastCounter = new ulong[principals];
         _lastAnswerMicros = new long[principals];
@@ -354,8 +358,10 @@ public sealed class ReplicaKeys
         _hadReplicaTrouble |= index < _config.N;
         if (index >= _config.N)
         {
-            if (Due(_lastRequestMicros, index, nowMicros))
+            // Whoever forwards a client's message first must not use up the answer that the client needs.
+            if (Due(_lastRequestMicros, index, nowMicros) || source != _askedAt[index - _config.N])
             {
+                _askedAt[index - _config.N] = source;
                 SendKeyRequest(index, source);
             }
         }

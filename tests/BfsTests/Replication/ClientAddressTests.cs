@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Client;
+using BfsCore.Crypto;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsSim.Nodes;
@@ -33,11 +34,27 @@ public sealed class ClientAddressTests
         Assert.Equal(Client, ofReplica.Bound);
     }
 
+    [Fact]
+    public void A_client_is_asked_for_its_key_whoever_forwards_its_requests()
+    {
+        using var cluster = new InMemoryCluster();
+        var network = new Recorder();
+        var keys = new ReplicaKeys(cluster.Config, new ReplicaId(0), network, cluster.KeysOf(0), new TestEntropy(1),
+            new MemoryStore(), new SignatureBudget(cluster.Config.N, cluster.Config.Clients.Count));
+
+        Array.ForEach([Forwarder, Forwarder, Client, Client],
+            source => keys.OnKeyTrouble(cluster.Config.Clients[0].Id.Value, source, nowMicros: 0));
+
+        Assert.Equal([Forwarder, Client], network.Answered);
+    }
+
     private sealed class Recorder : INetwork
     {
         private readonly List<(int? To, byte[] Message)> _sent = [];
 
         public SourceAddress Bound { get; private set; }
+
+        public List<SourceAddress> Answered { get; } = [];
 
         public List<byte[]> To(int replica) =>
             [.. _sent.Where(s => (s.To ?? replica) == replica).Select(s => s.Message)];
@@ -48,7 +65,7 @@ public sealed class ClientAddressTests
 
         public void SendToClient(ClientId to, ReadOnlySpan<byte> message) { }
 
-        public void Answer(SourceAddress to, ReadOnlySpan<byte> message) { }
+        public void Answer(SourceAddress to, ReadOnlySpan<byte> message) => Answered.Add(to);
 
         public void BindClient(ClientId client, SourceAddress address) => Bound = address;
     }
