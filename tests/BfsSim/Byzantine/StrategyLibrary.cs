@@ -47,6 +47,10 @@ public static class StrategyLibrary
         self => new Divider(self),
     ];
 
+    /// <summary>For the combined simulation, whose crashes cover a replica that is only mute.</summary>
+    internal static IReadOnlyList<Func<FaultyReplica, ISendStrategy>> ForCombined { get; } =
+        [self => new Forwarder(self), .. ForReplicas.Skip(1)];
+
     public static IReadOnlyList<Func<FaultyClient, ISendStrategy>> ForClients { get; } =
     [
         self => new PartialMacs(self),

@@ -25,7 +25,8 @@ internal sealed class Fleet(World world, SimRandom random)
     public bool MayNeedOperator { get; private set; }
 
     /// <summary>No operator is needed after all: 2f+1 sound replicas say that they forgot their votes.</summary>
-    public bool CanRestartCold => !_someKeptVotes && !Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring))
+    public bool CanRestartCold => !Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring))
+        && !(_someKeptVotes && Array.Exists(_machines, m => m.Has(Flaws.Gone)))
         && _machines.Count(m => m.Flaws == Flaws.None && m.IsUp && m.Replica.HasForgotten) >= world.Config.Quorum;
 
     /// <summary>Whether one more flaw at this machine leaves 2f+1 that vote.</summary>
@@ -168,7 +169,7 @@ internal sealed class Fleet(World world, SimRandom random)
                     world.Network.Carry(address, to, message);
                 }
             });
-        ISendStrategy strategy = random.Choose([.. StrategyLibrary.ForReplicas])(liar);
+        ISendStrategy strategy = random.Choose([.. StrategyLibrary.ForCombined])(liar);
         world.Note($"replica {address} lies: {strategy.GetType().Name}");
         machine.Flaws |= Flaws.Lies;
         world.Network.SetStrategy(address, strategy);

@@ -36,6 +36,19 @@ public static partial class MutantList
         {
             Stops = true,
         },
+        new("client-address", "a client's address is not the one that its NEW-KEY came from first",
+            "protocol.md, Between machines", "BfsCore/Crypto/ReplicaKeys.cs", "serial > _addressSerial[clientIndex]", "false")
+        {
+            Stops = true,
+            Seeds = 5000,
+        },
+        new("key-asked", "a forwarded request does not use up its client's KEY-REQUEST",
+            "protocol.md, Between machines", "BfsCore/Crypto/ReplicaKeys.cs",
+            "|| source != _askedAt[index - _config.N]", "")
+        {
+            Stops = true,
+            Seeds = 5000,
+        },
         new("loss-report", "a client is told of operations that a power failure undid",
             "protocol.md, After a power failure", ClientRepliesFile, "OperationsLost?.Invoke();", ""),
         new("loss-held", "a durable result waits until a loss is ruled out", "protocol.md, After a power failure",

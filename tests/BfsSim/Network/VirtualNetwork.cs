@@ -157,7 +157,8 @@ public sealed class VirtualNetwork
         for (int i = 0; i < copies; i++)
         {
             SimulationException.Require(++InFlight <= MaxInFlight, $"more than {MaxInFlight} messages under way");
-            _events.Deliver(Delay(), from, to, MaybeCorrupt(message));
+            bool isShortcut = _strategies[from] is Forwarder || _strategies[to] is Forwarder;
+            _events.Deliver(isShortcut ? 1 : Delay(), from, to, MaybeCorrupt(message));
         }
     }
 
