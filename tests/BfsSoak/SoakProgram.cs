@@ -17,6 +17,10 @@ internal static class SoakProgram
         {
             return RandomProgram.Run(words);
         }
+        if (arguments is ["intruder", .. var where])
+        {
+            return Intruder.Run(where);
+        }
         if (arguments.Any(a => a is "-h" or "--help"))
         {
             Console.WriteLine(SoakOptions.Usage);

@@ -25,6 +25,7 @@ internal enum Fault
     Restore,
     Wipe,
     Clock,
+    Intruder,
 }
 
 internal static class FaultRules

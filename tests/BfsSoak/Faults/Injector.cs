@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
 using BfsSoak.Checking;
 using BfsSoak.Machines;
 using BfsSoak.Workload;
@@ -37,6 +39,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             Fault.Restore => RestoreOldDirectory(targets[0]),
             Fault.Wipe => Wipe(targets[0]),
             Fault.Clock => SetClocksAhead(targets, hours: 1 + (variant % 12)),
+            Fault.Intruder => Intrude(targets[0], seed: variant),
             _ => throw new ArgumentOutOfRangeException(nameof(injection)),
         };
     }
@@ -230,6 +233,25 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
         cluster.Provision(target);
         target.Start();
         return new ActiveFault($"gave replica {target.Id} an empty disk");
+    }
+
+    /// <summary>The intruder ends by itself, some time after it was driven out.</summary>
+    private ActiveFault Intrude(Replica target, int seed)
+    {
+        target.Crash();
+        var said = new ConcurrentQueue<string>();
+        Process intruder = Command.Start(
+            [.. target.Machine.InNetwork, .. Sandbox.Self, "intruder", cluster.Admin.Home, $"{target.Id}", $"{seed}"],
+            said.Enqueue);
+        void Await(string line) => run.Await("the intruder",
+            () => said.Contains(line) ? null : $"it has said: {string.Join('\n', said)}");
+        Await(Intruder.Listening);
+        return Blocking([target], $"put an intruder in the place of replica {target.Id}", _ =>
+        {
+            intruder.StandardInput.WriteLine(Intruder.Leave);
+            Await(Intruder.Leave);
+            intruder.Dispose();
+        });
     }
 
     /// <summary>With all replicas, the clients' clocks are wrong too.</summary>

@@ -83,7 +83,9 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
                 || before.Append(step.Item).SelectMany(b => b.Targets).Distinct().Count() <= Cluster.F)
                 // A replica's first start needs its name, and the right time for its signing counter.
                 && !(fault == Fault.Wipe && before.Any(b => b.Fault == Fault.Names))
-                && !(fault.ErasesVotes() && before.Any(b => b.Fault == Fault.Clock));
+                && !(fault.ErasesVotes() && before.Any(b => b.Fault == Fault.Clock))
+                // The intruder has the port that a new start needs.
+                && !(fault == Fault.Wipe && before.Any(b => b.Fault == Fault.Intruder));
     });
 
     private int[] TargetsOf(Fault fault, int? victim)
@@ -91,7 +93,7 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
         int count = fault switch
         {
             Fault.Primary or Fault.Relay or Fault.Add or Fault.Revoke => 0,
-            Fault.Recover or Fault.Names or Fault.Replace or Fault.Restore or Fault.Wipe => 1,
+            Fault.Recover or Fault.Names or Fault.Replace or Fault.Restore or Fault.Wipe or Fault.Intruder => 1,
             _ when victim is not null => 1,
             Fault.Clock => Cluster.N,
             _ => Math.Min(_random.Next(1, Cluster.N + 3), Cluster.N),

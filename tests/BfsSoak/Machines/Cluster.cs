@@ -108,7 +108,7 @@ internal sealed partial class Cluster : IDisposable
     public void StartReplicas() =>
         Run.InParallel(Replicas.Where(r => r is { IsDown: true, Obstacles: 0 }), r => r.Start());
 
-    /// <summary>A condition for <see cref="Run.Await"/>: all replicas take part and have caught up.</summary>
+    /// <summary>A condition for <see cref="Run.Await"/>: all take part, hear each other and have caught up.</summary>
     public Func<string?> CaughtUp()
     {
         // A sample takes about a second, so the next may show the time before this call.
@@ -123,7 +123,7 @@ internal sealed partial class Cluster : IDisposable
             // After a rollback the replicas go on from a lower number.
             target = Math.Min(target ?? long.MaxValue, status.Replicas.Max(r => r.Executed)) is var most and >= 0
                 ? most : null;
-            return status.Replicas.All(r => r.Is.StartsWith("active", StringComparison.Ordinal) && r.Executed >= target)
+            return status.Replicas.All(r => r.Is is "active" or "active, primary" && r.Executed >= target)
                 ? null : status.ToString();
         };
     }

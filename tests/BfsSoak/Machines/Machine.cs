@@ -40,6 +40,9 @@ internal sealed class Machine
     public string RelayLog => System.IO.Directory.Exists(PathOf("client"))
         ? string.Concat(System.IO.Directory.GetFiles(PathOf("client"), "*.log").Select(File.ReadAllText)) : "";
 
+    /// <summary>The words before a command that is to use its addresses.</summary>
+    public string[] InNetwork => _isolated ? ["nsenter", $"--net={Network.NamespaceOf(this)}"] : [];
+
     private string Marker => $"BFS_SOAK_MACHINE={Directory}";
 
     private string ClockFile => Path.Combine(Directory, "clock");
@@ -52,11 +55,10 @@ internal sealed class Machine
     /// <param name="command">Its words, such as "replica start".</param>
     public string[] CommandLine(string command, params string[] arguments)
     {
-        string[] network = _isolated ? ["nsenter", $"--net={Network.NamespaceOf(this)}"] : [];
         // Not for clients, whose mounts must be seen from outside.
         string[] boot = Disk is null ? [] : ["unshare", "--mount", "--propagation", "slave", "sh", "-ec",
             "mount --bind \"$0\" /proc/sys/kernel/random/boot_id; exec \"$@\"", BootFile];
-        return [.. network, .. boot, "env", Marker, .. _variables, .. _run.Options.Bfs, .. command.Split(' '),
+        return [.. InNetwork, .. boot, "env", Marker, .. _variables, .. _run.Options.Bfs, .. command.Split(' '),
             .. arguments, "--cluster", Home];
     }
 
