@@ -18,6 +18,9 @@ public sealed record Mutant(string Name, string Protection, string Source, strin
     /// <summary>A name in <see cref="SimProfiles"/>: which seeds; null for the common mix.</summary>
     public string? Profile { get; init; } = SimProfiles.LiarName;
 
+    /// <summary>The soak looks for it, with these faults; null if the simulator does.</summary>
+    internal string? SoakFaults { get; init; }
+
     /// <summary>Without the protection the system stops; else only a violation of safety counts as found.</summary>
     public bool Stops { get; init; }
 

@@ -64,7 +64,7 @@ internal sealed class MutantRunner(MutantWorkspace workspace, MutantReport repor
     {
         while (first < end && FirstFailure(mutant, first, end) is { } found)
         {
-            if (SeedHunt.FailureOf(found.Seed, mutant.Profile, !mutant.Stops) is not { } failure)
+            if (FailureWithProtection(mutant, found.Seed) is not { } failure)
             {
                 return found;
             }
@@ -74,8 +74,28 @@ internal sealed class MutantRunner(MutantWorkspace workspace, MutantReport repor
         return null;
     }
 
-    /// <summary>The first seed that fails in the simulator that was built last.</summary>
-    private Finding? FirstFailure(Mutant mutant, long first, long end)
+    private static string? FailureWithProtection(Mutant mutant, long seed) => mutant.SoakFaults is { } faults
+        ? SoakHunt.FailureOf(seed, faults, AppContext.BaseDirectory)
+        : SeedHunt.FailureOf(seed, mutant.Profile, !mutant.Stops);
+
+    /// <summary>The first seed that fails with what was built last.</summary>
+    private Finding? FirstFailure(Mutant mutant, long first, long end) => mutant.SoakFaults is { } faults
+        ? FirstFailureInSoak(faults, first, end) : FirstFailureInSimulator(mutant, first, end);
+
+    private Finding? FirstFailureInSoak(string faults, long first, long end)
+    {
+        for (long seed = first; seed < end; seed++)
+        {
+            output.WriteLine($"soaking with seed {seed} and the faults {faults}");
+            if (SoakHunt.FailureOf(seed, faults, workspace.Programs) is { } failure)
+            {
+                return new Finding(seed, Shorten(failure));
+            }
+        }
+        return null;
+    }
+
+    private Finding? FirstFailureInSimulator(Mutant mutant, long first, long end)
     {
         (int code, string text) =
             workspace.Simulate(["seeds", Text(first), Text(end - first), "--jobs", Text(jobs), "--until-failure",

@@ -32,6 +32,9 @@ internal sealed class MutantWorkspace : IDisposable
         Build("the simulator", Simulator);
     }
 
+    /// <summary>The directory with the simulator that was built last, the command and the replica's program.</summary>
+    public string Programs => Path.Combine(_root, Simulator, Output);
+
     /// <summary>The directory above the running program that holds the solution.</summary>
     public static string FindSources()
     {
@@ -65,7 +68,7 @@ internal sealed class MutantWorkspace : IDisposable
     private static string AssemblyOf(Mutant mutant) =>
         LibraryOf(mutant) == "BfsClient" ? "bfs.dll" : $"{LibraryOf(mutant)}.dll";
 
-    private string InSimulator(Mutant mutant) => Path.Combine(_root, Simulator, Output, AssemblyOf(mutant));
+    private string InSimulator(Mutant mutant) => Path.Combine(Programs, AssemblyOf(mutant));
 
     private void Build(string name, string project, params string[] options)
     {
