@@ -37,7 +37,8 @@ public static partial class MutantList
             Stops = true,
         },
         new("client-address", "a client's address is not the one that its NEW-KEY came from first",
-            "protocol.md, Between machines", "BfsCore/Crypto/ReplicaKeys.cs", "serial > _addressSerial[clientIndex]", "false")
+            "protocol.md, Between machines", "BfsCore/Crypto/ReplicaKeys.cs",
+            "serial > _addressSerial[clientIndex]", "false")
         {
             Stops = true,
             Seeds = 5000,
