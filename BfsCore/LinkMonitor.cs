@@ -27,7 +27,7 @@ internal interface ILinkMonitor
     long MicrosSinceDelivery(ReplicaId replica, int slot);
 }
 
-/// <summary>What holds for the links to f+1 replicas, and so for a correct one: f liars cannot bring it about.</summary>
+/// <summary>What holds for the links to f+1 replicas, and so for a correct one: f liars cannot cause it.</summary>
 internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
 {
     /// <summary>64 KB at 1 Mbit/s.</summary>

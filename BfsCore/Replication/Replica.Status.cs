@@ -85,7 +85,9 @@ public sealed partial class Replica
                 SendStatus();
             }
         }
-        _statusDeadlineMicros = now + (_idle ? Math.Max(IdleLookMicros, _statusIntervalMicros) : _statusIntervalMicros);
+        // On a full link what is missing is queued, and asking for it takes bandwidth from it.
+        _statusDeadlineMicros = now + (_idle ? Math.Max(IdleLookMicros, _statusIntervalMicros)
+            : _viewActive && _links is { AreQueueing: true } ? LongestStatusMicros : _statusIntervalMicros);
     }
 
     /// <summary>

@@ -18,6 +18,9 @@ internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Executio
     private const int TimeoutTransfers = 3;
     private const long MaxTimeoutMicros = 5_000_000;
 
+    /// <summary>There the window stops growing here, so that all of it arrives before it counts as overtaken.</summary>
+    private const int SlowWindowPages = 120;
+
     /// <summary>An answer that others have overtaken for so many times that long is lost.</summary>
     private const int OvertakenTimeouts = 4;
 
@@ -99,7 +102,7 @@ internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Executio
             return;
         }
         _timeoutMicros = links is not { AnyIsReceiving: true } ? FetchTimeoutMicros
-            : Math.Clamp(TimeoutTransfers * links.TransferMicros, FetchTimeoutMicros, MaxTimeoutMicros);
+            : Math.Clamp(TimeoutTransfers * links.ExpectedTransferMicros, FetchTimeoutMicros, MaxTimeoutMicros);
         for (int i = _transfer.Asked.Count - 1; i >= 0; i--)
         {
             FetchItem item = _transfer.Asked[i];
@@ -192,7 +195,10 @@ internal sealed class StateFetch(ReplicaId id, int n, PagedState pages, Executio
         _lastFetchedMicros = _answeredMicros[item.Source.Value] = nowMicros;
         if (answer.Complete)
         {
-            _sources.Answered(item.Source, fetched);
+            if (_timeoutMicros == FetchTimeoutMicros || _sources.WindowOf(item.Source) < SlowWindowPages)
+            {
+                _sources.Answered(item.Source, fetched);
+            }
             AskForMore(nowMicros);
         }
     }

@@ -49,6 +49,11 @@ internal sealed class DelayWindow
         else
         {
             long goal = (roundBytes * (leastMicros + TargetMicros) / roundTripMicros) + MinBytes;
+            if (delay > TargetMicros && ackedBytes >= MinBytes / 4)
+            {
+                // The link may have become much slower. Small messages alone do not show its rate.
+                Bytes = Math.Min(Bytes, 2 * goal);
+            }
             if (goal > Bytes || delay > TargetMicros)
             {
                 Bytes += (goal - Bytes) * Math.Min(ackedBytes, Bytes) / Bytes;

@@ -6,6 +6,7 @@ internal sealed class FragmentArrivals
     /// <summary>A longer pause between two fragments is an outage, not a slow link.</summary>
     private const long MaxGapMicros = 500_000;
 
+    private const int MinMessageBytes = 4_096;
     private const int FragmentsPerTransfer = 50;
     private const int Smoothing = 16;
 
@@ -24,8 +25,12 @@ internal sealed class FragmentArrivals
 
     public void Add(ReadOnlySpan<byte> fragment, long nowMicros)
     {
+        if (!Fragment.TryParse(fragment, out _, out int totalBytes, out int offset) || totalBytes < MinMessageBytes)
+        {
+            return;
+        }
         // Before the first fragment of a message the peer may have had nothing to send.
-        if (IsReceiving(nowMicros) && Fragment.TryParse(fragment, out _, out _, out int offset) && offset > 0)
+        if (IsReceiving(nowMicros) && offset > 0)
         {
             long sample = (nowMicros - _lastMicros) * FragmentsPerTransfer;
             _transferMicros = Math.Max(1, _transferMicros + ((sample - _transferMicros) / Smoothing));

@@ -1,9 +1,9 @@
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
-/// The sending half of a <see cref="Channel"/>: packet numbers, congestion control and loss recovery. A packet counts as
-/// lost only when a later one has been acknowledged. A timeout sends a ping to bring that about (the probe timeout of
-/// RFC 9002), so data that waits in a queue on the path is not sent twice.
+/// The sending half of a <see cref="Channel"/>: packet numbers, congestion control and loss recovery. A packet counts
+/// as lost only when a later one has been acknowledged. A timeout sends a ping to bring that about (the probe timeout
+/// of RFC 9002), so data that waits in a queue on the path is not sent twice.
 /// </summary>
 internal sealed class PacketSender
 {
