@@ -17,7 +17,7 @@ usage() {
 Usage: scripts/network-trial.sh [--rate MBITS] [--seconds N] [--queue MILLIS] [CASE...]
 
 Puts four replicas and a mount into network namespaces of their own, restricts their links with tc, and prints a table
-of goodputs. Needs root and iproute2. Everything is removed at the end. All cases take about eight minutes.
+of goodputs. Needs root and iproute2. Everything is removed at the end. All cases take about twelve minutes.
 
   mtu          every link has an MTU of 1280
   black-hole   the switch starts to drop larger packets than that, without ICMP
@@ -143,6 +143,11 @@ measure() {
   done
   wait $job || verdict=FAILED
   micros=$(($(now) - begin))
+  if [ "$3" = catch_up ]; then
+    # The replica's own figures, without its start and the batches that follow the checkpoint.
+    read -r bytes micros < <(sed -n 's/.* \([0-9]*\) pages differed.* in \([0-9]*\) ms.*/\1 \2/p' \
+      "$BFS_HOME/replica-$backup"/*.log | awk 'END { print $1 * 4096, $2 * 1000 + 1 }')
+  fi
   changes=$(($(view) - before))
   if [ "$2" -gt 0 ]; then
     percent=$((bytes * 800 * $2 / micros / rate))
