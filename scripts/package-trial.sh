@@ -130,19 +130,24 @@ check_coexistence() {
 # try NAME COMMAND: a cluster and a drive with an installed command, as the user.
 try() {
   local name=$1 command=$2 home=$scratch/$1.home
-  install -d -o "$user" "$home" "$home/drive"
+  # Control characters in a mount point's name are no obstacle.
+  local drive=$home/$'dri\r\nve'
+  install -d -o "$user" "$home" "$drive"
   say "trying $name as $user"
   cd /
   setpriv --reuid "$user" --regid "$user" --clear-groups \
     env -i PATH="$PATH" HOME="$home" ${DOTNET_ROOT:+DOTNET_ROOT="$DOTNET_ROOT"} bash -euo pipefail -c '
-      bfs=$1
+      bfs=$1 drive=$2
       "$bfs" cluster init --cluster=~/.bfs/ --size 0.25 GB >/dev/null
-      trap "\"$bfs\" umount --lazy ~/drive || true; \"$bfs\" cluster stop --force" EXIT
+      trap "\"$bfs\" umount --lazy \"\$drive\" || true; \"$bfs\" cluster stop --force" EXIT
       "$bfs" cluster start
-      "$bfs" mount ~/drive
-      cp -r /etc/ssl ~/drive/copy 2>/dev/null || true
-      diff -r /etc/ssl/certs ~/drive/copy/certs
-      "$bfs" status --check' - "$command"
+      "$bfs" mount "$drive"
+      cp -r /etc/ssl "$drive"/copy 2>/dev/null || true
+      diff -r /etc/ssl/certs "$drive"/copy/certs
+      "$bfs" status --check
+      "$bfs" umount "$drive"
+      "$bfs" cluster stop
+      trap - EXIT' - "$command" "$drive"
 }
 
 packages="" released="" user=games

@@ -37,7 +37,8 @@ internal static class Completion
     /// <summary>Writes the candidates for the last word, one a line.</summary>
     public static int Answer(RootCommand root, string[] words, TextWriter output)
     {
-        // Bash makes three words of "--cluster=x", and two of "--cluster=".
+        // Bash makes three words of "--cluster=x", and two of "--cluster="; the other shells make one.
+        words = words is [.. var first, ['-', '-', ..] option] ? [.. first, .. option.Split('=', 2)] : words;
         string current = words is [.., var last] && last != "=" ? last : "";
         string[] before = [.. words.SkipLast(words is [.., "="] ? 0 : 1).Where(word => word != "=")];
         Command command = root;
@@ -46,9 +47,9 @@ internal static class Completion
             command = CommandTree.Find(command, word) ?? command;
         }
         if (before is [.., var previous] && command.Options.FirstOrDefault(o => o.Arity.MinimumNumberOfValues > 0
-            && (o.Name == previous || o.Aliases.Contains(previous))) is { } option)
+            && (o.Name == previous || o.Aliases.Contains(previous))) is { } pending)
         {
-            return Values.IsPath(option) ? Directories : 0;
+            return Values.IsPath(pending) ? Directories : 0;
         }
         if (!current.StartsWith('-') && before is not [Help.Name, ..] && command.Arguments.Any(Values.IsPath))
         {
@@ -86,7 +87,7 @@ internal static class Completion
                 _{{name}}() {
                   local found
                   found=$(${~words[1]} {{Request}} "${(@)words[2,CURRENT]}" 2>/dev/null)
-                  if (( $? == {{Directories}} )); then _files -/; else compadd -- ${(f)found}; fi
+                  if (( $? == {{Directories}} )); then compset -P '--*='; _files -/; else compadd -- ${(f)found}; fi
                 }
                 if [[ $funcstack[1] == _{{name}} ]]; then _{{name}}; else compdef _{{name}} {{name}}; fi
                 """,
@@ -95,7 +96,10 @@ internal static class Completion
                     set -l words (commandline -opc)
                     set -l current (commandline -ct)
                     $words[1] {{Request}} $words[2..] "$current" 2>/dev/null
-                    test $status = {{Directories}}; and __fish_complete_directories
+                    test $status = {{Directories}}; or return
+                    set -l option (string match -r -- '^--[^=]*=' "$current")
+                    set -l path (string replace -r -- '^--[^=]*=' '' "$current")
+                    string join \n -- "$option"(__fish_complete_directories "$path")
                 end
                 complete -c {{name}} -f -a '(__{{name}}_complete)'
                 """,

@@ -38,7 +38,7 @@ internal static class ManualPage
         page.WriteLine(".SH COMMANDS");
         WriteCommands(root, page);
         page.WriteLine(".SH EXAMPLES");
-        WriteExamples(root, page);
+        WriteExamples(root, page, label: "");
         page.WriteLine("""
             .SH MOUNT HELPERS
             With mount.bfs, mount.fuse.bfs and umount.fuse.bfs, mount(8) and umount(8) understand this line in fstab:
@@ -75,7 +75,7 @@ internal static class ManualPage
                 page.WriteLine($".TP\n.I {Escape(argument.Name)}\n{Escape(argument.Description)}");
             }
             WriteOptions(command, page);
-            WriteExamples(command, page);
+            WriteExamples(command, page, label: "Examples:\n");
             WriteCommands(command, page);
         }
     }
@@ -101,12 +101,13 @@ internal static class ManualPage
         }
     }
 
-    private static void WriteExamples(Command command, TextWriter page)
+    private static void WriteExamples(Command command, TextWriter page, string label)
     {
         if (Help.ExamplesOf(command) is { Length: > 0 } lines)
         {
             // Lines are broken, not kept as they are: some are wider than a terminal.
-            page.WriteLine($".PP\n.RS\n{string.Join("\n.br\n", lines.Select(line => Escape(line.Trim())))}\n.RE");
+            string text = string.Join("\n.br\n", lines.Select(line => Escape(line.Trim())));
+            page.WriteLine($".PP\n{label}.RS\n{text}\n.RE");
         }
     }
 
