@@ -7,10 +7,13 @@ namespace BfsClient.FileSystem;
 /// anything else: so it waits for the network once, and not for every part. The kernel reads ahead too, but no more
 /// than 128 KiB unless root mounts.
 /// </summary>
-internal sealed class ReadAhead
+/// <param name="maxAgeMicros">How long a part is valid after it was asked for.</param>
+internal sealed class ReadAhead(long maxAgeMicros)
 {
     /// <summary>What is read on the longest way, in the time that a part takes.</summary>
     private const int MostBytes = 4 << 20;
+
+    private const long MaxHorizonMicros = 2_000_000;
 
     private readonly Queue<Part> _parts = new();
 
@@ -27,6 +30,9 @@ internal sealed class ReadAhead
     private int _reading;
     private long _endedMicros;
     private long _tookMicros;
+
+    /// <summary>What the reader gets in half a part's lifetime, lately. Parts further ahead would expire.</summary>
+    private long _timelyBytes;
 
     /// <summary>What was asked for, from some offset on.</summary>
     /// <param name="ctimeNanos">The file's change time, as known when it was asked for.</param>
@@ -63,6 +69,7 @@ internal sealed class ReadAhead
         {
             _wantedBytes = Math.Min(MostBytes, Math.Max(count, 2 * _wantedBytes));
         }
+        _wantedBytes = 3 * _timelyBytes < 2L * count ? 0 : (int)Math.Min(_wantedBytes, _timelyBytes);
         _next = offset + (ulong)count;
         List<Part> parts = [.. _parts.TakeWhile(p => p.Offset < _next)];
         while (_parts.TryPeek(out Part? first) && first.End <= _next)
@@ -101,8 +108,10 @@ internal sealed class ReadAhead
     }
 
     /// <summary>A read has its result.</summary>
-    public void End(long begunMicros, long nowMicros)
+    public void End(int count, long begunMicros, long nowMicros)
     {
+        long half = Math.Min(maxAgeMicros / 2, MaxHorizonMicros);
+        _timelyBytes = (_timelyBytes + count) * half / (half + nowMicros - Math.Max(_endedMicros, begunMicros) + 1);
         _reading--;
         (_endedMicros, _tookMicros) = (nowMicros, nowMicros - begunMicros);
     }

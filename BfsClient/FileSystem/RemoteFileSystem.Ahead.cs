@@ -21,7 +21,7 @@ public sealed partial class RemoteFileSystem
         CallToken? call)
     {
         long begunMicros = _nowMicros();
-        ReadAhead ahead = file.Ahead ??= new ReadAhead();
+        ReadAhead ahead = file.Ahead ??= new ReadAhead(_options.AttributeMicros);
         List<ReadAhead.Part> parts =
             ahead.Begin(file.Node.Known, offset, destination.Length, begunMicros);
         int asked = parts.Count == 0 ? 0 : (int)Math.Min(parts[^1].End - offset, (ulong)destination.Length);
@@ -43,7 +43,7 @@ public sealed partial class RemoteFileSystem
             }
         }
         Outcome<int> last = await rest;
-        ahead.End(begunMicros, _nowMicros());
+        ahead.End(destination.Length, begunMicros, _nowMicros());
         return outcome.Failed || outcome.Value < asked ? outcome
             : last.Failed ? last : outcome.Value + last.Value;
     }

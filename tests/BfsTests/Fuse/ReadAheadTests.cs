@@ -116,6 +116,29 @@ public sealed class ReadAheadTests : IDisposable
         Assert.Equal(20 * 3, asked);
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(5)]
+    [InlineData(20)]
+    public void On_a_slow_link_no_part_expires_before_it_is_read(int megabits)
+    {
+        OpenFile file = Open();
+        int asked = AskedFor(() =>
+        {
+            _fixture.Invoker.Held = true;
+            for (int i = 0; i < 47; i++)
+            {
+                Task task = _fixture.Files.ReadAsync(file, (ulong)(i * Part), new byte[Part], null).AsTask();
+                while (!task.IsCompleted)
+                {
+                    _nowMicros += FileLimits.MaxTransferBytes * 8 / megabits;
+                    _fixture.Invoker.Execute(0);
+                }
+            }
+        });
+        Assert.InRange(asked, 47 * 2, 47 * 3);
+    }
+
     private int AskedFor(Action work)
     {
         int before = _fixture.Invoker.Submitted.Count(s => s.Op == FileOp.Read);
