@@ -16,6 +16,22 @@ public sealed partial record ClusterConfig
     /// <summary>The changes that <see cref="Replicas"/> and <see cref="Clients"/> include.</summary>
     public IReadOnlyList<MemberChange> Changes { get; private init; } = [];
 
+    /// <summary>This machine's own: no other one agrees on them, and they never affect execution.</summary>
+    private IReadOnlyList<ListenAddress> ListenAddresses { get; init; } = [];
+
+    /// <summary>Before any change is applied; the addresses hold for successors too.</summary>
+    internal ClusterConfig ListeningAt(IReadOnlyList<ListenAddress> addresses)
+    {
+        ClusterConfig config = this with { ListenAddresses = addresses };
+        return config with
+        {
+            Replicas = [.. Replicas.Select(r => r with { Listen = config.ListenAddressOf(r.Host, r.Port) })],
+        };
+    }
+
+    internal System.Net.IPEndPoint? ListenAddressOf(string host, int port) =>
+        ListenAddresses.FirstOrDefault(address => address.IsFor(host, port))?.Listen;
+
     /// <summary>The members after these changes, which come in the order of their numbers.</summary>
     public ClusterConfig After(IEnumerable<MemberChange> changes) =>
         changes.OrderBy(c => c.Number).Aggregate(this with
@@ -37,7 +53,10 @@ public sealed partial record ClusterConfig
         if (change.IsOfReplica)
         {
             replicas[change.Principal] =
-                new ReplicaInfo(new ReplicaId(change.Principal), change.Host, change.Port, change.PublicKey);
+                new ReplicaInfo(new ReplicaId(change.Principal), change.Host, change.Port, change.PublicKey)
+                {
+                    Listen = ListenAddressOf(change.Host, change.Port),
+                };
         }
         else
         {

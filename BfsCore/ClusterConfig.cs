@@ -19,7 +19,11 @@ public enum ClusterMode
 
 /// <summary>A replica as the cluster file names it.</summary>
 /// <param name="PublicKey">P-256 point, uncompressed, 65 bytes: verifies signatures and wraps session keys.</param>
-public sealed record ReplicaInfo(ReplicaId Id, string Host, int Port, ReadOnlyMemory<byte> PublicKey);
+public sealed record ReplicaInfo(ReplicaId Id, string Host, int Port, ReadOnlyMemory<byte> PublicKey)
+{
+    /// <summary>Where it listens, if it is on this machine under another address than its public one.</summary>
+    internal System.Net.IPEndPoint? Listen { get; init; }
+}
 
 /// <summary>A client as the cluster file names it, with what it may act as.</summary>
 /// <param name="RootSquash">Operations of uid 0 are executed as uid and gid 65534.</param>
@@ -301,7 +305,7 @@ public sealed partial record ClusterConfig
         {
             return $"multicastGroup \"{group}\" must be an IPv4 multicast address and port, like 239.1.2.3:7777";
         }
-        if (CheckpointPeriod < 1 || LogSize < 2 * CheckpointPeriod || LogSize % CheckpointPeriod != 0)
+        if (CheckpointPeriod < 1 || LogSize < 2L * CheckpointPeriod || LogSize % CheckpointPeriod != 0)
         {
             return $"logSize ({LogSize}) must be a multiple of checkpointPeriod ({CheckpointPeriod}) and at least "
                 + $"twice it";

@@ -128,7 +128,7 @@ internal static class ClusterCommands
             OwnerUid = Native.EffectiveUser(),
             OwnerGid = Native.EffectiveGroup(),
             ServiceStateBytes = Size.Parse(parsed.GetValue(size)!) ?? throw new CommandException(
-                $"--size {parsed.GetValue(size)} is no size; use for example 512M, 16G or 1T")
+                Size.Refusal("--size", parsed.GetValue(size)!))
             { ExitCode = 2 },
         }, parsed.GetValue(port)));
         return command;
@@ -154,6 +154,11 @@ internal static class ClusterCommands
             : $"made a cluster in {directory.Path}: {config.N} replicas, {config.F} of which may fail, "
                 + $"{Size.Text(config.ServiceStateBytes)}, UDP ports {plan.BasePort} to "
                 + $"{plan.BasePort + config.N - 1}");
+        if (LocalHosts.Unknown(plan.Hosts) is { Length: > 0 } unknown)
+        {
+            Cli.Warn($"these names do not resolve here: {string.Join(", ", unknown)}. Add them to DNS or /etc/hosts, "
+                + "or correct cluster.json before you copy it");
+        }
         return 0;
     }
 
@@ -221,8 +226,8 @@ internal static class ClusterCommands
             }
             if (processes.Local.Count == 0)
             {
-                throw new CommandException(
-                    $"no host in {directory.ClusterFile} is this machine: there is nothing to start here");
+                throw new CommandException($"no host in {directory.ClusterFile} is this machine: there is nothing to "
+                    + "start here. For a replica behind NAT or on a cloud address, run: bfs replica listen ID 0.0.0.0");
             }
             return parsed.GetValue(foreground) ? Keep(directory, processes)
                 : Start(directory, processes, parsed.GetValue(keepGoing), parsed.GetValue(forMount),
@@ -237,7 +242,7 @@ internal static class ClusterCommands
         new ReplicaKeeper(directory, processes).Run(() =>
         {
             Cli.Say($"the replicas of {directory.Path} run; Ctrl-C stops them");
-            processes.ReportBlank(Console.Error.WriteLine);
+            processes.ReportBlank(Cli.Warn);
             Systemd.NotifyReady();
         });
         return 0;
@@ -254,7 +259,7 @@ internal static class ClusterCommands
         IReadOnlyList<ReplicaId> started = running == processes.Local.Count
             ? [] : Progress.While($"starting {processes.Local.Count - running} replicas",
             () => processes.Start(processes.Local.Where(id => processes.PidOf(id) is null), keepGoing || forMount,
-                Console.Error.WriteLine, vote));
+                Cli.Warn, vote));
         if (started.Count == 0)
         {
             // Perhaps by somebody else meanwhile.
@@ -268,7 +273,7 @@ internal static class ClusterCommands
         Cli.Say($"started {Names(started)}; stop with: bfs cluster stop --cluster {directory.Path}");
         if (!vote)
         {
-            processes.ReportBlank(Console.Error.WriteLine);
+            processes.ReportBlank(Cli.Warn);
         }
         return 0;
 
@@ -315,7 +320,7 @@ internal static class ClusterCommands
         if (relays.Count > 0 && !force)
         {
             throw new CommandException("drives of this cluster are mounted here: "
-                + string.Join(", ", relays.Select(r => r.MountPoint))
+                + string.Join(", ", relays.Select(r => UserText.Of(r.MountPoint)))
                 + "; unmount them first (bfs unmount), or use --force");
         }
         StopAll(directory, config);
@@ -328,7 +333,8 @@ internal static class ClusterCommands
         IReadOnlyList<RunningRelay> others = RunningRelay.All(directory, config);
         if (others.Count > 0)
         {
-            Cli.Say("the replicas keep running for " + string.Join(", ", others.Select(r => r.MountPoint)));
+            Cli.Say("the replicas keep running for "
+                + string.Join(", ", others.Select(r => UserText.Of(r.MountPoint))));
         }
         else if (!StartedForMount.IsSet(directory))
         {

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
+using BfsCore;
 using BfsCore.Hosting.Net;
 
 namespace BfsClient.Commands;
@@ -8,6 +9,8 @@ namespace BfsClient.Commands;
 /// <summary>Which hosts of a cluster file are this machine.</summary>
 internal static class LocalHosts
 {
+    public static bool IsLocal(ReplicaInfo replica) => replica.Listen is not null || IsLocal(replica.Host);
+
     public static bool IsLocal(string host)
     {
         if (host.Equals("localhost", StringComparison.OrdinalIgnoreCase)
@@ -21,26 +24,30 @@ internal static class LocalHosts
                     i => i.GetIPProperties().UnicastAddresses.Any(u => u.Address.Equals(a))));
     }
 
-    /// <summary>Where no other machine reaches it.</summary>
-    public static bool IsLoopback(string host) => host.Equals("localhost", StringComparison.OrdinalIgnoreCase)
-        || (IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
-
-    /// <summary>Whether a range of UDP ports is free on an address of this machine.</summary>
-    public static bool PortsAreFree(string host, int first, int count)
+    /// <summary>The names that have no address.</summary>
+    public static string[] Unknown(IReadOnlyList<string> hosts)
     {
-        IPAddress address = IPAddress.TryParse(host, out IPAddress? parsed) ? parsed : IPAddress.Loopback;
-        for (int port = first; port < first + count; port++)
+        IPAddress[][] found = Task.WhenAll(hosts.Select(h => HostName.Of(h).FindAsync())).GetAwaiter().GetResult();
+        return [.. hosts.Where((_, i) => found[i].Length == 0).Distinct()];
+    }
+
+    /// <summary>Whether a range of UDP ports is free at those addresses of a host that this machine has.</summary>
+    public static bool PortsAreFree(string host, int first, int count) =>
+        HostName.Of(host).FindAsync().GetAwaiter().GetResult().Where(ReplicaAddresses.CanBind)
+            .DefaultIfEmpty(IPAddress.Loopback)
+            .All(address => Enumerable.Range(first, count).All(port => IsFree(new IPEndPoint(address, port))));
+
+    private static bool IsFree(IPEndPoint endPoint)
+    {
+        try
         {
-            using var socket = new Socket(address.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
-            try
-            {
-                socket.Bind(new IPEndPoint(address, port));
-            }
-            catch (SocketException)
-            {
-                return false;
-            }
+            using var socket = new Socket(endPoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
+            socket.Bind(endPoint);
+            return true;
         }
-        return true;
+        catch (SocketException)
+        {
+            return false;
+        }
     }
 }

@@ -16,8 +16,12 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
 
     public MemberChange Replace(ReplicaId id, string host, int? port)
     {
-        ReplicaInfo before = config.Replicas[id.Value];
-        if (config.Replicas.All(r => LocalHosts.IsLoopback(r.Host)) && !LocalHosts.IsLoopback(host))
+        (host, int successorPort) = (host.Trim(), port ?? config.Replicas[id.Value].Port);
+        if (SuccessorProblem(id, host, successorPort) is { } problem)
+        {
+            throw new CommandException(problem) { ExitCode = 2 };
+        }
+        if (config.Replicas.All(r => HostSyntax.IsLoopback(r.Host)) && !HostSyntax.IsLoopback(host))
         {
             throw new CommandException("the replicas of this cluster listen on loopback only, where no other machine "
                 + "reaches them: make a cluster for several machines (bfs cluster init --host) and copy the files");
@@ -27,9 +31,26 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
             Number = 0,
             Principal = id.Value,
             Host = host,
-            Port = port ?? before.Port,
+            Port = successorPort,
             PublicKey = publicKey,
         });
+    }
+
+    /// <summary>Why no replica could run there, or null.</summary>
+    private string? SuccessorProblem(ReplicaId id, string host, int port)
+    {
+        if (HostSyntax.Problem(host) is { } problem)
+        {
+            return problem;
+        }
+        ReplicaInfo[] others = [.. config.Replicas.Where(r => r.Id != id)];
+        if (Array.Find(others, r => r.Port == port && (r.Host.Equals(host, StringComparison.OrdinalIgnoreCase)
+            || (HostSyntax.IsLoopback(r.Host) && host == "localhost"))) is { } other)
+        {
+            return $"replica {other.Id.Value} has port {port} on {other.Host}: choose another with --port";
+        }
+        return HostSyntax.IsLoopback(host) && !Array.TrueForAll(others, LocalHosts.IsLocal)
+            ? $"the other replicas cannot reach {host}: give the machine's public name or address" : null;
     }
 
     /// <param name="name">Null: named by its number.</param>

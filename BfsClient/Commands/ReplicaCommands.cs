@@ -15,7 +15,7 @@ internal static class ReplicaCommands
             Description = "Vote again at once, and trust any single replica that is ahead. Only if the drive still "
                 + "waits after several machines lost their power or their disks (docs/operating.md)",
         };
-        return new Command("replica", "Start, stop, replace or restore one replica")
+        return new Command("replica", "Start, stop, replace, restore or set up one replica")
         {
             Verb("start", "Start one of this machine's replicas in the background, and wait until it answers. It "
                 + "continues from its saved state and fetches what it missed.",
@@ -24,6 +24,7 @@ internal static class ReplicaCommands
                 + "long as enough others run.", (processes, id, _) => Stop(processes, id)),
             Replace(),
             RestoreCommand.Create(),
+            ListenCommand.Create(),
         };
     }
 

@@ -36,7 +36,8 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         if (config.Replicas[id.Value] is var replica && !IsLocal(replica))
         {
             throw new CommandException($"replica {id.Value} is on {replica.Host}: run this command there. If that is "
-                + "this machine, its name does not resolve to it: see bfs doctor");
+                + "this machine, its name does not resolve to it: see bfs doctor. Behind NAT or on a cloud address, "
+                + $"run: bfs replica listen {id.Value} 0.0.0.0");
         }
     }
 
@@ -159,7 +160,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     }
 
     private bool IsLocal(ReplicaInfo replica) =>
-        (PidOf(replica.Id) ?? MonitorOf(replica.Id)) is not null || LocalHosts.IsLocal(replica.Host);
+        (PidOf(replica.Id) ?? MonitorOf(replica.Id)) is not null || LocalHosts.IsLocal(replica);
 
     private bool MayHaveLostVotes(ReplicaId id)
     {

@@ -12,8 +12,8 @@ namespace BfsClient.Doctor;
 [SupportedOSPlatform("linux")]
 internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig config)
 {
-    /// <summary>Between machines datagrams have up to 1 400 bytes, and the largest headers 48.</summary>
-    private const int LeastMtu = 1_448;
+    /// <summary>Packets shrink to 1 232 bytes, and the largest headers have 48.</summary>
+    private const int LeastMtu = 1_280;
 
     /// <summary>One packet in so many may get lost without anybody noticing.</summary>
     private const int TolerableLoss = 50;
@@ -23,16 +23,16 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
     /// <summary>Whether all replicas are on this machine.</summary>
-    public bool Alone { get; } = config.Replicas.All(replica => LocalHosts.IsLocal(replica.Host));
+    public bool Alone { get; } = config.Replicas.All(LocalHosts.IsLocal);
 
     public IEnumerable<Finding> All()
     {
         Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, Patience);
-        MonitorAnswer?[] answers = MonitorClient.AskAllAsync(config, Patience).GetAwaiter().GetResult();
-        int reachable = answers.Count(answer => answer is not null);
+        Probe[][] probes = Task.WhenAll(config.Replicas.Select(ProbeAsync)).GetAwaiter().GetResult();
+        int reachable = probes.Count(all => Array.Exists(all, probe => probe.Answers));
         foreach (ReplicaInfo replica in config.Replicas)
         {
-            yield return Replica(replica, answers[replica.Id.Value] is not null, reachable >= config.Quorum);
+            yield return Replica(replica, probes[replica.Id.Value], reachable >= config.Quorum);
         }
         if (!Alone)
         {
@@ -40,32 +40,53 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
         }
     }
 
+    private sealed record Probe(IPEndPoint Address, bool Answers);
+
+    /// <summary>Asks at each of the replica's addresses, in the order in which mounts try them.</summary>
+    private static async Task<Probe[]> ProbeAsync(ReplicaInfo replica) => await Task.WhenAll(
+        (await ReplicaAddresses.FindAsync(replica).ConfigureAwait(false)).Select(async address => new Probe(address,
+            await MonitorClient.AskAsync(new ReplicaInfo(replica.Id, $"{address.Address}", address.Port, default),
+                Patience).ConfigureAwait(false) is not null))).ConfigureAwait(false);
+
     /// <param name="works">Enough others answer for the drive to work.</param>
-    private Finding Replica(ReplicaInfo replica, bool answers, bool works)
+    private Finding Replica(ReplicaInfo replica, Probe[] probes, bool works)
     {
         string check = $"replica {replica.Id.Value}", where = $"{replica.Host}:{replica.Port}";
         Condition condition = works ? Condition.Attention : Condition.Broken;
-        if (HostName.Of(replica.Host).FindAsync().GetAwaiter().GetResult() is not [var address, ..])
+        if (probes.Length == 0)
         {
             return new Finding(check, condition, $"the name {replica.Host} is unknown here",
                 "add it to /etc/hosts or DNS, or correct cluster.json on all machines");
         }
-        if (answers)
+        if (Array.Find(probes, probe => probe.Answers) is { Address: var address })
         {
-            return MtuTo(new IPEndPoint(address, replica.Port)) is < LeastMtu and var mtu
+            if (!probes[0].Answers)
+            {
+                return Finding.Attention(check, $"{where} answers at {address}, but not at {probes[0].Address}",
+                    "let UDP through to that address, or remove it from the name");
+            }
+            return MtuTo(address) is < LeastMtu and var mtu
                 ? Finding.Attention(check, $"{where}: packets on the way have at most {mtu} bytes",
                     $"set the MTU of the network or tunnel to {LeastMtu} or more")
                 : Finding.Well(check, $"{where} answers");
         }
-        if (!LocalHosts.IsLocal(replica.Host))
+        if (!LocalHosts.IsLocal(replica))
         {
             return new Finding(check, condition, $"{where} does not answer",
-                $"see there whether it runs (bfs status), and let UDP port {replica.Port} through the firewalls");
+                $"see there whether it runs (bfs status), and let UDP port {replica.Port} through the firewalls"
+                + (!File.Exists(directory.ReplicaKey(replica.Id)) ? ""
+                    : $"; if that is this machine, behind NAT: bfs replica listen {replica.Id.Value} 0.0.0.0"));
         }
+        if (replica.Listen is { } listen && !ReplicaAddresses.CanBind(listen.Address))
+        {
+            return new Finding(check, condition, $"its listen address {listen.Address} is not on this machine",
+                $"bfs replica listen {replica.Id.Value} 0.0.0.0 --cluster {directory.Path}");
+        }
+        int port = replica.Listen?.Port ?? replica.Port;
         return ProcessLock.HolderOf(directory.PidFile(replica.Id)) is null
-            && !LocalHosts.PortsAreFree(replica.Host, replica.Port, 1)
-            ? new Finding(check, condition, $"another program uses UDP port {replica.Port}",
-                $"see which, and end it: ss -lunp sport = {replica.Port}")
+            && !LocalHosts.PortsAreFree(replica.Listen?.Address.ToString() ?? replica.Host, port, 1)
+            ? new Finding(check, condition, $"another program uses UDP port {port}",
+                $"see which, and end it: ss -lunp sport = {port}")
             : new Finding(check, condition, $"{where} does not run or answer",
                 $"bfs replica start {replica.Id.Value} --cluster {directory.Path}");
     }

@@ -19,9 +19,12 @@ public sealed class ClusterDirectory(string path)
         }
     }
 
-    public string Path { get; } = System.IO.Path.GetFullPath(path);
+    public string Path { get; } = System.IO.Path.TrimEndingDirectorySeparator(System.IO.Path.GetFullPath(path));
 
     public string ClusterFile => In("cluster.json");
+
+    /// <summary>Where this machine's replicas listen, if not at their public addresses.</summary>
+    internal string ListenFile => In("listen.json");
 
     /// <summary>Private keys of the replicas and clients of this machine.</summary>
     public string Keys => In("keys");

@@ -8,7 +8,8 @@ namespace BfsCore.Hosting;
 
 /// <summary>
 /// The cluster file: everything that all replicas and clients of a cluster must agree on, as JSON. The same file is
-/// copied to every machine. It holds no secret; whoever can change it can take over the machine's view of the cluster.
+/// copied to every machine. It holds no private key. Whoever can read it can read membership messages; whoever can
+/// change it can take over the machine's view of the cluster.
 /// </summary>
 public static class ClusterFile
 {
@@ -22,6 +23,11 @@ public static class ClusterFile
     /// <summary>The drive has room for the open files of so many.</summary>
     internal const int MaxClients = 1024;
 
+    /// <summary>A VIEW-CHANGE with two entries for each batch of the log must fit into a message.</summary>
+    private const int MaxLogSize = 8192;
+
+    private const int DayMillis = 86_400_000;
+    private const int YearSeconds = 366 * 86_400;
     private const int MaxFileBytes = 1 << 20;
     private const string DiskText = "disk", MemoryText = "memory";
 
@@ -32,7 +38,7 @@ public static class ClusterFile
         MaxDepth = 8,
     };
 
-    /// <summary>Reads and checks a cluster file, and the changes of members beside it.</summary>
+    /// <summary>Reads and checks a cluster file, and the listen addresses and changes of members beside it.</summary>
     /// <exception cref="ClusterFileException">It is missing or damaged, or its values do not fit together.</exception>
     public static ClusterConfig Read(string path)
     {
@@ -40,8 +46,9 @@ public static class ClusterFile
         try
         {
             ClusterConfig config = Parse(ToUtf8(bytes));
-            return MemberFiles.Read(Path.GetDirectoryName(Path.GetFullPath(path))!, config) is { Count: > 0 } changes
-                ? config.After(changes) : config;
+            var directory = new ClusterDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
+            config = ListenFile.Read(directory) is { Count: > 0 } addresses ? config.ListeningAt(addresses) : config;
+            return MemberFiles.Read(directory.Path, config) is { Count: > 0 } changes ? config.After(changes) : config;
         }
         catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException)
         {
@@ -91,10 +98,8 @@ public static class ClusterFile
                         ? "copy it from the machine where the cluster was made"
                         : $"make a cluster with: bfs cluster init --cluster {Path.GetDirectoryName(path)}"));
             }
-            return new FileInfo(path).Length <= MaxFileBytes
-                ? File.ReadAllBytes(path)
-                : throw new ClusterFileException(
-                    $"{path}: larger than {MaxFileBytes} bytes; this is not a cluster file");
+            return SmallFile.Read(path, MaxFileBytes) ?? throw new ClusterFileException(
+                $"{path}: larger than {MaxFileBytes} bytes, or no regular file; this is not a cluster file");
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -127,7 +132,8 @@ public static class ClusterFile
         {
             Mode = ReadMode(fields),
             Replicas = fields.Objects("replicas", ReadReplica),
-            Clients = WithSpares(fields.Objects("clients", ReadClient), fields.Number("spareClients", 0)),
+            Clients = WithSpares(fields.Objects("clients", ReadClient),
+                fields.Number("spareClients", 0, MaxClients, 0)),
             Administrator = fields.Has("administrator") ? ReadPublicKey(fields, "administrator") : default,
             MulticastGroup = fields.OptionalText("multicastGroup"),
             Encryption = ReadEncryption(fields),
@@ -189,11 +195,11 @@ public static class ClusterFile
 
     private static ReplicaInfo ReadReplica(JsonFields fields)
     {
-        var replica = new ReplicaInfo(new ReplicaId(fields.Number("id")), fields.Text("host"), fields.Number("port"),
-            ReadPublicKey(fields));
-        return replica.Port is < 1 or > 65_535
-            ? throw fields.Invalid("port", $"must be from 1 to 65535, not {replica.Port}")
-            : string.IsNullOrWhiteSpace(replica.Host) ? throw fields.Invalid("host", "must name a machine") : replica;
+        var replica = new ReplicaInfo(new ReplicaId(fields.Number("id")), fields.Text("host"),
+            fields.Number("port", 1, 65_535), ReadPublicKey(fields));
+        return string.IsNullOrWhiteSpace(replica.Host) ? throw fields.Invalid("host", "must name a machine")
+            : replica.Host.Any(char.IsControl) ? throw fields.Invalid("host", "must not contain control characters")
+            : replica;
     }
 
     private static ClientInfo ReadClient(JsonFields fields) =>
@@ -205,7 +211,7 @@ public static class ClusterFile
 
     /// <summary>Places for clients that are to come.</summary>
     private static IReadOnlyList<ClientInfo> WithSpares(IReadOnlyList<ClientInfo> clients, int spare) =>
-        spare < 0 || clients.Count + spare > MaxClients
+        clients.Count + spare > MaxClients
             ? throw new FormatException($"clients and spareClients must be {MaxClients} at most together")
             : [.. clients, .. Enumerable.Range(Limits.FirstClientId + clients.Count, spare).Select(id =>
                 new ClientInfo(new ClientId(id), "", default, RootSquash: false, []))];
@@ -232,7 +238,7 @@ public static class ClusterFile
     /// <summary>What <see cref="ClusterConfig.FirstProblem"/> finds, and what only a file can have wrong.</summary>
     private static string? FirstProblem(ClusterConfig config)
     {
-        if (config.FirstProblem() is { } problem)
+        if ((FirstExcess(config) ?? config.FirstProblem()) is { } problem)
         {
             return problem;
         }
@@ -245,6 +251,25 @@ public static class ClusterFile
             }
         }
         return config.Founding.Clients.All(IsSpare) ? "there must be at least one client" : null;
+    }
+
+    /// <summary>Numbers that the protocol does not limit, and that would exhaust memory or overflow timers.</summary>
+    private static string? FirstExcess(ClusterConfig config)
+    {
+        (string Field, int Value, int Max)[] limits =
+        [
+            ("checkpointPeriod", config.CheckpointPeriod, MaxLogSize / 2),
+            ("logSize", config.LogSize, MaxLogSize),
+            ("digestReplyThresholdBytes", config.DigestReplyThresholdBytes, Limits.MaxMessageBytes),
+            ("maxClockSkewMillis", config.MaxClockSkewMillis, DayMillis),
+            ("viewChangeTimeoutMillis", config.ViewChangeTimeoutMillis, DayMillis),
+            ("viewRotationCheckpoints", config.ViewRotationCheckpoints, 1 << 24),
+            ("keyRefreshMillis", config.KeyRefreshMillis, DayMillis),
+            ("watchdogSeconds", config.WatchdogSeconds, YearSeconds),
+            ("recoveryAlarmSeconds", config.RecoveryAlarmSeconds, YearSeconds),
+        ];
+        return limits.Where(limit => limit.Value > limit.Max)
+            .Select(limit => $"{limit.Field} must be at most {limit.Max}, not {limit.Value}").FirstOrDefault();
     }
 
     private static void WriteConfig(Utf8JsonWriter json, ClusterConfig config)

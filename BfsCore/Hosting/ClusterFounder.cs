@@ -1,4 +1,3 @@
-using System.Net;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
@@ -101,6 +100,10 @@ public static class ClusterFounder
     /// <exception cref="ClusterFileException">The plan does not fit together.</exception>
     public static void Check(ClusterPlan plan)
     {
+        if (plan.Hosts.Select(HostSyntax.Problem).FirstOrDefault(found => found is not null) is { } badHost)
+        {
+            throw new ClusterFileException(badHost);
+        }
         if (plan.Hosts.Count == 0 || (plan.Hosts.Count != 1 && plan.Hosts.Count != plan.Replicas))
         {
             throw new ClusterFileException($"name one host for all replicas or one for each of the {plan.Replicas}, "
@@ -111,7 +114,7 @@ public static class ClusterFounder
             throw new ClusterFileException($"this cluster cannot be: {problem}");
         }
         if (plan.Clients is < 1 or > ClusterFile.MaxClients || plan.BasePort < 1
-            || plan.BasePort + plan.Replicas > 65_536)
+            || plan.BasePort > 65_536 - plan.Replicas)
         {
             throw new ClusterFileException("clients must be from 1 to 1024, and all ports from 1 to 65535");
         }
@@ -137,7 +140,7 @@ public static class ClusterFounder
                 : new ClientInfo(id, "", default, RootSquash: false, []);
         }
         var defaults = new ClusterConfig { Replicas = replicas, Clients = clients };
-        bool local = plan.Hosts.All(IsLoopback);
+        bool local = plan.Hosts.All(HostSyntax.IsLoopback);
         return defaults with
         {
             Mode = plan.Mode,
@@ -155,9 +158,6 @@ public static class ClusterFounder
                 ? plan.ServiceStateBytes : (plan.ServiceStateBytes + 4095) & ~4095L,
         };
     }
-
-    private static bool IsLoopback(string host) =>
-        host == "localhost" || (IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
 
     private static void MakePrivate(string path)
     {

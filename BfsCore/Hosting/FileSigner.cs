@@ -85,7 +85,7 @@ public sealed class FileCounter
         {
             return (ulong)DateTimeOffset.UtcNow.ToUnixTimeSeconds() << BitsPerSecond;
         }
-        byte[] content = File.ReadAllBytes(path);
+        byte[] content = SmallFile.Read(path, FileBytes) ?? [];
         if (content.Length != FileBytes
             || BinaryPrimitives.ReadUInt64LittleEndian(content) != ~BinaryPrimitives.ReadUInt64LittleEndian(
                 content.AsSpan(8)))

@@ -53,6 +53,18 @@ internal sealed class JsonFields
 
     public int Number(string name, int absent) => _fields.ContainsKey(name) ? Number(name) : absent;
 
+    /// <param name="absent">Null: the field is required.</param>
+    public int Number(string name, int min, int max, int? absent = null)
+    {
+        if (absent is { } usual && !_fields.ContainsKey(name))
+        {
+            return usual;
+        }
+        int number = Number(name);
+        return number >= min && number <= max
+            ? number : throw Problem(Name(name), $"must be from {min} to {max}, not {number}");
+    }
+
     public long LongNumber(string name, long absent)
     {
         if (!_fields.ContainsKey(name))

@@ -10,6 +10,7 @@ public static class KeyFiles
     private const UnixFileMode Others = UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute
         | UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.OtherExecute;
 
+    private const int MaxFileBytes = 64 * 1024;
     private const string Curve = "1.2.840.10045.3.1.7";
 
     /// <summary>Makes a key and writes it.</summary>
@@ -48,6 +49,8 @@ public static class KeyFiles
                     $"{path}: no such key file; copy it from the machine where the cluster was made (bfs cluster "
                         + $"init)");
             }
+            byte[] bytes = SmallFile.Read(path, MaxFileBytes) ?? throw new ClusterFileException(
+                $"{path}: larger than {MaxFileBytes} bytes, or no regular file; copy the right key file here");
             if (!OperatingSystem.IsWindows() && (File.GetUnixFileMode(path) & Others) != 0)
             {
                 throw new ClusterFileException($"{path}: others may read this private key; run: chmod 600 {path}");
@@ -58,7 +61,8 @@ public static class KeyFiles
                     + $"icacls \"{path}\" /inheritance:r /grant:r "
                     + $"\"{Environment.UserDomainName}\\{Environment.UserName}:F\"");
             }
-            return File.ReadAllText(path);
+            using var text = new StreamReader(new MemoryStream(bytes));
+            return text.ReadToEnd();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

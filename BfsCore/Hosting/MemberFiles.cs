@@ -85,12 +85,12 @@ public static class MemberFiles
     private static string PathOf(ClusterDirectory directory, long number) =>
         Path.Combine(directory.Members, number.ToString("D6", CultureInfo.InvariantCulture));
 
-    /// <returns>Null if there is no such file; nothing if it is too long for a change.</returns>
+    /// <returns>Null if there is no such file; nothing if it is too long for a change, or no regular file.</returns>
     private static byte[]? TryRead(string path)
     {
         try
         {
-            return new FileInfo(path).Length <= MemberChange.MaxBytes ? File.ReadAllBytes(path) : [];
+            return SmallFile.Read(path, MemberChange.MaxBytes) ?? [];
         }
         catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
         {

@@ -14,6 +14,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     private const int MaxRounds = 8;
 
     private readonly MemberChain _chain = new(config);
+    private readonly MemberExchange _exchange = new(config);
     private Statement[] _vouched = [];
 
     /// <summary>The last change that is in force at a replica.</summary>
@@ -63,6 +64,9 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
         }
     }
 
+    /// <summary>Sends a change to the members before it, in the form in which they have answered.</summary>
+    public Task SendAsync(MemberChange change) => _exchange.SendAsync(config.Replicas, change);
+
     private async Task FetchMissingAsync()
     {
         var asked = new HashSet<Digest>();
@@ -85,7 +89,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     {
         // Anybody can send an unsigned answer, so a signed one is waited for.
         Statement? unsigned = null;
-        return await MonitorClient.ExchangeAsync(replica, MemberQuery.SizeBytes, timeout, MemberQuery.WriteForSignature,
+        return await _exchange.AskLastAsync(replica, timeout,
             (ReadOnlySpan<byte> message, ulong nonce, out Statement? statement) =>
             {
                 statement = ReadStatement(message, (uint)nonce, replica);
@@ -106,9 +110,8 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
             ? null : new Statement(replica.Id, member.LastNumber, member.LastDigest, ReadChange(member), isSigned);
     }
 
-    private Task<MemberChange?> AskChangeAsync(ReplicaInfo replica, Digest wanted) => MonitorClient.ExchangeAsync(
-        replica, MemberQuery.SizeBytes, timeout, (message, _) => MemberQuery.Write(message, wanted),
-        (ReadOnlySpan<byte> message, ulong _, out MemberChange? change) =>
+    private Task<MemberChange?> AskChangeAsync(ReplicaInfo replica, Digest wanted) => _exchange.AskAsync(
+        replica, wanted, timeout, (ReadOnlySpan<byte> message, ulong _, out MemberChange? change) =>
         {
             change = MemberMessage.TryParse(message, out MemberMessage member) ? ReadChange(member) : null;
             return change?.Digest == wanted;

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using BfsCore.Messages;
 
 namespace BfsCore.Hosting;
 
@@ -59,11 +58,12 @@ public static class MembershipClient
         {
             throw new MembershipException(problem);
         }
-        await RequireSupportAsync(new MemberSurvey(directory, config, AnswerPatience)).ConfigureAwait(false);
+        var first = new MemberSurvey(directory, config, AnswerPatience);
+        await RequireSupportAsync(first).ConfigureAwait(false);
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            await SendAsync(config, change).ConfigureAwait(false);
+            await first.SendAsync(change).ConfigureAwait(false);
             // Always the members before the change: a successor does not run yet.
             var survey = new MemberSurvey(directory, config, AnswerPatience);
             await survey.AskAsync().ConfigureAwait(false);
@@ -104,10 +104,4 @@ public static class MembershipClient
                 + "changes of members: bring them up to date first");
         }
     }
-
-    private static async Task SendAsync(ClusterConfig config, MemberChange change) =>
-        await Task.WhenAll(config.Replicas.Select(replica => MonitorClient.ExchangeAsync(replica,
-            MemberMessage.HeaderBytes + change.Bytes.Length + MessageHeader.TagBytes, TimeSpan.FromMilliseconds(1),
-            (message, _) => MemberMessage.Write(message, null, 0, default, change.Bytes.Span),
-            (ReadOnlySpan<byte> _, ulong _, out bool answered) => answered = false))).ConfigureAwait(false);
 }

@@ -63,57 +63,74 @@ public static class MonitorClient
                 return answer?.Id == replica.Id.Value;
             });
 
-    /// <returns>The answer, or default if there is none in time.</returns>
+    /// <summary>Asks a replica at all its addresses at once, so that a silent one costs no time.</summary>
+    /// <param name="read">Called for one datagram at a time, and not after the exchange has ended.</param>
+    /// <returns>The first answer, or default if there is none in time.</returns>
     internal static async Task<T?> ExchangeAsync<T>(ReplicaInfo replica, int queryBytes, TimeSpan timeout,
         WriteMessage write, ReadAnswer<T?> read)
     {
+        IPEndPoint[] endPoints = await ReplicaAddresses.FindAsync(replica).ConfigureAwait(false);
+        byte[] query = new byte[queryBytes];
+        ulong nonce = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
+        write(query, nonce);
+        using var answered = new CancellationTokenSource();
+        var reading = new Lock();
+        (bool found, T? result) = (false, default);
+        await Task.WhenAll(endPoints.Select(async endPoint =>
+        {
+            if (await RepeatAsync(endPoint, query, timeout, Accept, answered.Token).ConfigureAwait(false))
+            {
+                await answered.CancelAsync().ConfigureAwait(false);
+            }
+        })).ConfigureAwait(false);
+        return found ? result : default;
+
+        bool Accept(ReadOnlySpan<byte> datagram)
+        {
+            lock (reading)
+            {
+                return found = found || read(datagram, nonce, out result);
+            }
+        }
+    }
+
+    /// <summary>Sends a query again and again; returns whether an answer was accepted in time.</summary>
+    private static async Task<bool> RepeatAsync(IPEndPoint endPoint, byte[] query, TimeSpan timeout,
+        Func<ReadOnlySpan<byte>, bool> accept, CancellationToken answered)
+    {
         try
         {
-            IPAddress[] addresses = await HostName.Of(replica.Host).FindAsync().ConfigureAwait(false);
-            return addresses.Length == 0
-                ? default
-                : await ExchangeAsync(new IPEndPoint(addresses[0], replica.Port), queryBytes, timeout, write, read)
-                    .ConfigureAwait(false);
+            using var socket = new Socket(endPoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
+            await socket.ConnectAsync(endPoint, CancellationToken.None).ConfigureAwait(false);
+            byte[] answer = new byte[query.Length];
+            long start = Stopwatch.GetTimestamp();
+            for (TimeSpan passed = default; passed < timeout && !answered.IsCancellationRequested;
+                passed = Stopwatch.GetElapsedTime(start))
+            {
+                await socket.SendAsync(query, CancellationToken.None).ConfigureAwait(false);
+                using var patience = CancellationTokenSource.CreateLinkedTokenSource(answered);
+                patience.CancelAfter((int)Math.Clamp((timeout - passed).TotalMilliseconds, 1, ResendMillis));
+                try
+                {
+                    while (true)
+                    {
+                        int length = await socket.ReceiveAsync(answer, patience.Token).ConfigureAwait(false);
+                        if (accept(answer.AsSpan(0, length)))
+                        {
+                            return true;
+                        }
+                    }
+                }
+                catch (OperationCanceledException)
+                {
+                    // Nothing yet: ask again.
+                }
+            }
         }
         catch (SocketException)
         {
             // Connected: a machine that says that nobody listens there is heard at once.
-            return default;
         }
-    }
-
-    private static async Task<T?> ExchangeAsync<T>(IPEndPoint endPoint, int queryBytes, TimeSpan timeout,
-        WriteMessage write, ReadAnswer<T?> read)
-    {
-        using var socket = new Socket(endPoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
-        await socket.ConnectAsync(endPoint).ConfigureAwait(false);
-        byte[] query = new byte[queryBytes];
-        byte[] answer = new byte[queryBytes];
-        ulong nonce = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
-        write(query, nonce);
-        long start = Stopwatch.GetTimestamp();
-        while (Stopwatch.GetElapsedTime(start) is var passed && passed < timeout)
-        {
-            await socket.SendAsync(query).ConfigureAwait(false);
-            TimeSpan wait =
-                TimeSpan.FromMilliseconds(Math.Clamp((timeout - passed).TotalMilliseconds, 1, ResendMillis));
-            using var patience = new CancellationTokenSource(wait);
-            try
-            {
-                while (true)
-                {
-                    int length = await socket.ReceiveAsync(answer, patience.Token).ConfigureAwait(false);
-                    if (read(answer.AsSpan(0, length), nonce, out T? result))
-                    {
-                        return result;
-                    }
-                }
-            }
-            catch (OperationCanceledException)
-            {
-                // Nothing yet: ask again.
-            }
-        }
-        return default;
+        return false;
     }
 }

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Net;
 using BfsCore.Messages;
+using BfsCore.Replication;
 
 namespace BfsCore.Hosting.Net;
 
@@ -13,7 +14,12 @@ internal sealed class Channels : IDisposable
     private const long FirstAskMicros = 30_000;
     private const int MostDoublings = 5;
 
-    private const int AsksBetweenLookups = 8;
+    /// <summary>How long a replica is silent before its next address is tried: at first, and later.</summary>
+    private const long FirstFailoverMicros = 400_000, FailoverMicros = 1_800_000;
+
+    /// <summary>Answers to plain member queries per period: anybody can send those in a peer's name.</summary>
+    private const int PlainQueries = 32;
+    private const long PlainQueryMicros = 100_000;
 
     /// <summary>After so many questions without an answer a client that has gone is left alone.</summary>
     private const int AsksOfClients = 6;
@@ -30,17 +36,29 @@ internal sealed class Channels : IDisposable
     private readonly byte[] _contents = new byte[UdpSocket.MaxDatagramBytes];
     private readonly byte[] _query = new byte[MonitorProtocol.QueryBytes];
     private readonly int _ownRoom;
+    private readonly MemberEnvelope? _envelope;
+    private readonly AnswerBudget _plainQueries = new(1, PlainQueries, PlainQueries, PlainQueryMicros);
     private byte[] _newKey = [];
+
+    /// <summary>How the message came that is being handled: its answer goes the same way.</summary>
+    private (Peer? Through, bool InEnvelope) _handling;
 
     public Channels(ClusterConfig config, UdpSocket socket, int ownRoom)
     {
         (_config, _socket, _ownRoom) = (config, socket, ownRoom);
         _peers = new Peer?[config.N + config.Clients.Count];
         MonitorProtocol.WriteQuery(_query, nonce: 0);
+        _envelope = MemberEnvelope.IsWanted(config) ? new MemberEnvelope(config.Administrator.Span) : null;
     }
 
     /// <summary>Called now and then for a replica that does not answer.</summary>
     public required Action<int> NotHeard { get; init; }
+
+    /// <summary>Called when a replica's packets come from another address than before.</summary>
+    public Action<int, SocketAddress>? HeardAt { get; init; }
+
+    /// <summary>Whether plain member queries of strangers are answered now; by default never.</summary>
+    public Func<bool>? AnswersInPlain { get; set; }
 
     private sealed class Peer(Channel channel)
     {
@@ -51,11 +69,20 @@ internal sealed class Channels : IDisposable
 
         /// <summary>Where its last packet came from.</summary>
         public SourceAddress CameFrom;
+
+        /// <summary>The address that a replica's <see cref="Channel.Source"/> stands for.</summary>
+        public SocketAddress? Listed;
         public int Answers;
         public int Asks;
         public long AskMicros;
 
+        /// <summary>When its next address is tried; zero unless it has been asked in vain.</summary>
+        public long FailoverMicros;
+
         public bool MustAsk => !IsOld && (!Channel.Speaks || Channel.Silent || !Channel.KnowsOwnKey);
+
+        public void Place(SocketAddress? address, SourceAddress source) =>
+            (Channel.Address, Listed, Channel.Source, CameFrom) = (address, address, source, source);
     }
 
     /// <summary>Where a replica or client is; it is asked for a sign of life soon.</summary>
@@ -66,18 +93,19 @@ internal sealed class Channels : IDisposable
         if (peer is null || IsClient(principal))
         {
             peer ??= new Peer(new Channel(self, principal, _spare, readable: _config.Encryption == Encryption.Never));
-            (peer.Channel.Address, peer.Channel.Source, peer.CameFrom) = (address, source, source);
+            peer.Place(address, source);
         }
         (peer.Asks, peer.AskMicros) = (0, WaitSet.ClockMicros);
     }
 
-    /// <summary>A replica has another address, or none.</summary>
+    /// <summary>A replica is to be asked at another address, or has none.</summary>
     public void Reach(int replica, SocketAddress? address, SourceAddress source)
     {
         if (_peers[replica] is { } peer)
         {
-            (peer.Channel.Address, peer.Channel.Source, peer.CameFrom) = (address, source, source);
-            (peer.Asks, peer.AskMicros) = (0, WaitSet.ClockMicros);
+            // Trying one address after the other does not restart the backoff.
+            (peer.Asks, peer.AskMicros) = (peer.Channel.Address is null ? 0 : peer.Asks, WaitSet.ClockMicros);
+            peer.Place(address, source);
         }
     }
 
@@ -110,6 +138,11 @@ internal sealed class Channels : IDisposable
     /// </summary>
     public bool Send(int principal, ReadOnlySpan<byte> message)
     {
+        if (_envelope is not null && MemberEnvelope.Carries(message))
+        {
+            SendMembership(_peers[PlaceOf(principal)], message);
+            return true;
+        }
         if (_peers[PlaceOf(principal)] is { IsOld: true })
         {
             return false;
@@ -120,6 +153,45 @@ internal sealed class Channels : IDisposable
             peer.Channel.Send(message, WaitSet.ClockMicros);
         }
         return !brings;
+    }
+
+    /// <summary>In an envelope, as there may be no keys yet, and through the channel, for earlier releases.</summary>
+    private void SendMembership(Peer? peer, ReadOnlySpan<byte> message)
+    {
+        if (peer is { IsOld: false, Channel.Address: { } address })
+        {
+            _envelope!.Seal(_socket.Reserve(address, MemberEnvelope.SizeBytes), message);
+            peer.Channel.Send(message, WaitSet.ClockMicros);
+        }
+    }
+
+    /// <summary>Answers the message that is being handled; false if the answer has to go in a plain datagram.</summary>
+    public bool Answer(SocketAddress address, SourceAddress source, ReadOnlySpan<byte> message)
+    {
+        if (_envelope is null || !MemberEnvelope.Carries(message))
+        {
+            return false;
+        }
+        if (_handling.InEnvelope)
+        {
+            _envelope.Seal(_socket.Reserve(address, MemberEnvelope.SizeBytes), message);
+            return true;
+        }
+        if (_handling.Through is { } asker)
+        {
+            asker.Channel.Send(message, WaitSet.ClockMicros);
+            return true;
+        }
+        // A plain query: from a member of an earlier release, which can read its channel, or from a stranger.
+        if (Array.Find(_peers, p => p is { IsOld: false } && p.CameFrom == source) is not { } peer)
+        {
+            return AnswersInPlain?.Invoke() != true;
+        }
+        if (_plainQueries.TrySpend(new ReplicaId(0), 1, WaitSet.ClockMicros))
+        {
+            peer.Channel.Send(message, WaitSet.ClockMicros);
+        }
+        return true;
     }
 
     private static MessageTag TagOf(ReadOnlySpan<byte> message) =>
@@ -146,6 +218,11 @@ internal sealed class Channels : IDisposable
     /// <summary>Opens a sealed packet and hands on the messages that it completes.</summary>
     public void Receive(ReadOnlySpan<byte> packet, SourceAddress source, AddressBook addresses, IMessageHandler handler)
     {
+        if (_envelope is not null && _envelope.TryOpen(packet, out ReadOnlySpan<byte> enclosed))
+        {
+            Deliver(enclosed, source, through: null, handler);
+            return;
+        }
         int place = PlaceOf(SealedPacket.Sender(packet));
         if (place < 0 || _peers[place] is not { } peer)
         {
@@ -166,25 +243,42 @@ internal sealed class Channels : IDisposable
             ReadOnlySpan<byte> whole = peer.Channel.Assemble(contents);
             if (whole.Length > 0)
             {
-                handler.Receive(whole, peer.Channel.Source);
+                Deliver(whole, peer.Channel.Source, peer, handler);
             }
             return;
         }
         while (Bundle.TryTake(ref contents, out ReadOnlySpan<byte> message))
         {
-            handler.Receive(message, peer.Channel.Source);
+            Deliver(message, peer.Channel.Source, peer, handler);
         }
     }
 
-    private static void OnHeard(Peer peer, SourceAddress source, AddressBook addresses)
+    /// <param name="through">Null: the message came in an envelope.</param>
+    private void Deliver(ReadOnlySpan<byte> message, SourceAddress source, Peer? through, IMessageHandler handler)
     {
-        (peer.IsOld, peer.Asks) = (false, 0);
+        _handling = (through, InEnvelope: through is null);
+        handler.Receive(message, source);
+        _handling = default;
+    }
+
+    private void OnHeard(Peer peer, SourceAddress source, AddressBook addresses)
+    {
+        (peer.IsOld, peer.Asks, peer.FailoverMicros) = (false, 0, 0);
         if (peer.CameFrom != source && peer.Channel.Address is not null)
         {
             // It has moved to another network.
             (peer.CameFrom, peer.Channel.Address) = (source, addresses.Decode(source));
             // The engine knows replicas by the addresses of the cluster file, and answers clients where they are.
             peer.Channel.Source = IsClient(peer.Channel.Peer) ? source : peer.Channel.Source;
+            if (!IsClient(peer.Channel.Peer) && peer.Channel.Address is { } address)
+            {
+                HeardAt?.Invoke(peer.Channel.Peer, address);
+            }
+        }
+        if (peer.Channel.Source != source && peer.Listed is not null)
+        {
+            // No datagram keeps this address in the cache, and answers go there.
+            _ = addresses.Encode(peer.Listed);
         }
     }
 
@@ -217,6 +311,12 @@ internal sealed class Channels : IDisposable
             peer.AskMicros = long.MaxValue;
             return;
         }
+        if (isReplica && FailsOver(peer, now))
+        {
+            // The next flush has the address, and asks there.
+            NotHeard(peer.Channel.Peer);
+            return;
+        }
         peer.AskMicros = now + (FirstAskMicros << Math.Min(peer.Asks, MostDoublings));
         if (peer.Asks++ > 0 && isReplica && peer.Channel.Address is { } address)
         {
@@ -229,11 +329,17 @@ internal sealed class Channels : IDisposable
                 _socket.Queue(address, default, _query);
             }
         }
-        if (isReplica && peer.Asks % AsksBetweenLookups == 0)
-        {
-            NotHeard(peer.Channel.Peer);
-        }
         peer.Channel.Ask(_socket, _ownRoom, now);
+    }
+
+    private static bool FailsOver(Peer peer, long now)
+    {
+        bool isDue = peer.FailoverMicros != 0 && now >= peer.FailoverMicros;
+        if (isDue || peer.FailoverMicros == 0)
+        {
+            peer.FailoverMicros = now + (isDue ? FailoverMicros : FirstFailoverMicros);
+        }
+        return isDue;
     }
 
     /// <summary>When <see cref="Flush"/> is wanted at the latest, on <see cref="WaitSet.ClockMicros"/>.</summary>
@@ -261,6 +367,7 @@ internal sealed class Channels : IDisposable
 
     public void Dispose()
     {
+        _envelope?.Dispose();
         foreach (Peer? peer in _peers)
         {
             peer?.Channel.Dispose();

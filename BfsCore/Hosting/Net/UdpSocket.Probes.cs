@@ -29,6 +29,11 @@ internal sealed partial class UdpSocket : IPacketSink
 
     public void SendUnfragmented(SocketAddress to, ReadOnlySpan<byte> datagram)
     {
+        if (OtherFamily is { } other && to.Family != _socket.AddressFamily)
+        {
+            other.SendUnfragmented(to, datagram);
+            return;
+        }
         Flush();
         bool isV6 = to.Family == AddressFamily.InterNetworkV6
             && !((IPEndPoint)LocalEndPoint.Create(to)).Address.IsIPv4MappedToIPv6;

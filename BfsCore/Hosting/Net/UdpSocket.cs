@@ -93,6 +93,9 @@ internal sealed unsafe partial class UdpSocket : IDisposable
 
     public Socket Socket => _socket;
 
+    /// <summary>Sends the datagrams for addresses of the other IP version; this socket owns it.</summary>
+    public UdpSocket? OtherFamily { get; set; }
+
     public IPEndPoint LocalEndPoint => (IPEndPoint)_socket.LocalEndPoint!;
 
     /// <summary>What the kernel keeps for this process, its own bookkeeping included.</summary>
@@ -150,6 +153,10 @@ internal sealed unsafe partial class UdpSocket : IDisposable
     /// <summary>The same for one that the caller writes, before it queues another.</summary>
     public Span<byte> Reserve(SocketAddress to, int length)
     {
+        if (OtherFamily is { } other && to.Family != _socket.AddressFamily)
+        {
+            return other.Reserve(to, length);
+        }
         if (_queued == BatchSize || _arenaUsed + length > SendArenaBytes)
         {
             Flush();
@@ -187,6 +194,7 @@ internal sealed unsafe partial class UdpSocket : IDisposable
     {
         SendQueued();
         _arenaUsed = 0;
+        OtherFamily?.Flush();
     }
 
     private void SendQueued()
@@ -203,6 +211,7 @@ internal sealed unsafe partial class UdpSocket : IDisposable
 
     public void Dispose()
     {
+        OtherFamily?.Dispose();
         _socket.Dispose();
         NativeMemory.Free(_receiveBuffers);
         NativeMemory.Free(_arena);

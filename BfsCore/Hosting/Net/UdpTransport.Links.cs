@@ -28,7 +28,7 @@ public sealed partial class UdpTransport : ILinkMonitor
         _channels?.To(replica.Value)?.MicrosSinceDelivery(slot, WaitSet.ClockMicros) ?? long.MaxValue;
 
     private IEnumerable<IPEndPoint> OtherEndPoints =>
-        Enumerable.Range(0, _config.N).Where(i => i != _self).Select(i => _endPoints[i]).OfType<IPEndPoint>();
+        Enumerable.Range(0, _config.N).Where(i => i != _self).SelectMany(_endPoints.AllOf);
 
     /// <summary>A replica whose name does not resolve, or whose link is cut, gets no address and no outbox.</summary>
     private void UpdateAddress(int replica)

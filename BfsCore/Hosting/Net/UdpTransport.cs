@@ -92,9 +92,11 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
         if (config.Mode != ClusterMode.NoRep && (config.Encryption == Encryption.Always
             || ((betweenMachines || !endPoints.OnOneMachine || endPoints.HasSeveralNames) && !multicastsInPlain)))
         {
+            _socket.OtherFamily = endPoints.TryOpenOtherFamily();
             _channels = new Channels(config, _socket, _socket.ReceiveBufferBytes / BufferBytesOfPacket)
             {
-                NotHeard = endPoints.LookAgain,
+                NotHeard = endPoints.TryNext,
+                HeardAt = endPoints.Follow,
             };
         }
         else if (self >= 0 && config.MulticastGroup is { } group && local.AddressFamily == AddressFamily.InterNetwork)
@@ -113,8 +115,8 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     /// <param name="betweenMachines">Even if all are on loopback: for tests.</param>
     internal static UdpTransport ForReplica(ClusterConfig config, ReplicaId self, bool betweenMachines)
     {
-        var endPoints = new ReplicaEndPoints(config);
-        return new UdpTransport(config, endPoints, endPoints.LocalOf(self), self.Value, betweenMachines);
+        var endPoints = new ReplicaEndPoints(config, self);
+        return new UdpTransport(config, endPoints, endPoints.Local, self.Value, betweenMachines);
     }
 
     /// <summary>The transport of a client, bound to any free port.</summary>
@@ -122,7 +124,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     public static UdpTransport ForClient(ClusterConfig config)
     {
         var endPoints = new ReplicaEndPoints(config);
-        return new UdpTransport(config, endPoints, endPoints.LocalOfClient, self: -1, betweenMachines: false);
+        return new UdpTransport(config, endPoints, endPoints.Local, self: -1, betweenMachines: false);
     }
 
     /// <summary>The descriptor to wait on.</summary>
@@ -135,6 +137,12 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
 
     /// <summary>The descriptor of the multicast group, to wait on as well; -1 when there is none.</summary>
     public int MulticastDescriptor => _multicast?.Receiving.Descriptor ?? -1;
+
+    /// <summary>The descriptor for the other IP version, where the replica's name has both; else -1.</summary>
+    internal int OtherFamilyDescriptor => _socket.OtherFamily?.Descriptor ?? -1;
+
+    /// <summary>Null where datagrams go without channels, as on one machine.</summary>
+    internal Channels? Channels => _channels;
 
     /// <summary>How many replicas get multicast datagrams, as far as probes tell.</summary>
     public int ReachedByMulticast
@@ -178,7 +186,8 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
         | (_multicast is not null && Receive(_multicast.Receiving, handler, mostBatches));
 
     /// <summary>As <see cref="Receive(IMessageHandler)"/>, for <see cref="Descriptor"/>.</summary>
-    public bool ReceiveFromAnybody(IMessageHandler handler) => Receive(_socket, handler, MaxBatchesPerWake);
+    public bool ReceiveFromAnybody(IMessageHandler handler) => Receive(_socket, handler, MaxBatchesPerWake)
+        | (_socket.OtherFamily is { } other && Receive(other, handler, MaxBatchesPerWake));
 
     private bool Receive(UdpSocket socket, IMessageHandler handler, int mostBatches)
     {
@@ -211,7 +220,8 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
                 else if (_multicast is null || source != _replicaSources[_self])
                 {
                     // What this replica multicast itself comes back to it.
-                    Unpack(datagram, source, handler, socket == _socket ? _reassembler : _replicaReassembler);
+                    Unpack(datagram, source, handler,
+                        socket == _socket || socket == _socket.OtherFamily ? _reassembler : _replicaReassembler);
                 }
             }
             received |= count > 0;
@@ -322,7 +332,8 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
 
     public void Answer(SourceAddress to, ReadOnlySpan<byte> message)
     {
-        if (_addresses.Decode(to) is { } address && _faults?.DropsTo(to) != true)
+        if (_addresses.Decode(to) is { } address && _faults?.DropsTo(to) != true
+            && _channels?.Answer(address, to, message) != true)
         {
             Send(address, message);
         }

@@ -55,7 +55,8 @@ public sealed class ProgramManifest
     /// <summary>Reads a manifest; null when there is none, or it is damaged.</summary>
     /// <exception cref="IOException">It cannot be read.</exception>
     public static ProgramManifest? TryRead(string path) =>
-        File.Exists(path) && new FileInfo(path).Length <= MaxFileBytes ? TryParse(File.ReadAllText(path)) : null;
+        File.Exists(path) && SmallFile.Read(path, MaxFileBytes) is { } bytes
+            ? TryParse(Encoding.UTF8.GetString(bytes)) : null;
 
     /// <summary>Any text is allowed; null for one that is no manifest.</summary>
     public static ProgramManifest? TryParse(string text)

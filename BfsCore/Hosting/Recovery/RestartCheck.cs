@@ -41,9 +41,14 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
         {
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             string? problem = FirstChange(config) ?? new StateFiles(directory.Replica(id)).FirstMismatch(config)
-                ?? KeyProblem(config) ?? await FirstUnknownNameAsync(config).ConfigureAwait(false)
-                ?? await Task.Run(() => AddressProblem(config)).ConfigureAwait(false);
-            return _running = problem is null ? config : throw new MonitorException(problem);
+                ?? KeyProblem(config) ?? await FirstUnknownNameAsync(config).ConfigureAwait(false);
+            if (problem is not null)
+            {
+                throw new MonitorException(problem);
+            }
+            // Throws if it could not listen: a running replica keeps its socket when its address has gone.
+            _ = await Task.Run(() => new ReplicaEndPoints(config, id)).ConfigureAwait(false);
+            return _running = config;
         }
         catch (Exception e) when (e is ClusterFileException or IOException or UnauthorizedAccessException
             or TransportException)
@@ -86,27 +91,11 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
     private async Task<string?> FirstUnknownNameAsync(ClusterConfig config)
     {
         bool[] known = await Task.WhenAll(config.Replicas.Select(r => ResolvesAsync(r.Host))).ConfigureAwait(false);
+        known[id.Value] |= config.Replicas[id.Value].Listen is not null;
         return known[id.Value] && known.Count(resolves => resolves) >= config.Quorum ? null
             : "these names do not resolve here: "
                 + string.Join(", ", config.Replicas.Where(r => !known[r.Id.Value]).Select(r => r.Host).Distinct())
                 + "; repair DNS or /etc/hosts";
-    }
-
-    /// <summary>A running replica keeps its socket when its name comes to stand for another machine.</summary>
-    private string? AddressProblem(ClusterConfig config)
-    {
-        IPAddress address = new ReplicaEndPoints(config).LocalOf(id).Address;
-        try
-        {
-            using var socket = new Socket(address.AddressFamily, SocketType.Dgram, ProtocolType.Udp);
-            socket.Bind(new IPEndPoint(address, 0));
-            return null;
-        }
-        catch (SocketException e)
-        {
-            return $"replica {id.Value} could not listen on {address} ({e.Message}); make "
-                + $"{config.Replicas[id.Value].Host} an address of this machine";
-        }
     }
 
     /// <summary>Asks the resolver itself: a new process does not have this one's last known addresses.</summary>

@@ -186,6 +186,12 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             _loop.AddReader(_transport.ReplicaDescriptor, () => _transport.ReceiveFromReplicas(this));
         }
         _loop.AddReader(_transport.Descriptor, () => _transport.ReceiveFromAnybody(this));
+        if (_transport.OtherFamilyDescriptor >= 0)
+        {
+            _loop.AddReader(_transport.OtherFamilyDescriptor, () => _transport.Receive(this));
+        }
+        // While the replicas are being upgraded, commands of earlier releases can still follow the members.
+        _transport.Channels?.AnswersInPlain = () => _replica?.VersionInForce is > 0 and < 8;
         if (_transport.MulticastDescriptor >= 0)
         {
             _loop.AddReader(_transport.MulticastDescriptor, () => _transport.ReceiveFromReplicas(this));

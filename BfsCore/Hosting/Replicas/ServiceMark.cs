@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
@@ -18,7 +20,8 @@ internal static class ServiceMark
         string path = Path.Combine(directory, FileName);
         bool isMarked = File.Exists(path);
         string? found = !isMarked ? null
-            : new FileInfo(path).Length <= MaxFileBytes ? File.ReadAllText(path).Trim() : "an unknown service";
+            : SmallFile.Read(path, MaxFileBytes) is { } bytes ? Encoding.UTF8.GetString(bytes).Trim()
+            : "an unknown service";
         if (found == name)
         {
             return;
@@ -31,6 +34,6 @@ internal static class ServiceMark
             throw new ReplicaStartException(
                 $"{directory}: this is the state of {owner}, not of {name ?? "a drive"}; {remedy}");
         }
-        DurableFile.Replace(path, System.Text.Encoding.UTF8.GetBytes(name + "\n"));
+        DurableFile.Replace(path, Encoding.UTF8.GetBytes(name + "\n"));
     }
 }

@@ -43,7 +43,6 @@ internal sealed class StateFiles(string directory)
                 + "and slotsPerClient in cluster.json";
     }
 
-    private byte[] ReadMeta() =>
-        new FileInfo(Path.Combine(directory, "state.meta")) is { Exists: true, Length: <= MaxMetaBytes } file
-            ? File.ReadAllBytes(file.FullName) : [];
+    private byte[] ReadMeta() => Path.Combine(directory, "state.meta") is var path && File.Exists(path)
+        ? SmallFile.Read(path, MaxMetaBytes) ?? [] : [];
 }

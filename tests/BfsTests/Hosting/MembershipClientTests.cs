@@ -127,6 +127,17 @@ public sealed class MembershipClientTests : IDisposable
     }
 
     [Fact]
+    public async Task Replicas_of_a_build_that_opens_no_envelopes_are_asked_in_plain()
+    {
+        MemberChange first = Revocation(null, 0), second = Revocation(first, 1), third = Revocation(second, 2);
+        _replicas.ForEach(r => r.Chain = [first, second]);
+        ClusterConfig members =
+            await MembershipClient.RefreshAsync(_directory, _config with { Encryption = Encryption.Always });
+        await MembershipClient.MakeAsync(_directory, members, third, TimeSpan.FromSeconds(60));
+        AssertChain(Kept(), first, second, third);
+    }
+
+    [Fact]
     public async Task One_correct_replica_leads_past_three_retired_ones()
     {
         MemberChange first = Replacement(null, 1), second = Replacement(first, 2), third = Replacement(second, 3);

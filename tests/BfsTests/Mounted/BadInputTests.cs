@@ -21,11 +21,12 @@ public sealed class BadInputTests : IDisposable
     [InlineData("unknown option '--frob'", "mount", "--frob", "/tmp")]
     [InlineData("unknown command or argument 'frob'", "cluster", "frob")]
     [InlineData("'mount'", "mount")]
-    [InlineData("--size 3Q is no size", "cluster", "init", "--size", "3Q")]
+    [InlineData("--size '3Q' is no size", "cluster", "init", "--size", "3Q")]
     [InlineData("3f+1 replicas", "cluster", "init", "--replicas", "5")]
     [InlineData("3f+1 replicas", "cluster", "init", "--replicas", "-4")]
     [InlineData("3f+1 replicas", "cluster", "init", "--replicas", "100000")]
     [InlineData("name one host", "cluster", "init", "--host", ",")]
+    [InlineData("give that with --port", "cluster", "init", "--host", "a:7000")]
     [InlineData("clients must be from 1", "cluster", "init", "--clients", "0")]
     [InlineData("from 1 MiB", "cluster", "init", "--size", "4K")]
     [InlineData("all ports from 1 to 65535", "cluster", "init", "--port", "65534")]
@@ -40,7 +41,7 @@ public sealed class BadInputTests : IDisposable
 
     [Fact]
     public void A_host_that_nothing_can_be_called_is_refused() =>
-        Wrong_usage_ends_with_2("replica 0 needs a host", "cluster", "init", "--host", new string('a', 300));
+        Wrong_usage_ends_with_2("at most 253 characters", "cluster", "init", "--host", new string('a', 300));
 
     [Theory]
     [InlineData("no such cluster file; make a cluster with: bfs cluster init", "cluster", "start")]

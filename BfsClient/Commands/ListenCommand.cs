@@ -1,0 +1,75 @@
+using System.CommandLine;
+using System.Net;
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Net;
+
+namespace BfsClient.Commands;
+
+/// <summary>bfs replica listen: where a replica listens whose public address is not on this machine.</summary>
+[System.Runtime.Versioning.SupportedOSPlatform("linux")]
+internal static class ListenCommand
+{
+    private const string Default = "default";
+
+    public static Command Create()
+    {
+        Option<string> cluster = Cli.ClusterOption();
+        Argument<string> id = new("ID") { Description = "The replica's number: 0 to n-1" };
+        Argument<string?> address = new("ADDRESS")
+        {
+            Description = "An IP address of this machine, with a port if that differs; 0.0.0.0 or :: for all; "
+                + $"\"{Default}\" for the replica's host. Without it, the present setting is shown",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        Command command = new Command("listen", "Have a replica of this machine listen on another address than its "
+            + "public one, as behind NAT or in a cloud. Holds from its next start on.") { id, address, cluster }
+            .WithExamples("""
+                bfs replica listen 2 0.0.0.0
+                bfs replica listen 2 192.168.1.20:7100
+                """);
+        command.SetAction(parsed =>
+        {
+            ClusterDirectory directory = Cli.Directory(parsed, cluster);
+            ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
+            ReplicaInfo replica = config.Replicas[Cli.Replica(config, parsed.GetValue(id)!).Value];
+            if (parsed.GetValue(address) is not { } text)
+            {
+                Cli.Say(Describe(replica));
+                return 0;
+            }
+            replica = replica with { Listen = text == Default ? null : Check(directory, config, replica, text) };
+            ListenFile.Set(directory, replica, replica.Listen);
+            int number = replica.Id.Value;
+            Cli.Say(Describe(replica) + (ProcessLock.HolderOf(directory.PidFile(replica.Id)) is null ? ""
+                : $", after: bfs replica stop {number}; bfs replica start {number}"));
+            return 0;
+        });
+        return command;
+    }
+
+    private static string Describe(ReplicaInfo replica) => $"replica {replica.Id.Value} is reached at {replica.Host}, "
+        + $"UDP port {replica.Port}, and listens {(replica.Listen is { } listen ? $"on {listen}" : "there")}";
+
+    private static IPEndPoint Check(ClusterDirectory directory, ClusterConfig config, ReplicaInfo replica, string text)
+    {
+        IPEndPoint listen = ListenFile.ParseAddress(text, replica.Port) ?? throw new CommandException(
+            $"\"{text}\" is no address to listen on; use for example 0.0.0.0, 192.168.1.20 or 192.168.1.20:7100")
+        { ExitCode = 2 };
+        if (!ReplicaAddresses.CanBind(listen.Address))
+        {
+            throw new CommandException($"{listen.Address} is no address of this machine; see: ip address");
+        }
+        if (IPAddress.IsLoopback(listen.Address) && !HostSyntax.IsLoopback(replica.Host))
+        {
+            throw new CommandException($"no other machine can be reached from {listen.Address}; use 0.0.0.0");
+        }
+        if (config.Replicas.FirstOrDefault(r => r.Id != replica.Id && listen.Equals(r.Listen)) is { } other)
+        {
+            throw new CommandException($"replica {other.Id.Value} listens on {listen}; choose another port");
+        }
+        return File.Exists(directory.ReplicaKey(replica.Id)) ? listen : throw new CommandException(
+            $"{directory.ReplicaKey(replica.Id)} is not here: run this command on the machine of replica "
+            + $"{replica.Id.Value}, once its key is there");
+    }
+}

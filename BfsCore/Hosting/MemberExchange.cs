@@ -1,0 +1,84 @@
+using System.Collections.Concurrent;
+using BfsCore.Hosting.Net;
+using BfsCore.Messages;
+
+namespace BfsCore.Hosting;
+
+/// <summary>
+/// Carries a command's membership messages: in a <see cref="MemberEnvelope"/>, and in plain only where the cluster does
+/// not encrypt or a replica turns out to be of an earlier release.
+/// </summary>
+internal sealed class MemberExchange(ClusterConfig config)
+{
+    /// <summary>How long an envelope goes unanswered before the replica is asked in plain too.</summary>
+    private static readonly TimeSpan PlainDelay = TimeSpan.FromMilliseconds(200);
+
+    private static readonly TimeSpan NoWait = TimeSpan.FromMilliseconds(1);
+
+    private readonly bool _seals = MemberEnvelope.IsWanted(config)
+        && (config.Encryption == Encryption.Always || !config.Replicas.All(r => HostSyntax.IsLoopback(r.Host)));
+
+    /// <summary>The replicas that have answered, and whether ever in an envelope.</summary>
+    private readonly ConcurrentDictionary<ReplicaId, bool> _opensEnvelopes = [];
+
+    /// <summary>Asks for a replica's last change. The query tells nothing, so it may go in plain as well.</summary>
+    public async Task<T?> AskLastAsync<T>(ReplicaInfo replica, TimeSpan timeout, MonitorClient.ReadAnswer<T?> read)
+        where T : class
+    {
+        Task<T?> first = ExchangeAsync(replica, _seals, MemberQuery.SizeBytes, timeout, MemberQuery.WriteForSignature,
+            read);
+        if (!_seals || await Task.WhenAny(first, Task.Delay(PlainDelay)).ConfigureAwait(false) == first)
+        {
+            return await first.ConfigureAwait(false);
+        }
+        Task<T?> plain = ExchangeAsync(replica, seals: false, MemberQuery.SizeBytes, timeout,
+            MemberQuery.WriteForSignature, read);
+        return await (await Task.WhenAny(first, plain).ConfigureAwait(false)).ConfigureAwait(false)
+            ?? await first.ConfigureAwait(false) ?? await plain.ConfigureAwait(false);
+    }
+
+    /// <summary>Asks a replica for a change, in the form in which it has answered.</summary>
+    public Task<T?> AskAsync<T>(ReplicaInfo replica, Digest wanted, TimeSpan timeout,
+        MonitorClient.ReadAnswer<T?> read) => ExchangeAsync(replica, !IsPlain(replica), MemberQuery.SizeBytes, timeout,
+        (message, _) => MemberQuery.Write(message, wanted), read);
+
+    /// <summary>Sends a change to all replicas. One correct replica that can read it is enough.</summary>
+    public Task SendAsync(IReadOnlyList<ReplicaInfo> replicas, MemberChange change)
+    {
+        bool enoughOpen = _opensEnvelopes.Count(replica => replica.Value) >= config.WeakQuorum;
+        return Task.WhenAll(replicas.Select(replica => ExchangeAsync(replica, enoughOpen || !IsPlain(replica),
+            MemberMessage.HeaderBytes + change.Bytes.Length + MessageHeader.TagBytes, NoWait,
+            (message, _) => MemberMessage.Write(message, null, 0, default, change.Bytes.Span),
+            (ReadOnlySpan<byte> _, ulong _, out bool answered) => answered = false)));
+    }
+
+    private bool IsPlain(ReplicaInfo replica) =>
+        !_seals || (_opensEnvelopes.TryGetValue(replica.Id, out bool opens) && !opens);
+
+    private async Task<T?> ExchangeAsync<T>(ReplicaInfo replica, bool seals, int messageBytes, TimeSpan timeout,
+        MonitorClient.WriteMessage write, MonitorClient.ReadAnswer<T?> read)
+    {
+        using MemberEnvelope? envelope = seals ? new MemberEnvelope(config.Administrator.Span) : null;
+        return await MonitorClient.ExchangeAsync<T>(replica, seals ? MemberEnvelope.SizeBytes : messageBytes, timeout,
+            Write, Read).ConfigureAwait(false);
+
+        void Write(Span<byte> datagram, ulong nonce)
+        {
+            Span<byte> message = seals ? stackalloc byte[messageBytes] : datagram;
+            write(message, nonce);
+            envelope?.Seal(datagram, message);
+        }
+
+        bool Read(ReadOnlySpan<byte> datagram, ulong nonce, out T? answer)
+        {
+            answer = default;
+            ReadOnlySpan<byte> message = datagram;
+            if (envelope?.TryOpen(datagram, out message) == false || !MemberMessage.TryParse(message, out _))
+            {
+                return false;
+            }
+            _opensEnvelopes.AddOrUpdate(replica.Id, seals, (_, opens) => opens || seals);
+            return read(message, nonce, out answer);
+        }
+    }
+}

@@ -1,0 +1,31 @@
+using Microsoft.Win32.SafeHandles;
+
+namespace BfsCore.Hosting;
+
+/// <summary>Reads files of bounded size. A link to /dev/zero or a FIFO has length 0, and would never end.</summary>
+internal static class SmallFile
+{
+    private const int OpenNonBlocking = 0x800;
+
+    /// <returns>The content; null if it is longer than <paramref name="maxBytes"/>, or no regular file.</returns>
+    /// <exception cref="IOException">It is missing or cannot be read.</exception>
+    /// <exception cref="UnauthorizedAccessException">It may not be read.</exception>
+    public static byte[]? Read(string path, int maxBytes)
+    {
+        using SafeFileHandle handle = Open(path);
+        using var stream = new FileStream(handle, FileAccess.Read, bufferSize: 0);
+        if (!stream.CanSeek || stream.Length is var length && length > maxBytes)
+        {
+            return null;
+        }
+        // One byte more shows a device, whose length says nothing.
+        byte[] bytes = new byte[length + 1];
+        int count = stream.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
+        return count <= length ? bytes[..count] : null;
+    }
+
+    private static SafeFileHandle Open(string path) =>
+        // Opening a FIFO waits for a writer otherwise. If that fails, .NET fails too, with the usual exception.
+        !OperatingSystem.IsWindows() && LibC.Open(path, LibC.OpenReadOnly | OpenNonBlocking) is >= 0 and var descriptor
+            ? new SafeFileHandle(descriptor, ownsHandle: true) : File.OpenHandle(path);
+}

@@ -1,0 +1,101 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Cryptography;
+using BfsCore;
+using BfsCore.Hosting.Net;
+using BfsCore.Messages;
+using static BfsTests.Hosting.LoopbackPeers;
+
+namespace BfsTests.Hosting;
+
+/// <summary>Who gets membership messages in which form.</summary>
+public sealed class MemberEnvelopeTests : IDisposable
+{
+    private static readonly byte[] s_administrator = RandomNumberGenerator.GetBytes(65);
+
+    private readonly LoopbackPeers _peers = new();
+    private readonly byte[] _query = new byte[MemberQuery.SizeBytes];
+
+    public MemberEnvelopeTests() => MemberQuery.Write(_query, default);
+
+    public void Dispose() => _peers.Dispose();
+
+    private UdpTransport OpenWithAdministrator()
+    {
+        _peers.Config = _peers.Config with { Administrator = s_administrator };
+        return _peers.Open(0);
+    }
+
+    [Fact]
+    public void Only_an_unchanged_envelope_of_the_same_cluster_opens()
+    {
+        using MemberEnvelope own = new(s_administrator), other = new(new byte[65]);
+        byte[] first = new byte[MemberEnvelope.SizeBytes], second = new byte[MemberEnvelope.SizeBytes];
+        own.Seal(first, _query);
+        own.Seal(second, _query);
+        Assert.NotEqual(first, second);
+        Assert.True(own.TryOpen(first, out ReadOnlySpan<byte> message));
+        Assert.Equal(_query, message);
+        Assert.False(other.TryOpen(first, out _));
+        for (int i = 0; i < first.Length; i++)
+        {
+            first[i] ^= 1;
+            Assert.False(own.TryOpen(first, out _));
+            first[i] ^= 1;
+        }
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_stranger_is_answered_in_plain_only_during_an_upgrade(bool upgrading)
+    {
+        UdpTransport replica = OpenWithAdministrator();
+        replica.Channels!.AnswersInPlain = () => upgrading;
+        using Socket stranger = Bind();
+        stranger.SendTo(_query, new IPEndPoint(IPAddress.Loopback, replica.LocalEndPoint.Port));
+        Assert.True(SpinWait.SpinUntil(() => replica.Receive(new Party(replica)), 30_000));
+        replica.Flush();
+        Assert.Equal(upgrading, stranger.Poll(TimeSpan.FromSeconds(upgrading ? 30 : 0.1), SelectMode.SelectRead));
+    }
+
+    [Fact]
+    public void A_member_that_opens_no_envelopes_is_told_and_answered_through_its_channel()
+    {
+        // Without an administrator a transport treats these messages as earlier releases do.
+        UdpTransport earlier = _peers.Open(1), replica = OpenWithAdministrator();
+        NewKey(0, 1, replica, earlier);
+        NewKey(1, 1, earlier, replica);
+        var heard = new Party(earlier);
+        earlier.SendToReplica(new ReplicaId(0), _query);
+        replica.SendToReplica(new ReplicaId(1), Party.Member());
+        Assert.True(SpinWait.SpinUntil(() =>
+        {
+            earlier.Flush();
+            replica.Receive(new Party(replica));
+            replica.Flush();
+            earlier.Receive(heard);
+            return heard.Members >= 2;
+        }, 30_000));
+    }
+
+    private sealed class Party(UdpTransport transport) : IMessageHandler
+    {
+        public int Members { get; private set; }
+
+        public static byte[] Member()
+        {
+            byte[] message = new byte[MemberMessage.MaxBytes];
+            return message[..MemberMessage.Write(message, new ReplicaId(0), 0, default, default)];
+        }
+
+        public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
+        {
+            Members += MemberMessage.TryParse(message, out _) ? 1 : 0;
+            if (MemberQuery.TryParse(message, out _))
+            {
+                transport.Answer(source, Member());
+            }
+        }
+    }
+}
