@@ -101,11 +101,12 @@ internal sealed record MountScenario
     /// <summary>Names stop changing before a mount stalls, so that it can stall with unsent writes.</summary>
     public bool FreezesNames { get; init; }
 
-    /// <summary>The seed's last digit says which episodes there are.</summary>
+    /// <summary>The seed's last digit says which episodes there are, or that there is one mount.</summary>
     public static MountScenario Draw(long seed, SimRandom random) => (seed % 10) switch
     {
         0 or 5 => Draw(random).WithEpisodes(random),
         1 => Draw(random).WithStalls(random),
+        2 => Draw(random).WithOneMount(random),
         9 => Draw(random).WithDropouts(random),
         _ => Draw(random),
     };
@@ -169,6 +170,15 @@ internal sealed record MountScenario
             RacedChange = reading is null ? null : random.Choose(s_racedChanges),
         };
     }
+
+    /// <summary>Then the replicas keep no removed file for others, which would hide a mount's own races.</summary>
+    private MountScenario WithOneMount(SimRandom random) => this with
+    {
+        Mounts = [random.PerMille(500) ? new MountOptions { Synchronous = true } : Mounts[0]],
+        Processes = 4,
+        Steps = [[.. Steps[^1], Step.Replace, Step.Replace, Step.Visit, Step.Open]],
+        StallsPerMille = random.Choose(10, 100, 400),
+    };
 
     /// <summary>Mounts stall while they write under locks, also to files that they have just made.</summary>
     private MountScenario WithStalls(SimRandom random) => this with
