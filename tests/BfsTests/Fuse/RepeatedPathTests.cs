@@ -67,6 +67,25 @@ public sealed class RepeatedPathTests : IDisposable
         Assert.Equal(Errno.ESTALE, _mount.TryOpen(_mount.LookUp(_project, "f")));
     }
 
+    [Fact]
+    public void A_repeated_open_succeeds_although_its_own_mount_replaces_the_file_again()
+    {
+        Array.ForEach(["f", "second", "third"], name => _mount.MakeElsewhere(_project, name, name));
+        ulong first = _mount.LookUp(_project, "f");
+        ReplaceWith("second");
+        Assert.Equal(Errno.ESTALE, _mount.TryOpen(first));
+        ulong second = _mount.LookUp(_project, "f");
+        ReplaceWith("third");
+        ulong handle = _mount.Open(second);
+        Assert.Equal("second", _mount.Read(second, handle));
+        _mount.Close(second, handle);
+        _mount.PassSeconds(1);
+        Assert.Equal((0, Errno.ESTALE), (_mount.Files.NodesInUse, _mount.TryOpen(second)));
+
+        void ReplaceWith(string name) => Assert.Equal(Errno.Ok, _mount.Status(FuseOpcode.Rename, _project,
+            Bytes(new FuseRenameIn { NewDirectory = _project }), Name(name), Name("f")));
+    }
+
     /// <summary>The kernel may still have the former name, so the first attempt at any open is refused.</summary>
     private ulong MakeWithFormerName()
     {
