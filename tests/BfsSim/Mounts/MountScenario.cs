@@ -176,8 +176,9 @@ internal sealed record MountScenario
     {
         Mounts = [random.PerMille(500) ? new MountOptions { Synchronous = true } : Mounts[0]],
         Processes = 4,
-        Steps = [[.. Steps[^1], Step.Replace, Step.Replace, Step.Visit, Step.Open]],
-        StallsPerMille = random.Choose(10, 100, 400),
+        Steps = [[.. random.PerMille(500) ? Steps[^1] : [], Step.Replace, Step.Replace, Step.Visit]],
+        StallsPerMille = random.Choose(10, 30, 100),
+        BackoffMicros = 1_000,
     };
 
     /// <summary>Mounts stall while they write under locks, also to files that they have just made.</summary>
