@@ -150,6 +150,7 @@ part_several() {
     check "cd ~/a/.bfs; to=~/$name/.bfs; mkdir -p \$to/keys; cp cluster.json \$to; mv replica-$i \$to
       mv keys/replica-$i.key keys/client-$((1024 + i)).key \$to/keys"
   done
+  machine=c doc 'bfs replica listen 2 0.0.0.0'
   for name in a b c d; do machine=$name doc 'bfs cluster start'; done
   machine=b doc 'bfs mount ~/bfs' '{}; echo kept > ~/bfs/file'
   machine=a doc 'bfs replica replace 3 *'
@@ -162,6 +163,7 @@ part_several() {
   machine=a doc 'bfs client list'
   said laptop
   machine=a doc 'bfs client revoke *'
+  machine=c doc 'bfs replica listen 2 default'
   machine=b check 'bfs unmount ~/bfs'
   for name in a b c d e; do machine=$name check 'bfs cluster stop'; done
 }
@@ -268,11 +270,12 @@ part_fstab() {
 part_automount() {
   if [ ! -e /dev/autofs ]; then
     say "NOT TRIED: x-systemd.automount, as this kernel has no autofs; see --help"
+    skipped=", except automount"
     return
   fi
-  # One server is enough here, and much quicker under emulation.
+  # One server and a long timeout, since this may run under emulation.
   replicas_at_boot --no-rep
-  set_fstab "allow_other,_netdev,nofail,x-systemd.automount,$after"
+  set_fstab "allow_other,_netdev,nofail,x-systemd.automount,x-systemd.mount-timeout=600,$after"
   check 'sudo systemctl start mnt-bfs.automount; ! grep fuse.bfs /proc/mounts'
   say "first use"
   check 'echo kept > /mnt/bfs/file; grep fuse.bfs /proc/mounts'
@@ -292,7 +295,7 @@ report_unrun() {
   [ -z "$missing" ] || die "the pages have commands that this script does not run:$missing"
 }
 
-packages="" parts=() all=""
+packages="" parts=() all="" skipped=""
 while [ $# -gt 0 ]; do
   case "$1" in
     --packages)
@@ -327,4 +330,4 @@ for part in "${parts[@]}"; do
   "part_$part"
 done
 [ -z "$all" ] || report_unrun
-say "the commands work: ${parts[*]}"
+say "the commands work$skipped"
