@@ -34,11 +34,7 @@ internal static class MetricsCommand
         command.SetAction(parsed =>
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
-            int number = parsed.GetValue(port);
-            if (number is < 1 or > 65_535)
-            {
-                throw new CommandException("--port must be from 1 to 65535") { ExitCode = 2 };
-            }
+            int number = RequirePort(port.Name, parsed.GetValue(port));
             // Whoever starts it hears at once of a file that is missing or wrong.
             var monitoring = new MonitoringServer(directory, ClusterFile.Read(directory.ClusterFile), Cli.Warn);
             using LoopbackHttpServer server = Listen(number, monitoring);
@@ -47,6 +43,10 @@ internal static class MetricsCommand
         });
         return command;
     }
+
+    /// <exception cref="CommandException">The option's value is no TCP port.</exception>
+    public static int RequirePort(string option, int port) => port is >= 1 and <= 65_535 ? port
+        : throw new CommandException($"{option} must be from 1 to 65535") { ExitCode = 2 };
 
     private static LoopbackHttpServer Listen(int port, MonitoringServer monitoring)
     {

@@ -77,7 +77,8 @@ internal static class ServiceCommands
                 ServiceUnit.Mount(directory, owner, Programs.Self, where, words)));
             if (parsed.GetValue(metrics) is { } port)
             {
-                units.Add(ServiceUnit.Metrics(directory, owner, Programs.Self, port));
+                units.Add(ServiceUnit.Metrics(directory, owner, Programs.Self,
+                    MetricsCommand.RequirePort(metrics.Name, port)));
             }
             if (units.Count == 0)
             {

@@ -40,6 +40,7 @@ public sealed class ServiceTests : IDisposable
         _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
         _cluster.SetWatchdog(0);
         string drive = _cluster.NewMountPoint("my drive");
+        Assert.Equal(2, _cluster.Bfs("service", "install", "--dry-run", "--metrics", "70000").ExitCode);
         int port = FreePort();
         string[] units = _cluster.Bfs("service", "install", "--dry-run", "--mount", drive, "--metrics", $"{port}")
             .Succeeded().Output.Split('\n');
