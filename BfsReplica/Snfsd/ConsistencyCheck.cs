@@ -209,7 +209,7 @@ public static class ConsistencyCheck
                 }
                 (uint first, uint second) = (file.FirstParent, file.SecondParent);
                 if (first == 0 ? second != 0 || (isComplete && _volume.Version >= 8)
-                    : _namesIn.GetValueOrDefault((number, first)) < (first == second ? 2 : 1)
+                    : _namesIn.GetValueOrDefault((number, first)) < (first == second ? Math.Max(2, file.Nlink) : 1)
                         || (second != 0 && !_namesIn.ContainsKey((number, second))))
                 {
                     _problems.Add($"inode {number} has the wrong parents {first} and {second}");

@@ -3,9 +3,9 @@ using System.Runtime.InteropServices;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Keeps in each file up to two directories that hold a name of it, for <see cref="Reachability"/>. A background scan
-/// of all directories finds them for files of earlier versions, and for files that have lost the names that they knew.
-/// From version 8 on.
+/// Keeps in each file up to two directories that hold a name of it, for <see cref="Reachability"/>; the same one twice
+/// if it holds all of several names. A background scan of all directories finds them for files of earlier versions, and
+/// for files that have lost the names that they knew. From version 8 on.
 /// </summary>
 internal sealed class FileParents(Volume volume, Directory directories, Reachability reachability)
 {
@@ -24,7 +24,7 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
         }
     }
 
-    /// <summary>A file has got a name in a directory.</summary>
+    /// <summary>A file has got a name in a directory, and its link count says so already.</summary>
     public void Add(ref Inode file, uint directory)
     {
         if (volume.Version < 8 || file.IsDirectory)
@@ -35,7 +35,7 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
         {
             file.FirstParent = directory;
         }
-        else if (TakesSecondPlace(file, directory))
+        else if (directory == file.FirstParent ? file.Nlink == 2 : TakesSecondPlace(file, directory))
         {
             file.SecondParent = directory;
         }
@@ -44,7 +44,7 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
     /// <summary>A name has moved from one directory to another, or within one.</summary>
     public void Move(ref Inode file, uint from, uint to)
     {
-        if (volume.Version >= 8 && !file.IsDirectory)
+        if (volume.Version >= 8 && !file.IsDirectory && (from != to || !IsRecorded(file, to)))
         {
             Forget(ref file, from);
             Add(ref file, to);
@@ -55,7 +55,7 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
     /// <summary>A file has lost a name, and its link count says so already.</summary>
     public void Remove(ref Inode file, uint directory)
     {
-        if (volume.Version < 8 || file.IsDirectory)
+        if (volume.Version < 8 || file.IsDirectory || (file.HasAllNamesInOneDirectory && file.Nlink > 1))
         {
             return;
         }
@@ -71,6 +71,9 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
         }
     }
 
+    private static bool IsRecorded(in Inode file, uint directory) =>
+        file.FirstParent == directory || file.SecondParent == directory;
+
     private static void Forget(ref Inode file, uint directory)
     {
         if (file.SecondParent == directory)
@@ -84,9 +87,9 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
     }
 
     /// <summary>Of more than two directories, one that everybody reaches is worth most.</summary>
-    private bool TakesSecondPlace(in Inode file, uint directory) => file.SecondParent == 0
-        || (directory != file.FirstParent && directory != file.SecondParent && (file.SecondParent == file.FirstParent
-            || (IsPublic(directory) && !IsPublic(file.FirstParent) && !IsPublic(file.SecondParent))));
+    private bool TakesSecondPlace(in Inode file, uint directory) => !IsRecorded(file, directory)
+        && (file.SecondParent == 0 || file.HasAllNamesInOneDirectory
+            || (IsPublic(directory) && !IsPublic(file.FirstParent) && !IsPublic(file.SecondParent)));
 
     private bool IsPublic(uint directory) => reachability.HiddenBy(directory, group: 0) == InodeFlags.None;
 
@@ -120,7 +123,7 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
         directories.VisitSome(volume.PeekInode(directory), from, ref left, number =>
         {
             ref readonly Inode file = ref volume.PeekInode(number);
-            if (file.IsDirectory || file.FirstParent == directory || file.SecondParent == directory)
+            if (file.IsDirectory || IsRecorded(file, directory))
             {
                 return 1;
             }

@@ -195,8 +195,12 @@ internal struct Inode
     public readonly bool IsDevice => (Mode & ModeBits.TypeMask) is ModeBits.CharDevice or ModeBits.BlockDevice;
     public readonly bool IsSymlink => (Mode & ModeBits.TypeMask) == ModeBits.Symlink;
 
-    /// <summary>Of a file that has a name: it has more names than recorded parents.</summary>
-    public readonly bool HasUnrecordedNames => Nlink > (FirstParent == 0 ? 0 : SecondParent == 0 ? 1 : 2);
+    /// <summary>Of a file that has several names: its one recorded parent holds them all.</summary>
+    public readonly bool HasAllNamesInOneDirectory => FirstParent != 0 && FirstParent == SecondParent;
+
+    /// <summary>Of a file that has a name: one may be in a directory that is no recorded parent.</summary>
+    public readonly bool HasUnrecordedNames =>
+        !HasAllNamesInOneDirectory && Nlink > (FirstParent == 0 ? 0 : SecondParent == 0 ? 1 : 2);
 
     /// <summary>Of an inode in use: it came with a delegation, and no file was made of it yet.</summary>
     public readonly bool IsReserved => Nlink == 0 && CtimeNanos == 0;

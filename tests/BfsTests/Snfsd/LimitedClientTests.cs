@@ -167,6 +167,23 @@ public sealed class LimitedClientTests : IDisposable
     }
 
     [Fact]
+    public void A_file_with_many_names_in_one_directory_needs_no_scan()
+    {
+        FileHandle closed = _volume.NewDirectory(Root, "closed", Closed), file = _volume.NewFile(Root, "a");
+        Array.ForEach(["b", "c", "d"], name => _volume.Link(file, Root, name));
+        _volume.Rename(Root, "d", Root, "e");
+        foreach (string name in (string[])["a", "b"])
+        {
+            _volume.Unlink(Root, name);
+            Assert.Equal(Errno.Ok, Reach(file));
+        }
+        _volume.Rename(Root, "c", closed, "c");
+        Assert.Equal(Errno.Ok, Reach(file));
+        _volume.Unlink(Root, "e");
+        Assert.Equal(Errno.EACCES, Reach(file));
+    }
+
+    [Fact]
     public void A_file_stays_reachable_when_one_of_two_names_leaves_its_directory()
     {
         _volume.Version = 7;
