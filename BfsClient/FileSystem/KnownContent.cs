@@ -30,6 +30,9 @@ internal sealed unsafe class KnownContent(KnownFile file)
     /// </summary>
     public bool IsSure { get; set; } = true;
 
+    /// <summary>It has the change time of an unleased local write, which others' writes may precede.</summary>
+    public bool MayLackWrites { get; set; }
+
     /// <summary>
     /// Something was appended, and it is not known yet whether others have done so too: then it is not where it is
     /// here.

@@ -209,6 +209,15 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// </summary>
     public void Revalidate() => _revalidatedSerial = validity.Serial;
 
+    /// <summary>The kernel's pages will count as this version's: none may be filled from content that is not.</summary>
+    public void RevalidateIfInexact(in FileAttributes version)
+    {
+        if (Content is { } content && (content.MayLackWrites || content.CtimeNanos < version.CtimeNanos))
+        {
+            Revalidate();
+        }
+    }
+
     /// <summary>It was changed here, though the replicas are not told yet.</summary>
     public void Touch(long change) => (LastChange, WasChangedHere) = (change, true);
 
@@ -276,8 +285,9 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     {
         if (Content is { } content && Counts(content.Asked))
         {
-            content.CtimeNanos = _attributes.CtimeNanos;
             content.IsSure &= validity.IsSure(Handle, content.Asked);
+            content.MayLackWrites |= !content.IsSure;
+            content.CtimeNanos = _attributes.CtimeNanos;
         }
     }
 

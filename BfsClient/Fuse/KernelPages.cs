@@ -30,6 +30,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         try
         {
             FileAttributes newest = file.Node.Known.Newest(current.Value);
+            file.Node.Known.RevalidateIfInexact(newest);
             if (current.Failed)
             {
                 await InvalidateAsync(file.Handle, leastSize: 0);
@@ -49,8 +50,11 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     /// <summary>
     /// A file is being opened. The kernel drops its pages by itself then, but keeps the size, where reads would end.
     /// </summary>
-    public ValueTask ExtendAsync(OpenFile file) =>
-        _turns.ContainsKey(file.Handle.Packed) || MayEndEarlier(file) ? ExtendInTurnAsync(file) : default;
+    public ValueTask ExtendAsync(OpenFile file)
+    {
+        file.Node.Known.RevalidateIfInexact(file.Attributes);
+        return _turns.ContainsKey(file.Handle.Packed) || MayEndEarlier(file) ? ExtendInTurnAsync(file) : default;
+    }
 
     /// <summary>Invalidation is also the only way to make the kernel write dirty pages.</summary>
     public async ValueTask DropAsync(FileHandle file)
@@ -88,6 +92,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         try
         {
             file.Attributes = file.Node.Known.Newest(file.Attributes);
+            file.Node.Known.RevalidateIfInexact(file.Attributes);
             if (MayEndEarlier(file))
             {
                 FileAttributes attributes = file.Attributes;

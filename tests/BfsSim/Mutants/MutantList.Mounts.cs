@@ -23,6 +23,8 @@ public static partial class MutantList
             $"{FuseFiles}FuseSession.Locks.cs", "await _files.BeforeUnlockAsync(file, wanted.Owner);", ""),
         new("old-content", "after an open or a lock, content counts only if it is confirmed", OpenGuarantee,
             $"{CacheFiles}KnownFile.cs", "_revalidatedSerial = validity.Serial;", "_revalidatedSerial = 0;"),
+        new("inexact-content", "an open does not fill pages from content that may lack others' writes", OpenGuarantee,
+            $"{CacheFiles}KnownFile.cs", "content.MayLackWrites |= !content.IsSure;", ""),
         new("open-trusts-names", "an open checks the cached names that led to the file", OpenGuarantee,
             $"{FuseFiles}KernelNames.cs", "_now < entry.CachedUntil && !IsLeased(entry)", "_now < 0"),
         new("names-expire-in-a-stall", "cached names are checked however long a call has waited", OpenGuarantee,
