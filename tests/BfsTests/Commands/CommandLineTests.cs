@@ -77,6 +77,15 @@ public sealed partial class CommandLineTests : IDisposable
         Assert.InRange(paths, 20, int.MaxValue);
     }
 
+    /// <summary>Units' names, the mount table and the first port are made of the path.</summary>
+    [Fact]
+    public void A_cluster_s_directory_is_the_same_with_a_slash_at_its_end()
+    {
+        ParseResult parsed = CommandTree.Parse(_root, ["status", "--cluster", "/srv/bfs//"]);
+        var option = (Option<string>)parsed.CommandResult.Command.Options.Single(o => o.Name == "--cluster");
+        Assert.Equal("/srv/bfs", Cli.Directory(parsed, option).Path);
+    }
+
     [Theory]
     [InlineData("~root/x", "/root/x")]
     [InlineData("~no-such-user/x", "~no-such-user/x")]
@@ -149,6 +158,7 @@ public sealed partial class CommandLineTests : IDisposable
     [InlineData("status --cluster ", "-o dirnames")]
     [InlineData("status --cluster =", "-o dirnames")]
     [InlineData("status --cluster = /sr", "-o dirnames")]
+    [InlineData("status --cluster=/sr", "-o dirnames")]
     [InlineData("mount --foreground /m", "-o dirnames")]
     public void Bash_completes_commands_options_and_directories(string line, string candidates)
     {

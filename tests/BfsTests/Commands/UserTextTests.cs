@@ -27,7 +27,7 @@ public sealed class UserTextTests
     public void Client_list_status_and_doctor_show_them_as_text()
     {
         using var cluster = new ClusterFixture();
-        var directory = new ClusterDirectory(cluster.PathOf(Hostile));
+        var directory = new ClusterDirectory(cluster.PathOf("c" + Hostile));
         cluster.Bfs("cluster", "init", "--size", "64M", "--cluster", directory.Path).Succeeded();
         ClientInfo client = ClusterFile.Read(directory.ClusterFile).Clients[0];
         JsonObject file = JsonNode.Parse(File.ReadAllText(directory.ClusterFile))!.AsObject();
