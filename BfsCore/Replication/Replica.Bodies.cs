@@ -18,9 +18,6 @@ public sealed partial class Replica
     /// <summary>And no longer than until one part in so many of the log has gone by.</summary>
     private const int LateBodyPart = 8;
 
-    /// <summary>On a full link it waits for this part of the view-change timeout.</summary>
-    private const int QueuedBodyPart = 3;
-
     private readonly LinkSurvey? _links;
     private long _bodiesDeadlineMicros = long.MaxValue;
 
@@ -63,7 +60,7 @@ public sealed partial class Replica
 
     /// <summary>This replica's link is full: the client's copy waits there, and a second one would too.</summary>
     private bool MayBeQueued(LogEntry entry) => _links is { AreQueueing: true }
-        && _now.MonotonicMicros < entry.LackingSinceMicros + (_config.ViewChangeTimeoutMillis * 1000L / QueuedBodyPart);
+        && _now.MonotonicMicros < entry.LackingSinceMicros + (_config.ViewChangeTimeoutMillis * 1000L);
 
     /// <summary>
     /// The others go on without this replica, to which the way is slower: the client's own copies still come. It must

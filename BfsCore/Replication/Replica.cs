@@ -91,7 +91,10 @@ public sealed partial class Replica : IServerEngine
         _rule = _format.Signed ? new CertificatesRule() : new ClaimsRule(config.F);
         _oldBatches = new OldBatches(config);
         _clock = new ViewClock(id, config, () => IsProven(FirstOrderable!),
-            new RoundTrips(id, config, network));
+            new RoundTrips(id, config, network))
+        {
+            Links = LinkSurvey.Of(network, config),
+        };
         _claims = new CommittedClaims(_n, config.LogSize);
         _learned = new LogEntry(_format);
         _unproven = [.. Enumerable.Range(0, _n).Select(_ => new Leaving(_n))];

@@ -33,6 +33,9 @@ internal sealed class ViewClock(ReplicaId id, ClusterConfig config, Func<bool> f
     /// </summary>
     private const int TimeoutSyncs = 4;
 
+    /// <summary>Bounded, in configured timeouts: a faulty primary can fill the link itself.</summary>
+    private const int FullLinkTimeouts = 4;
+
     /// <summary>A replica that comes to its own timer this late, microseconds, was held up itself.</summary>
     private const long HeldUpMicros = 20_000;
 
@@ -75,6 +78,9 @@ internal sealed class ViewClock(ReplicaId id, ClusterConfig config, Func<bool> f
         public long What;
         public long DeadlineMicros;
     }
+
+    /// <summary>While this replica's own link is full, it waits longer for what may be queued there.</summary>
+    public LinkSurvey? Links { get; init; }
 
     /// <summary>When <see cref="Tick"/> has something to do.</summary>
     public long DeadlineMicros => Math.Min(Math.Max(_deadlineMicros, _disksUntilMicros), _followMicros);
@@ -198,7 +204,8 @@ internal sealed class ViewClock(ReplicaId id, ClusterConfig config, Func<bool> f
         {
             return false;
         }
-        _disksUntilMicros = _deadlineMicros + ForDisksMicros(nowMicros);
+        _disksUntilMicros = _deadlineMicros + Math.Max(ForDisksMicros(nowMicros),
+            Links is { AreQueueing: true } ? FullLinkTimeouts * _longestTimeoutMicros : 0);
         long late = nowMicros - _disksUntilMicros;
         if (!standing.IsActive || late < 0)
         {

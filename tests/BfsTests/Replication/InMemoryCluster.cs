@@ -19,12 +19,17 @@ internal sealed class InMemoryCluster : IDisposable
     private readonly List<KeySigner> _signers = [];
     private readonly List<IKeyExchange> _exchanges = [];
     private readonly Func<int, IService> _service;
+
+    /// <summary>What every replica's monitor reports of every link; null for no monitor.</summary>
+    private readonly LinkState? _links;
     private int _restarts;
     private readonly long _start = 1_700_000_000_000_000_000;
 
     public InMemoryCluster(Func<ClusterConfig, ClusterConfig>? adjust = null, int n = 4, int clients = 2,
-        Func<int, IService>? service = null, int speaks = 1, INetwork? clientNetwork = null)
+        Func<int, IService>? service = null, int speaks = 1, INetwork? clientNetwork = null,
+        LinkState? links = null)
     {
+        _links = links;
         ECParameters[] keys = [.. Enumerable.Range(0, n + clients).Select(_ => NewKeyPair())];
         var config = new ClusterConfig
         {
@@ -247,8 +252,14 @@ internal sealed class InMemoryCluster : IDisposable
         _signers.ForEach(s => s.Dispose());
     }
 
-    private sealed class Port(InMemoryCluster cluster, int self) : INetwork
+    private sealed class Port(InMemoryCluster cluster, int self) : INetwork, ILinkMonitor
     {
+        public bool MonitorsLinks => self < cluster.Config.N && cluster._links is not null;
+
+        public LinkState StateOf(ReplicaId replica) => cluster._links ?? default;
+
+        public long MicrosSinceDelivery(ReplicaId replica, int slot) => long.MaxValue;
+
         public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message) =>
             cluster.Inject(to.Value, self, message.ToArray());
 
