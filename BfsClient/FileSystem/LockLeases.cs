@@ -223,7 +223,8 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
             _replicasFence = reply.CtimeNanos is not null;
             (locked.Told, locked.Rollbacks) = (locks.Held.Count, rollbacks);
             locked.Serial = _replicasFence && locks.Held.Count > 0 ? serial : 0;
-            locked.CtimeNanos = reply.CtimeNanos ?? node.Known.Last.CtimeNanos;
+            // Replicas that do not fence have not noted the lock, and would later take earlier changes for its loss.
+            locked.CtimeNanos = reply.CtimeNanos ?? 0;
             if (isNew)
             {
                 NoteUnsynced(node);

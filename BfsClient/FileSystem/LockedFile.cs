@@ -41,7 +41,9 @@ internal sealed class LockedFile
     /// <summary>The locks' serial number at the replicas; 0 if these have none, or do not fence.</summary>
     public uint Serial { get; set; }
 
-    /// <summary>The file's change time when they were told last, or when it was created here.</summary>
+    /// <summary>
+    /// The file's change time when they were told last, or when it was created here; 0 if they did not fence then.
+    /// </summary>
     public long CtimeNanos { get; set; }
 
     /// <summary>How many rollbacks the mount had seen then.</summary>

@@ -352,4 +352,18 @@ public sealed class FencingTests : IDisposable
         _drive.Reconnect(0);
         Assert.Equal((Errno.EIO, Theirs), (_drive.Wait(write), ReadThere()));
     }
+
+    /// <summary>The replicas have not noted that lock, so they cannot tell on which side of it a change was.</summary>
+    [Fact]
+    public void A_lock_from_before_fencing_is_not_lost_to_an_earlier_change_by_another_mount()
+    {
+        _drive.Version = 7;
+        Start(delegates: true);
+        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Lock(_file, LockKind.None)));
+        _drive.Version = 8;
+        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Write(_file, 0, "B")));
+        _drive.Idle(1.1);
+        Assert.Equal((Errno.Ok, Errno.Ok, 0), (_mount.Write(_file, 1, "E"), _mount.Fsync(_file), _losses));
+        Assert.Equal(("BEfore", Errno.EAGAIN), (ReadThere(), _other.Lock(_there)));
+    }
 }
