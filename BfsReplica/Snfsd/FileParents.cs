@@ -46,9 +46,11 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
     {
         if (volume.Version >= 8 && !file.IsDirectory && (from != to || !IsRecorded(file, to)))
         {
+            bool wasRecorded = IsRecorded(file, from);
             Forget(ref file, from);
             Add(ref file, to);
-            NoteIfIncomplete(file);
+            // The directory that has lost its place may hold another name, and be the only public one.
+            NoteIfIncomplete(file, wasRecorded && !IsRecorded(file, from) && file.HasUnrecordedNames);
         }
     }
 
@@ -63,9 +65,9 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
         NoteIfIncomplete(file);
     }
 
-    private void NoteIfIncomplete(in Inode file)
+    private void NoteIfIncomplete(in Inode file, bool wasDisplaced = false)
     {
-        if ((file.Nlink > 0 && file.FirstParent == 0) || (file.Nlink > 1 && file.SecondParent == 0))
+        if (wasDisplaced || (file.Nlink > 0 && file.FirstParent == 0) || (file.Nlink > 1 && file.SecondParent == 0))
         {
             volume.ChangeSuper().Parents.IsIncomplete = true;
         }

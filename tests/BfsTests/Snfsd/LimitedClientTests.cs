@@ -167,6 +167,18 @@ public sealed class LimitedClientTests : IDisposable
     }
 
     [Fact]
+    public void A_public_directory_counts_again_after_one_of_its_two_names_has_moved_away()
+    {
+        FileHandle[] closed = [.. "ab".Select(name => _volume.NewDirectory(Root, $"{name}", Closed))];
+        FileHandle file = _volume.NewFile(Root, "stays");
+        _volume.Link(file, Root, "moves");
+        _volume.Link(file, closed[0], "file");
+        _volume.Rename(Root, "moves", closed[1], "file");
+        _volume.AsLimited().FinishChores();
+        Assert.Equal(Errno.Ok, Reach(file));
+    }
+
+    [Fact]
     public void A_file_with_many_names_in_one_directory_needs_no_scan()
     {
         FileHandle closed = _volume.NewDirectory(Root, "closed", Closed), file = _volume.NewFile(Root, "a");
