@@ -22,6 +22,7 @@ public sealed class EarlierRulesTests : IDisposable
     [InlineData(1, 0, "00deebbab3c81c20")]
     [InlineData(3, 0, "8da7816bb17ef56a")]
     [InlineData(3, 4, "8da7816bb17ef56a")]
+    [InlineData(3, 7, "b8085e0e772595d6")]
     public void Operations_leave_the_state_that_they_left_then(ushort rules, int version, string digest)
     {
         _volume.Version = version;
