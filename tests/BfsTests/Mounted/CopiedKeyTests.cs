@@ -14,8 +14,8 @@ public sealed class CopiedKeyTests : IDisposable
     public void Dispose() => _cluster.Dispose();
 
     /// <summary>Encrypted, as between machines: the replicas cannot even read the earlier mount's requests.</summary>
-    [Fact]
-    public void The_mount_that_is_behind_gets_an_error_that_says_how_to_go_on()
+    [Fact(Timeout = 180_000)]
+    public Task The_mount_that_is_behind_gets_an_error_that_says_how_to_go_on() => Task.Run(() =>
     {
         _cluster.Bfs("cluster", "init", "--size", "64M", "--clients", "1").Succeeded();
         ClusterFile.Write(_cluster.Files.ClusterFile,
@@ -42,5 +42,5 @@ public sealed class CopiedKeyTests : IDisposable
         Assert.Contains(Reason, _cluster.Bfs("mount", first).Error, StringComparison.Ordinal);
         _cluster.Bfs("mount", first).Succeeded();
         Assert.Equal("one\nthree\n", _cluster.Work(first, "cat file"));
-    }
+    }, TestContext.Current.CancellationToken);
 }
