@@ -187,7 +187,7 @@ public sealed partial class BftClient
         {
             if (!slot.ReadOnly)
             {
-                _losses.Completed(slot.Serial, index, slot.Timestamp, slot.VerifierOf(certificate));
+                _losses.Completed(slot.Serial, index, slot.Timestamp, digest, slot.VerifierOf(certificate));
                 ReportLoss();
             }
             if (slot.Kind == RequestKind.Durable && !_losses.IsSettled)

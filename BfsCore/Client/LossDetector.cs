@@ -44,12 +44,12 @@ internal sealed class LossDetector
     }
 
     /// <summary>An ordered request has its reply certificate.</summary>
-    public void Completed(long serial, int slot, ulong timestamp, long verifier)
+    public void Completed(long serial, int slot, ulong timestamp, in Digest result, long verifier)
     {
         if (verifier != 0)
         {
             _verifiedAfter = Math.Min(_verifiedAfter, Issued);
-            Link(new Run(Verifier.Before(verifier, slot, timestamp), verifier, Issued));
+            Link(new Run(Verifier.Before(verifier, slot, timestamp, result), verifier, Issued));
         }
         else if (serial > _verifiedAfter)
         {

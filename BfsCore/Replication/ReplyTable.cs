@@ -241,14 +241,15 @@ public sealed class ReplyTable
     /// <summary>The <see cref="Verifier"/> after the slot's last executed request.</summary>
     internal long VerifierOf(int client, int slot) => _region.Get<long>(VerifierAt(client, slot));
 
-    /// <summary>Adds an executed request to its session's verifier; from version 8 on.</summary>
+    /// <summary>Adds a request, once its result is stored, to its session's verifier; from version 8 on.</summary>
     internal void AddToVerifier(int client, int slot, ulong session, ulong timestamp)
     {
         ref SessionVerifier latest = ref _region.Modify<SessionVerifier>(OverflowAt(client, 0) + Limits.MaxResultBytes);
         long verifier = 0;
         if (session >= latest.Session)
         {
-            verifier = Verifier.After(session == latest.Session ? latest.Value : 0, slot, timestamp);
+            verifier = Verifier.After(session == latest.Session ? latest.Value : 0, slot, timestamp,
+                Last(client, slot).ResultDigest);
             latest = new SessionVerifier(session, verifier);
         }
         _region.Modify<long>(VerifierAt(client, slot)) = verifier;

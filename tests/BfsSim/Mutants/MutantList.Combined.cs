@@ -52,6 +52,12 @@ public static partial class MutantList
         },
         new("loss-report", "a client is told of operations that a power failure undid",
             "protocol.md, After a power failure", ClientRepliesFile, "OperationsLost?.Invoke();", ""),
+        new("loss-result", "also of those that were executed again with another result",
+            "protocol.md, After a power failure", "BfsCore/Messages/Verifier.cs", "result.Write(digest);",
+            "digest.Clear();")
+        {
+            Seeds = 5000,
+        },
         new("loss-held", "a durable result waits until a loss is ruled out", "protocol.md, After a power failure",
             ClientRepliesFile, "slot.Kind == RequestKind.Durable && !_losses.IsSettled", "false")
         {

@@ -108,7 +108,7 @@ public sealed class LostOperationsTests
             long verifier = 0;
             for (int slot = 0; slot < 8; slot++)
             {
-                verifiers[slot] = Verifier.After(verifier, slot, 1);
+                verifiers[slot] = Verifier.After(verifier, slot, 1, default);
                 verifier = slot == undone ? verifier : verifiers[slot];
             }
             List<int> inFlight = [.. Enumerable.Range(0, 8).OrderBy(_ => random.Next())];
@@ -116,7 +116,7 @@ public sealed class LostOperationsTests
             while (inFlight is [int slot, ..])
             {
                 inFlight.RemoveAt(0);
-                detector.Completed(serials[slot], slot, 1, verifiers[slot]);
+                detector.Completed(serials[slot], slot, 1, default, verifiers[slot]);
                 lost |= detector.FindLoss(inFlight.Count == 0 ? long.MaxValue : serials[inFlight.Min()]);
             }
             Assert.True(lost == undone >= 0 && detector.IsSettled, $"seed {seed}");

@@ -30,6 +30,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
     [InlineData(7998)] // A replica that missed a cold restart fetches the new state, and is still in its old view.
     [InlineData(14553)] // A replacement is confirmed while a replica that missed the cold restart is still silent.
     [InlineData(210)] // A liar forwards requests first, and gets the KEY-REQUEST that their client needs.
+    [InlineData(3511)] // A batch outlives the ones before it, and its request gets another result.
     [InlineData(16152)] // A batch had prepared only at the replica that kept its power, and another one stays off.
     public void A_seed_that_once_failed_passes(long seed) => Assert.True(Run(seed).Operations > 0);
 
