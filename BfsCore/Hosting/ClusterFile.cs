@@ -23,11 +23,9 @@ public static class ClusterFile
     /// <summary>The drive has room for the open files of so many.</summary>
     internal const int MaxClients = 1024;
 
-    /// <summary>A VIEW-CHANGE with two entries for each batch of the log must fit into a message.</summary>
-    private const int MaxLogSize = 8192;
+    /// <summary>A STATUS has two bits for each batch of the log: with more, no replica can send one.</summary>
+    private const int MaxLogSize = 1 << 18;
 
-    private const int DayMillis = 86_400_000;
-    private const int YearSeconds = 366 * 86_400;
     private const int MaxFileBytes = 1 << 20;
     private const string DiskText = "disk", MemoryText = "memory";
 
@@ -238,9 +236,13 @@ public static class ClusterFile
     /// <summary>What <see cref="ClusterConfig.FirstProblem"/> finds, and what only a file can have wrong.</summary>
     private static string? FirstProblem(ClusterConfig config)
     {
-        if ((FirstExcess(config) ?? config.FirstProblem()) is { } problem)
+        if (config.FirstProblem() is { } problem)
         {
             return problem;
+        }
+        if (config.Mode != ClusterMode.NoRep && config.LogSize > MaxLogSize)
+        {
+            return $"logSize must be at most {MaxLogSize}, not {config.LogSize}";
         }
         var addresses = new HashSet<(string, int)>();
         foreach (ReplicaInfo replica in config.Replicas)
@@ -251,25 +253,6 @@ public static class ClusterFile
             }
         }
         return config.Founding.Clients.All(IsSpare) ? "there must be at least one client" : null;
-    }
-
-    /// <summary>Numbers that the protocol does not limit, and that would exhaust memory or overflow timers.</summary>
-    private static string? FirstExcess(ClusterConfig config)
-    {
-        (string Field, int Value, int Max)[] limits =
-        [
-            ("checkpointPeriod", config.CheckpointPeriod, MaxLogSize / 2),
-            ("logSize", config.LogSize, MaxLogSize),
-            ("digestReplyThresholdBytes", config.DigestReplyThresholdBytes, Limits.MaxMessageBytes),
-            ("maxClockSkewMillis", config.MaxClockSkewMillis, DayMillis),
-            ("viewChangeTimeoutMillis", config.ViewChangeTimeoutMillis, DayMillis),
-            ("viewRotationCheckpoints", config.ViewRotationCheckpoints, 1 << 24),
-            ("keyRefreshMillis", config.KeyRefreshMillis, DayMillis),
-            ("watchdogSeconds", config.WatchdogSeconds, YearSeconds),
-            ("recoveryAlarmSeconds", config.RecoveryAlarmSeconds, YearSeconds),
-        ];
-        return limits.Where(limit => limit.Value > limit.Max)
-            .Select(limit => $"{limit.Field} must be at most {limit.Max}, not {limit.Value}").FirstOrDefault();
     }
 
     private static void WriteConfig(Utf8JsonWriter json, ClusterConfig config)

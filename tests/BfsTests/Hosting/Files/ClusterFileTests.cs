@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsTests.Replication;
 
 namespace BfsTests.Hosting.Files;
 
@@ -252,6 +253,47 @@ public sealed class ClusterFileTests : IDisposable
         var e = Assert.Throws<ClusterFileException>(() => ClusterFile.Read(_directory.ClusterFile));
         Assert.Contains(_directory.ClusterFile, e.Message, StringComparison.Ordinal);
         Assert.Contains(message, e.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>People write a huge number for "never", and earlier releases ran with it.</summary>
+    [Theory]
+    [InlineData("digestReplyThresholdBytes", int.MaxValue)]
+    [InlineData("maxClockSkewMillis", int.MaxValue)]
+    [InlineData("viewChangeTimeoutMillis", int.MaxValue)]
+    [InlineData("viewRotationCheckpoints", int.MaxValue)]
+    [InlineData("keyRefreshMillis", int.MaxValue)]
+    [InlineData("watchdogSeconds", int.MaxValue)]
+    [InlineData("recoveryAlarmSeconds", int.MaxValue)]
+    [InlineData("logSize", 16_384)]
+    public void A_large_number_that_replicas_run_with_is_accepted(string field, int value)
+    {
+        ClusterConfig read = ReadWith(field, value);
+        using var cluster = new InMemoryCluster(c => c with
+        {
+            DigestReplyThresholdBytes = read.DigestReplyThresholdBytes,
+            MaxClockSkewMillis = read.MaxClockSkewMillis,
+            ViewChangeTimeoutMillis = read.ViewChangeTimeoutMillis,
+            ViewRotationCheckpoints = read.ViewRotationCheckpoints,
+            KeyRefreshMillis = read.KeyRefreshMillis,
+            WatchdogSeconds = read.WatchdogSeconds,
+            RecoveryAlarmSeconds = read.RecoveryAlarmSeconds,
+            LogSize = read.LogSize,
+        });
+        cluster.Start().Pass(1_000_000);
+        Assert.NotNull(cluster.Invoke([(byte)'a', 0, 0]));
+    }
+
+    [Fact]
+    public void An_unreplicated_server_has_no_log_to_limit() =>
+        Assert.Equal(1 << 30, ReadWith("logSize", 1 << 30, new() { Replicas = 1, Mode = ClusterMode.NoRep }).LogSize);
+
+    private ClusterConfig ReadWith(string field, int value, ClusterPlan? plan = null)
+    {
+        ClusterFounder.Create(_directory, plan ?? new ClusterPlan());
+        JsonObject file = JsonNode.Parse(File.ReadAllText(_directory.ClusterFile))!.AsObject();
+        file[field] = value;
+        File.WriteAllText(_directory.ClusterFile, file.ToJsonString());
+        return ClusterFile.Read(_directory.ClusterFile);
     }
 
     [Fact]

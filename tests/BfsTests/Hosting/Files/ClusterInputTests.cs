@@ -63,16 +63,23 @@ public sealed class ClusterInputTests : IDisposable
         AssertRefused("replicas[0].host must not contain control", () => ClusterFile.Read(_directory.ClusterFile));
     }
 
+    /// <summary>Replicas run with any time or threshold, however large.</summary>
     [Theory]
     [InlineData(int.MaxValue)]
     [InlineData(1 << 30)]
     [InlineData(-1)]
-    public void Every_number_has_limits(int absurd)
+    public void Numbers_that_no_replica_runs_with_are_refused(int absurd)
     {
         Found();
         JsonObject file = JsonNode.Parse(File.ReadAllText(_directory.ClusterFile))!.AsObject();
+        string[] unbounded =
+        [
+            "ownerUid", "ownerGid", "serviceStateBytes", "digestReplyThresholdBytes", "maxClockSkewMillis",
+            "viewChangeTimeoutMillis", "viewRotationCheckpoints", "keyRefreshMillis", "watchdogSeconds",
+            "recoveryAlarmSeconds",
+        ];
         string[] fields = [.. file.Where(f => f.Value?.GetValueKind() == JsonValueKind.Number).Select(f => f.Key)
-            .Except(absurd < 0 ? [] : ["ownerUid", "ownerGid", "serviceStateBytes"])];
+            .Except(absurd < 0 ? [] : unbounded)];
         Assert.Contains("spareClients", fields);
         foreach (string field in fields)
         {
