@@ -19,6 +19,9 @@ internal sealed class PacketSender
     /// <summary>Without an acknowledgment for so long, the peer is unresponsive rather than slow.</summary>
     private const long StalledMicros = 1_000_000;
 
+    /// <summary>A peer can withhold an acknowledgment for hours, and rate times round trip must not overflow.</summary>
+    private const long MaxRoundTripMicros = 30_000_000;
+
     private readonly Stack<PacketBody> _spare;
     private readonly OutgoingPackets _waiting;
     private readonly RequestsInTransit? _requests;
@@ -156,7 +159,7 @@ internal sealed class PacketSender
         }
         if (latest is not null)
         {
-            long roundTrip = Math.Max(1, nowMicros - sentMicros - receipt.SinceMicros);
+            long roundTrip = Math.Clamp(nowMicros - sentMicros - receipt.SinceMicros, 1, MaxRoundTripMicros);
             _pace.Measured(roundTrip, then, thenMicros, wasAlone, nowMicros);
             _window.Measured(_pace.DeliveredBytes - before, _pace.DeliveredBytes - then, roundTrip,
                 _pace.LeastRoundTripMicros, _pace.WindowBytes, nowMicros);
