@@ -27,6 +27,7 @@ public sealed partial class BftClient
         }
         _network.MulticastToReplicas(_newKey);
         _members.OnNewKeys(_now.MonotonicMicros);
+        _transit?.OnNewKeys(_now.MonotonicMicros);
         foreach (ClientSlot slot in _slots)
         {
             if (slot is { Busy: true, ReadOnly: true, Held: false } && _links?.AreBusy == true)

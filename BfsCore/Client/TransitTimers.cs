@@ -19,6 +19,14 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
     /// </summary>
     private const int ResultTransfers = 8;
 
+    private long _keysChosenMicros;
+
+    /// <summary>
+    /// Results of earlier requests are awaited no longer: those in transit are void, and a liar could send a first
+    /// reply under each new key.
+    /// </summary>
+    public void OnNewKeys(long nowMicros) => _keysChosenMicros = nowMicros;
+
     /// <summary>A replica's first reply to a request. If it is large, those to later requests waited for it.</summary>
     public static void OnResult(ClientSlot answered, in Reply reply, ClientSlot[] slots, long nowMicros)
     {
@@ -40,7 +48,7 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
     /// <param name="timeoutMicros">What replicas are given once they have the request.</param>
     public long ExtensionMicros(ClientSlot slot, int index, ReplicaId primary, long timeoutMicros, long nowMicros)
     {
-        if (IsResultInTransit(slot, nowMicros))
+        if (slot.SentMicros >= _keysChosenMicros && IsResultInTransit(slot, nowMicros))
         {
             return PollMicros;
         }

@@ -66,6 +66,14 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         }
     }
 
+    private void Steps(int millis)
+    {
+        for (int i = 0; i < millis; i++)
+        {
+            Step();
+        }
+    }
+
     private bool TryInvoke(int bytes, int resultBytes = 0)
     {
         byte[] operation = new byte[bytes];
@@ -145,10 +153,7 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         _up.Megabits = 1;
         Assert.All(Enumerable.Range(0, 30), _ => Assert.True(TryInvoke(Bytes)));
         Assert.True(TryInvoke(16));
-        for (int i = 0; i < 5_000; i++)
-        {
-            Step();
-        }
+        Steps(5_000);
         Assert.Contains(_invoked - 1, Completed.Keys);
     }
 
@@ -170,6 +175,34 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
         _cluster.Filter = (to, from, m) => !(from == 0 && m[0] == (byte)MessageTag.Reply) && Route(to, from, m);
         Assert.InRange(Invoke(8, 16, Bytes), 0, 500_000);
         Assert.True(Client.Retransmissions > 0);
+    }
+
+    /// <summary>A change of keys forgets who has replied, so the same trick would work before each one.</summary>
+    [Fact]
+    public void A_wrong_result_just_before_new_keys_does_not_restart_the_wait_for_it()
+    {
+        byte[] withheld = [];
+        _lie = new LinkState(0, false, IsQueueing: false, IsReceiving: true, 0);
+        _cluster.Filter = (to, from, m) =>
+        {
+            bool isResult = from == 0 && m[0] == (byte)MessageTag.Reply && m.Length > RequestGate.BulkBytes;
+            withheld = isResult ? m : withheld;
+            return !isResult && Route(to, from, m);
+        };
+        Steps(300);
+        for (int replier = 0; replier < 4; replier++)
+        {
+            Assert.True(Client.TryInvoke([(byte)'r', 0, 12], readOnly: false, _invoked++));
+        }
+        byte[] request = new byte[KeyRequest.SizeBytes];
+        KeyRequest.Write(request, 0, ulong.MaxValue);
+        Client.Step(request, default);
+        Steps((_cluster.Config.KeyRefreshMillis / 4) - 1);
+        Assert.Equal(_invoked - 1, Completed.Count);
+        withheld[Reply.HeaderBytes] ^= 1;
+        Client.Step(withheld, default);
+        Steps(1_000);
+        Assert.Equal(_invoked, Completed.Count);
     }
 
     bool ILinkMonitor.MonitorsLinks => true;
