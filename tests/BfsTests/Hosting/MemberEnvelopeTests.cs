@@ -79,6 +79,27 @@ public sealed class MemberEnvelopeTests : IDisposable
         }, 30_000));
     }
 
+    /// <summary>Such a client never asks: it follows a replacement only by what it is told.</summary>
+    [Fact]
+    public void A_client_that_opens_no_envelopes_is_told_through_its_channel()
+    {
+        using var earlier = UdpTransport.ForClient(_peers.Config);
+        UdpTransport replica = OpenWithAdministrator();
+        ClientId client = _peers.Config.Clients[0].Id;
+        earlier.UseSecret(client.Value, 0, chosenHere: true, counter: 1, new byte[16]);
+        replica.BindClient(client,
+            new AddressBook().Encode(new IPEndPoint(IPAddress.Loopback, earlier.LocalEndPoint.Port).Serialize()));
+        replica.UseSecret(0, client.Value, chosenHere: false, counter: 1, new byte[16]);
+        replica.SendToClient(client, Party.Member());
+        var heard = new Party(earlier);
+        Assert.True(SpinWait.SpinUntil(() =>
+        {
+            replica.Flush();
+            earlier.Receive(heard);
+            return heard.Members > 0;
+        }, 30_000));
+    }
+
     private sealed class Party(UdpTransport transport) : IMessageHandler
     {
         public int Members { get; private set; }
