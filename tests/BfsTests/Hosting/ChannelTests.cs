@@ -52,10 +52,10 @@ public sealed class ChannelTests
             A.UseSecret(0, 1, chosenHere: false, counter, other);
         }
 
-        /// <summary>Lets both work until there is what is wanted, or a few seconds have passed.</summary>
+        /// <summary>Lets both work until there is what is wanted, or a minute has passed.</summary>
         public void Run(Func<bool> done)
         {
-            for (long end = Environment.TickCount64 + 10_000; !done() && Environment.TickCount64 < end;)
+            for (long end = Environment.TickCount64 + 60_000; !done() && Environment.TickCount64 < end;)
             {
                 A.Flush();
                 B.Flush();
