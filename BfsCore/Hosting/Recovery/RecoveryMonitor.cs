@@ -98,6 +98,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         try
         {
+            RefuseIfEnding();
             if (_replica.Pid is { } running)
             {
                 return joins
@@ -179,6 +180,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         try
         {
+            RefuseIfEnding();
             ClusterConfig present = await CheckAsync(cause).ConfigureAwait(false);
             using ProcessLock? turn = TakeTurn();
             MonitorAnswer?[] answers =
@@ -202,6 +204,16 @@ internal sealed class RecoveryMonitor : IDisposable
         finally
         {
             _one.Release();
+        }
+    }
+
+    /// <summary>A replica that was started now would lose its monitor and key holder, and then fail.</summary>
+    private void RefuseIfEnding()
+    {
+        if (_stopping.IsCancellationRequested)
+        {
+            throw new MonitorException(
+                $"replica {_id.Value} has just been stopped; to start it again: bfs replica start {_id.Value}");
         }
     }
 

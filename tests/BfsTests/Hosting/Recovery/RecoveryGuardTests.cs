@@ -107,6 +107,16 @@ public sealed class RecoveryGuardTests : IDisposable
     }
 
     [Fact]
+    public async Task A_monitor_that_is_ending_starts_no_replica()
+    {
+        await StartAsync();
+        await _monitor!.StopAsync();
+        await Assert.ThrowsAsync<MonitorException>(() => RecoverAsync(force: true));
+        await Assert.ThrowsAsync<MonitorException>(() => _monitor.StartAsync(_ => { }));
+        Assert.False(_replica.IsRunning);
+    }
+
+    [Fact]
     public async Task Settings_that_concern_one_replica_alone_may_change()
     {
         await StartAsync();
