@@ -43,6 +43,13 @@ soak.SetAction(result => SeedRunner.Soak(result.GetValue(minutes), result.GetVal
     ?? Random.Shared.NextInt64(1L << 40),
     result.GetValue(jobs), result.GetValue(json)!));
 
+Option<string[]> profiles =
+    new("--profile") { Description = $"only these; \"{SeedRunner.CommonMix}\" is the common mix" };
+Command hashes = new("hashes", "Prints trace hashes of each profile's first seeds; a refactoring leaves them equal.")
+    { count, profiles, jobs };
+hashes.SetAction(result => SeedRunner.PrintHashes(result.GetValue(count), result.GetValue(profiles) ?? [],
+    result.GetValue(jobs), Console.Out));
+
 return new RootCommand("Simulates whole clusters in virtual time, each from one integer seed.")
-    { one, many, soak, FuzzCommand.Create(), MutantsCommand.Create() }
+    { one, many, soak, hashes, FuzzCommand.Create(), MutantsCommand.Create() }
     .Parse(args).Invoke();

@@ -5,6 +5,7 @@ namespace BfsSim;
 /// <summary>Runs seeds for the command line. Exit code 0: nothing was violated.</summary>
 internal static class SeedRunner
 {
+    public const string CommonMix = "common";
     private const int ProgressSeconds = 5;
 
     public static int RunOne(long seed, string? profile, bool trace, TextWriter output)
@@ -40,6 +41,35 @@ internal static class SeedRunner
             $"{totals.Seeds:N0} of {count:N0} seeds");
         totals.WriteTable(Console.Out);
         return totals.HasFailed ? 1 : 0;
+    }
+
+    /// <summary>One line for each seed, in a fixed order, so that the output of two builds can be compared.</summary>
+    /// <param name="profiles">Empty for all.</param>
+    public static int PrintHashes(int count, IReadOnlyList<string> profiles, int jobs, TextWriter output)
+    {
+        bool failed = false;
+        foreach (string profile in profiles.Count > 0 ? profiles : [CommonMix, .. SimProfiles.Names])
+        {
+            var lines = new string[count];
+            Parallel.For(0, count, new ParallelOptions { MaxDegreeOfParallelism = jobs }, i =>
+                lines[i] = $"{profile} {i + 1} {HashOf(i + 1, profile)}");
+            Array.ForEach(lines, output.WriteLine);
+        }
+        return failed ? 1 : 0;
+
+        string HashOf(long seed, string profile)
+        {
+            try
+            {
+                using ISimulation simulation = SimProfiles.Create(seed, profile == CommonMix ? null : profile);
+                return $"{simulation.Run().TraceHash:x16}";
+            }
+            catch (Exception e) when (e is not OutOfMemoryException)
+            {
+                failed = true;
+                return $"FAILED: {e.Message.ReplaceLineEndings(" ")}";
+            }
+        }
     }
 
     /// <summary>The common mix and all profiles take turns.</summary>
