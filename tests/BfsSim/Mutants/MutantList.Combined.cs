@@ -37,14 +37,14 @@ public static partial class MutantList
             Stops = true,
         },
         new("client-address", "a client's address is not the one that its NEW-KEY came from first",
-            "protocol.md, Between machines", "BfsCore/Crypto/ReplicaKeys.cs",
+            "protocol.md, Between machines", "BfsCore/Authentication/ReplicaKeys.cs",
             "serial > _addressSerial[clientIndex]", "false")
         {
             Stops = true,
             Seeds = 5000,
         },
         new("key-asked", "a forwarded request does not use up its client's KEY-REQUEST",
-            "protocol.md, Between machines", "BfsCore/Crypto/ReplicaKeys.cs",
+            "protocol.md, Between machines", "BfsCore/Authentication/ReplicaKeys.cs",
             "|| source != _askedAt[index - _config.N]", "")
         {
             Stops = true,

@@ -3,7 +3,7 @@ namespace BfsSim.Mutants;
 /// <summary>State transfer, and what a replica knows after its process has ended.</summary>
 public static partial class MutantList
 {
-    private const string TransferFile = "BfsCore/State/StateTransfer.cs";
+    private const string TransferFile = "BfsCore/Replication/Checkpoints/StateTransfer.cs";
     private const string LogFile = "BfsCore/Replication/VoteWriter.cs";
 
     private static readonly Mutant[] _state =
