@@ -34,6 +34,27 @@ public sealed partial class VoteLogFile
         return number;
     }
 
+    /// <summary>Syncs what has been appended so far on a pool thread, while appends continue.</summary>
+    /// <returns>A task that fails with an <see cref="IOException"/> if the sync fails.</returns>
+    public Task SyncBehind()
+    {
+        VoteLogPart part = _parts[_current];
+        ulong generation = part.Generation;
+        return Task.Run(() =>
+        {
+            try
+            {
+                part.Sync();
+            }
+            catch (IOException)
+            {
+                CountEndAsLost();
+                throw;
+            }
+            Volatile.Write(ref _syncedGeneration, generation);
+        });
+    }
+
     /// <summary>One round is enough for all that was requested until now.</summary>
     private void SyncRequested()
     {

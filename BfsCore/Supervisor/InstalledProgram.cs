@@ -41,6 +41,11 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
     private const string ManifestName = "manifest.sha256";
     private const UnixFileMode ReadOnly = UnixFileMode.UserRead | UnixFileMode.GroupRead | UnixFileMode.OtherRead;
 
+    /// <summary>The drive's replica program, <see cref="EntryFile"/>.</summary>
+    public InstalledProgram(ClusterDirectory directory, ReplicaId id) : this(directory, id, EntryFile)
+    {
+    }
+
     /// <summary>The name of the program that this process runs.</summary>
     internal static string OwnName =>
         Assembly.GetEntryAssembly()?.GetName().Name ?? Path.GetFileNameWithoutExtension(EntryFile);
