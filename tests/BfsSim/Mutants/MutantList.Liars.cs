@@ -21,7 +21,7 @@ public static partial class MutantList
             Seeds = 40,
         },
         new("answer-budget", "what a replica is sent again is bounded, however often it asks", "§5.2",
-            "BfsCore/Replication/AnswerBudget.cs", "if (_left[replica.Value] < Math.Min(amount, most))",
+            "BfsCore/Model/AnswerBudget.cs", "if (_left[replica.Value] < Math.Min(amount, most))",
             "if (most < 0)")
         {
             Profile = SimProfiles.GreedyName,
