@@ -1,3 +1,5 @@
+using BfsCore.Crypto;
+
 namespace BfsCore.Messages;
 
 /// <summary>
@@ -14,8 +16,8 @@ public readonly record struct MessageFormat
     {
         N = n;
         Signed = signed;
-        AuthenticatorBytes = signed ? SignatureBytes : n * MessageHeader.TagBytes;
-        ReplyProofBytes = signed ? SignatureBytes : MessageHeader.TagBytes;
+        AuthenticatorBytes = signed ? SignatureBytes : n * MacKey.TagBytes;
+        ReplyProofBytes = signed ? SignatureBytes : MacKey.TagBytes;
     }
 
     public int N { get; }

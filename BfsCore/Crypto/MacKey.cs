@@ -12,6 +12,8 @@ public sealed class MacKey
 {
     public const int KeyBytes = 16;
 
+    internal const int TagBytes = 8;
+
     /// <summary>Longest header that is authenticated, bytes.</summary>
     public const int MaxHeaderBytes = 128;
 
@@ -38,5 +40,5 @@ public sealed class MacKey
     /// Compares without a branch that depends on where tags differ (pitfall 38): one word against one word.
     /// </summary>
     public bool Verify(ReadOnlySpan<byte> header, ReadOnlySpan<byte> tag) =>
-        tag.Length == 8 && (Compute(header) ^ BinaryPrimitives.ReadUInt64LittleEndian(tag)) == 0;
+        tag.Length == TagBytes && (Compute(header) ^ BinaryPrimitives.ReadUInt64LittleEndian(tag)) == 0;
 }

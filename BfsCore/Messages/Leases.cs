@@ -15,6 +15,9 @@ public readonly ref struct Lease
     public const int HeaderBytes = 40;
     public const int SizeBytes = HeaderBytes + TagBytes;
 
+    /// <summary>How long a lease lasts from the moment that it is requested.</summary>
+    internal const long TermMicros = 500_000;
+
     public readonly ReadOnlySpan<byte> Message;
 
     private Lease(ReadOnlySpan<byte> message) => Message = message;
@@ -104,23 +107,6 @@ public readonly ref struct Grant
     }
 
     public static int SizeFor(int parts) => FixedBytes + (((parts * sizeof(ushort)) + 7) / 8 * 8) + TagBytes;
-
-    /// <summary>
-    /// Writes everything but the MAC: all that the holder of the lease was told and has not taken note of. Returns the
-    /// total size.
-    /// </summary>
-    internal static int Write(Span<byte> buffer, Replication.LeaseHolder holder, bool renews, ClientId client,
-        ReplicaId replica)
-    {
-        int parts = holder.IsToldAll ? 0 : holder.Told.Count;
-        int size = Write(buffer, holder.IsToldAll, renews, holder.AskedMicros, holder.Life, holder.LastTold, client,
-            replica, parts);
-        for (int i = 0; i < parts; i++)
-        {
-            WritePart(buffer, i, holder.Told[i].Part);
-        }
-        return size;
-    }
 
     /// <summary>Writes everything but parts and MAC; returns the total size.</summary>
     public static int Write(Span<byte> buffer, bool all, bool renews, long askedMicros, ulong life, long number,

@@ -64,7 +64,7 @@ public static class MessageHeader
     public const int SizeBytes = 8;
 
     /// <summary>Bytes of one MAC.</summary>
-    public const int TagBytes = 8;
+    public const int TagBytes = Crypto.MacKey.TagBytes;
 
     /// <summary>The tag, when the message is at least a header long and says its own true size.</summary>
     public static bool TryReadTag(ReadOnlySpan<byte> message, out MessageTag tag)

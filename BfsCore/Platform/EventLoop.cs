@@ -310,9 +310,3 @@ public sealed class EventLoop : IDisposable
 
     public void Dispose() => _waits.Dispose();
 }
-
-/// <summary>The operating system's randomness.</summary>
-public sealed class SystemEntropy : IEntropy
-{
-    public void Fill(Span<byte> bytes) => System.Security.Cryptography.RandomNumberGenerator.Fill(bytes);
-}

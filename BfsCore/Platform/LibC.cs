@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsCore.Hosting.Net;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting;
@@ -122,12 +121,13 @@ internal static unsafe partial class LibC
     [LibraryImport("libc", EntryPoint = "setsockopt", SetLastError = true)]
     public static partial int SetSocketOption(int socket, int level, int option, void* value, uint length);
 
+    /// <param name="messages">An array of struct mmsghdr.</param>
     [LibraryImport("libc", EntryPoint = "recvmmsg", SetLastError = true)]
-    public static partial int ReceiveMessages(int socket, UdpSocket.MMsgHdr* messages, uint count, int flags,
-        void* timeout);
+    public static partial int ReceiveMessages(int socket, void* messages, uint count, int flags, void* timeout);
 
+    /// <param name="messages">An array of struct mmsghdr.</param>
     [LibraryImport("libc", EntryPoint = "sendmmsg", SetLastError = true)]
-    public static partial int SendMessages(int socket, UdpSocket.MMsgHdr* messages, uint count, int flags);
+    public static partial int SendMessages(int socket, void* messages, uint count, int flags);
 
     [LibraryImport("libc", EntryPoint = "kill", SetLastError = true)]
     public static partial int Signal(int pid, int signal);

@@ -13,7 +13,7 @@ namespace BfsCore.Hosting;
 public static class ReplicaHost
 {
     /// <summary>The meter of the replicas in this process, for dotnet-counters or OpenTelemetry.</summary>
-    public const string MeterName = "BfsCore.Replica";
+    public const string MeterName = ReplicaMetrics.MeterName;
 
     /// <summary>Runs a replica until it is told to stop, and saves its state.</summary>
     /// <param name="directory">The cluster's directory, with the cluster file and this replica's key.</param>

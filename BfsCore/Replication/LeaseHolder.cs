@@ -46,9 +46,6 @@ internal sealed class LeaseHolder(int client)
     /// <summary>The last one.</summary>
     public long LastTold => KnowsAll ? 0 : _told[^1].Number;
 
-    /// <summary>The parts that it has not taken note of.</summary>
-    public IReadOnlyList<(long Number, int Part)> Told => _told;
-
     /// <summary>Nothing is promised or told yet.</summary>
     public void Begin(ulong life, long nowMicros)
     {
@@ -79,6 +76,19 @@ internal sealed class LeaseHolder(int client)
         }
         _told.Add((number, part));
         FirstUnknown = Math.Min(FirstUnknown, number);
+    }
+
+    /// <summary>Writes a GRANT, except its MAC, with all invalidations that the client has not acknowledged.</summary>
+    /// <returns>The message's size.</returns>
+    public int WriteGrant(Span<byte> buffer, bool renews, ClientId client, ReplicaId replica)
+    {
+        int parts = IsToldAll ? 0 : _told.Count;
+        int size = Grant.Write(buffer, IsToldAll, renews, AskedMicros, Life, LastTold, client, replica, parts);
+        for (int i = 0; i < parts; i++)
+        {
+            Grant.WritePart(buffer, i, _told[i].Part);
+        }
+        return size;
     }
 
     /// <summary>All up to this change has reached the client.</summary>

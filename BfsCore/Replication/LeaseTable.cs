@@ -14,7 +14,7 @@ namespace BfsCore.Replication;
 internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Action<LeaseHolder, bool> send)
 {
     /// <summary>How long a lease lasts from the moment that it is asked for, microseconds.</summary>
-    public const long TermMicros = 500_000;
+    public const long TermMicros = Lease.TermMicros;
 
     private const long ResendMicros = 10_000;
 

@@ -286,7 +286,7 @@ public sealed class NoRepServer : IServerEngine
 
     private void SendGrant(LeaseHolder holder, bool renews)
     {
-        int size = Grant.Write(_message, holder, renews, _config.Clients[holder.Client].Id, default);
+        int size = holder.WriteGrant(_message, renews, _config.Clients[holder.Client].Id, default);
         _network.Answer(_holders[holder.Client], _message.AsSpan(0, size));
     }
 }

@@ -73,7 +73,7 @@ public sealed partial class Replica
     private void SendGrant(LeaseHolder holder, bool renews)
     {
         ClientId client = _config.Clients[holder.Client].Id;
-        int size = Grant.Write(_outbox.Buffer, holder, renews, client, Id);
+        int size = holder.WriteGrant(_outbox.Buffer, renews, client, Id);
         _outbox.Tell(holder.Client, _outbox.Buffer.AsSpan(0, size), size - MessageHeader.TagBytes);
     }
 

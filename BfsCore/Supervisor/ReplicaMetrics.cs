@@ -8,7 +8,9 @@ namespace BfsCore.Hosting.Replicas;
 /// </summary>
 internal sealed class ReplicaMetrics : IDisposable
 {
-    private readonly Meter _meter = new(ReplicaHost.MeterName);
+    public const string MeterName = "BfsCore.Replica";
+
+    private readonly Meter _meter = new(MeterName);
     private readonly KeyValuePair<string, object?>[] _tags;
     private readonly Func<MonitorAnswer?> _status;
 
