@@ -1,0 +1,52 @@
+using System.Reflection;
+using BfsTests.Mounted;
+
+namespace BfsTests.Layers;
+
+/// <summary>The folders of each project are layers: no folder uses itself through others.</summary>
+public class LayerTests
+{
+    private const int MaxUsesShown = 5;
+
+    [Theory]
+    [InlineData("BfsCore", "BfsCore")]
+    [InlineData("BfsClient", "bfs", Skip = "its folders are not layers yet")]
+    [InlineData("BfsReplica", "BfsReplica")]
+    [InlineData("BfsTestKit", "BfsTestKit", Skip = "its folders are not layers yet")]
+    [InlineData("BfsHosting", "BfsHosting")]
+    public void Folders_form_no_cycle(string project, string assembly)
+    {
+        // The entry point uses everything, and nothing uses it.
+        List<FolderUse> cyclic = FolderGraph.InCycles(
+            [.. UsesIn(project, assembly).Where(use => use.User != "Program")]);
+
+        Assert.True(cyclic.Count == 0, $"Folders of {project} form a cycle. Move a type down, or invert a "
+            + $"dependency. The edges with the fewest uses, usually the new ones, come first:\n{Describe(cyclic)}");
+    }
+
+    [Fact]
+    public void Calls_signatures_and_inlined_constants_count_as_uses()
+    {
+        List<FolderUse> uses = UsesIn("BfsCore", "BfsCore");
+
+        Assert.Contains(new("BfsCore/Configuration", "MemberChange", "BfsCore/Crypto", "PublicKeys"), uses);
+        Assert.Contains(new("BfsCore/Authentication", "IKeyExchange", "BfsCore/Messages", "NewKey"), uses);
+        Assert.Contains(new("BfsCore/Configuration", "MessageFormat", "BfsCore/Crypto", "MacKey"), uses);
+    }
+
+    [Fact]
+    public void Only_the_uses_on_a_cycle_are_reported()
+    {
+        FolderUse[] cycle = [new("a", "A", "b", "B"), new("b", "B", "c", "C"), new("c", "C", "a", "A")];
+
+        Assert.Equal(cycle, FolderGraph.InCycles([new("top", "T", "a", "A"), .. cycle, new("c", "C", "base", "D")]));
+    }
+
+    private static List<FolderUse> UsesIn(string project, string assembly) =>
+        FolderGraph.UsesIn(Assembly.Load(assembly), Path.Combine(ClusterFixture.Project, project));
+
+    private static string Describe(List<FolderUse> uses) => string.Join('\n', uses
+        .GroupBy(use => $"{use.From} -> {use.To}").OrderBy(edge => edge.Count())
+        .Select(edge => $"{edge.Key} ({edge.Count()}): "
+            + string.Join(", ", edge.Take(MaxUsesShown).Select(use => $"{use.User} uses {use.Used}"))));
+}
