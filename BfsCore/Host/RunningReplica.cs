@@ -5,6 +5,7 @@ using BfsCore.Hosting.KeyHolding;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Storage;
+using BfsCore.Logging;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;
 
@@ -234,7 +235,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             _storage.SaveForStop(_replica);
             RemoveRestoredMark();
         }
-        _logger.LogInformation("stopped; state and log are saved");
+        _logger.LogInformation(TextLogger.Essential, TextLogger.StoppedCleanly);
         if (_saving)
         {
             _channel!.Send(_found with { Kind = ControlLine.Saved });

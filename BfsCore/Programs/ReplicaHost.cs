@@ -1,4 +1,5 @@
 using BfsCore.Hosting.Replicas;
+using BfsCore.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting;
@@ -33,7 +34,7 @@ public static class ReplicaHost
     {
         var reopened = new ReopenedService(service);
         var definition = new ServiceDefinition(service.GetType().Name, _ => reopened);
-        return RunAsync(directory, id, definition, new LineLogger(Console.Error), cancellation);
+        return RunAsync(directory, id, definition, TextLogger.ToStandardError(), cancellation);
     }
 
     /// <summary>The same, with a new instance of the service whenever the replica starts anew.</summary>

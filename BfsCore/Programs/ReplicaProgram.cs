@@ -4,6 +4,7 @@ using BfsCore.Hosting.KeyHolding;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
+using BfsCore.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting;
@@ -36,7 +37,7 @@ public static class ReplicaProgram
                 error.Length > 0 ? $"{InstalledProgram.OwnName}: {error}\n\n{usage}" : usage);
             return error.Length > 0 ? Misused : 0;
         }
-        var logger = new LineLogger(Console.Error);
+        var logger = TextLogger.ToStandardError(new ClusterDirectory(arguments.Cluster).LogFile(arguments.Id));
         try
         {
             var directory = new ClusterDirectory(arguments.Cluster);
