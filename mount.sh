@@ -53,15 +53,23 @@ mounted_source() {
 
 stop_started() { run_bfs cluster stop --cluster "$cluster" --if-started-for-mount || true; }
 
-mountpoint="" cluster="" replicas="" size="" no_rep="" foreground="" unmount=""
+mountpoint="" cluster="" replicas="" size="" no_rep="" foreground="" unmount="" last=""
 while [ $# -gt 0 ]; do
+  # The unit in "--size 500 MB" joins its number, unless it is the only word that can be the mount point.
+  if [ "$last" = size ] && [[ ${1^^} =~ ^[KMGTP]I?B?$ ]] && { [ -n "$mountpoint" ] || [ $# -gt 1 ]; }; then
+    size+=" $1" last=""
+    shift
+    continue
+  fi
+  last=""
   case "$1" in
     --cluster | --replicas | --size)
       [ $# -ge 2 ] || misused "$1 needs a value"
-      declare "${1#--}=$2"
+      last=${1#--}
+      declare "$last=$2"
       shift
       ;;
-    --cluster=* | --replicas=* | --size=*) declare "${1#--}" ;;
+    --cluster=* | --replicas=* | --size=*) declare "${1#--}"; last=${1#--}; last=${last%%=*} ;;
     --no-rep) no_rep=1 ;;
     --foreground) foreground=1 ;;
     --unmount) unmount=1 ;;
