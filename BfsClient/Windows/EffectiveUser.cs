@@ -1,0 +1,24 @@
+using BfsClient.FileSystem;
+using BfsCore;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Windows;
+
+/// <summary>
+/// The credentials that the replicas apply to a client's user. <see cref="Permissions"/> must use the same ones, or it
+/// would promise deletions and writes that the replicas then refuse.
+/// </summary>
+internal static class EffectiveUser
+{
+    /// <param name="client">Null if it has no restrictions.</param>
+    public static Caller Of(Caller user, ClientInfo? client)
+    {
+        if (client is { RootSquash: true } && user.Uid == 0)
+        {
+            user = new Caller(FileLimits.Nobody, FileLimits.Nobody);
+        }
+        return client is null || client.MayUseGroup(user.Gid) ? user
+            : new Caller(user.Uid, client.MayUseGroup(user.Uid) || client.AllowedGids.Count == 0
+                ? user.Uid : client.AllowedGids[0]);
+    }
+}
