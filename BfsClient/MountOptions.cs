@@ -1,4 +1,6 @@
 using System.Globalization;
+using BfsCore.Logging;
+using Microsoft.Extensions.Logging;
 
 namespace BfsClient;
 
@@ -49,6 +51,9 @@ public sealed record MountOptions
 
     /// <summary>The group that goes with <see cref="Uid"/>.</summary>
     public uint? Gid { get; init; }
+
+    /// <summary>Overrides the log level of the command line and the environment.</summary>
+    internal LogLevel? LogLevel { get; init; }
 
     /// <summary>
     /// Words of fstab that others understand, that say what is the case anyway, or that are about encrypted files, of
@@ -150,6 +155,9 @@ public sealed record MountOptions
             case "fsname":
                 options = options with { Source = value ?? "" };
                 return value is { Length: > 0 } ? "" : "a name is missing";
+            case "loglevel":
+                options = options with { LogLevel = LogLevels.Parse(value) };
+                return options.LogLevel is null ? "expected " + LogLevels.Names : "";
             case "uid" or "gid":
                 if (!OperatingSystem.IsWindows())
                 {

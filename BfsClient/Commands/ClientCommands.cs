@@ -1,5 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
+using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
@@ -46,7 +48,7 @@ internal static class ClientCommands
                 parsed.GetValue(name), parsed.GetValue(rootSquash), parsed.GetValue(users) ?? [],
                 parsed.GetValue(groups) ?? []);
             var id = new ClientId(change.Principal);
-            Cli.Say($"added client {id.Value}. To mount the drive on another machine copy cluster.json and members/ "
+            Output.Say($"added client {id.Value}. To mount the drive on another machine copy cluster.json and members/ "
                 + $"there, and move {directory.ClientKey(id)} there");
             return 0;
         });
@@ -72,7 +74,7 @@ internal static class ClientCommands
                     client.IsRevoked ? "nobody: it was revoked" : users + (client.RootSquash ? ", but not root" : ""),
                     File.Exists(directory.ClientKey(client.Id)) ? "here" : "");
             }
-            Progress.Console.Write(table);
+            Output.Rich.Write(table);
             return 0;
         });
         return command;
@@ -95,7 +97,7 @@ internal static class ClientCommands
                 throw new CommandException($"there is no client {client.Value}: see bfs client list") { ExitCode = 2 };
             }
             new MemberChanges(directory, ClusterFile.Read(directory.ClusterFile)).Revoke(client);
-            Cli.Say($"client {client.Value} may do nothing any more");
+            Output.Say($"client {client.Value} may do nothing any more");
             return 0;
         });
         return command;

@@ -2,8 +2,13 @@ using System.Buffers.Binary;
 using System.CommandLine;
 using System.Security.Cryptography;
 using System.Text;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Service;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
-using BfsClient.Service;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -44,7 +49,7 @@ internal static class ClusterCommands
                     + directory.AdministratorKey);
             }
             string key = Convert.ToBase64String(KeyFiles.Create(directory.AdministratorKey));
-            Cli.Say($"made {directory.AdministratorKey}. Stop all replicas (bfs cluster stop), add this line to "
+            Output.Say($"made {directory.AdministratorKey}. Stop all replicas (bfs cluster stop), add this line to "
                 + $"cluster.json on every machine, below the first one, and start them again:\n  "
                 + $"\"administrator\": \"{key}\",");
             return 0;
@@ -127,8 +132,8 @@ internal static class ClusterCommands
             // Whoever makes the cluster must be able to use the drive.
             OwnerUid = Native.EffectiveUser(),
             OwnerGid = Native.EffectiveGroup(),
-            ServiceStateBytes = Size.Parse(parsed.GetValue(size)!) ?? throw new CommandException(
-                Size.Refusal("--size", parsed.GetValue(size)!))
+            ServiceStateBytes = ByteSize.Parse(parsed.GetValue(size)!) ?? throw new CommandException(
+                ByteSize.Refusal("--size", parsed.GetValue(size)!))
             { ExitCode = 2 },
         }, parsed.GetValue(port)));
         return command;
@@ -141,6 +146,10 @@ internal static class ClusterCommands
         {
             plan = port is { } given ? plan with { BasePort = given } : plan;
             ClusterFounder.Check(plan);
+            if (LocalHosts.LoopbackProblem(plan.Hosts) is { } problem)
+            {
+                throw new CommandException(problem) { ExitCode = 2 };
+            }
             plan = port is null ? plan with { BasePort = FindPort(directory, plan) } : plan;
             config = ClusterFounder.Create(directory, plan);
         }
@@ -148,16 +157,16 @@ internal static class ClusterCommands
         {
             throw new CommandException(e.Message, e) { ExitCode = 2 };
         }
-        Cli.Say(config.Mode == ClusterMode.NoRep
-            ? $"made an unreplicated server in {directory.Path}: {Size.Text(config.ServiceStateBytes)}, UDP port "
+        Output.Say(config.Mode == ClusterMode.NoRep
+            ? $"made an unreplicated server in {directory.Path}: {ByteSize.Text(config.ServiceStateBytes)}, UDP port "
                 + $"{plan.BasePort}"
             : $"made a cluster in {directory.Path}: {config.N} replicas, {config.F} of which may fail, "
-                + $"{Size.Text(config.ServiceStateBytes)}, UDP ports {plan.BasePort} to "
+                + $"{ByteSize.Text(config.ServiceStateBytes)}, UDP ports {plan.BasePort} to "
                 + $"{plan.BasePort + config.N - 1}");
-        if (LocalHosts.Unknown(plan.Hosts) is { Length: > 0 } unknown)
+        if (LocalHosts.Unresolved(plan.Hosts) is { Length: > 0 } unknown)
         {
-            Cli.Warn($"these names do not resolve here: {string.Join(", ", unknown)}. Add them to DNS or /etc/hosts, "
-                + "or correct cluster.json before you copy it");
+            Output.Warn($"these names do not resolve here: {string.Join(", ", unknown)}. Add them to DNS or "
+                + "/etc/hosts, or correct cluster.json before you copy it");
         }
         return 0;
     }
@@ -197,14 +206,15 @@ internal static class ClusterCommands
             Description = "Let replicas that lost votes or their state vote again, and continue from the most advanced "
                 + "state among all that run (docs/operating.md)"
         };
+        LogLevelOption logLevel = new();
         Option<bool> forMount = new("--for-mount") { Hidden = true };
         var command =
             new Command("start", "Start this machine's replicas in the background, and wait until they answer.")
         {
-            cluster, keepGoing, foreground, vote, forMount,
+            cluster, keepGoing, foreground, vote, logLevel, forMount,
         }.WithExamples("""
             bfs cluster start
-            bfs cluster start --cluster /srv/bfs
+            bfs cluster start --cluster /srv/bfs --log-level debug
             """);
         command.Validators.Add(result =>
         {
@@ -216,18 +226,23 @@ internal static class ClusterCommands
         });
         command.SetAction(parsed =>
         {
+            logLevel.Export(parsed);
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
             var processes = new ReplicaProcesses(directory, config);
             if (processes.Local.Count < config.N)
             {
                 // The members may have changed while this machine was down.
-                processes = new ReplicaProcesses(directory, Cli.PresentMembers(directory, config));
+                processes = new ReplicaProcesses(directory, CurrentMembers.Fetch(directory, config));
             }
             if (processes.Local.Count == 0)
             {
                 throw new CommandException($"no host in {directory.ClusterFile} is this machine: there is nothing to "
                     + "start here. For a replica behind NAT or on a cloud address, run: bfs replica listen ID 0.0.0.0");
+            }
+            if (logLevel.LevelIn(parsed) is not null && processes.Local.Any(id => processes.PidOf(id) is not null))
+            {
+                Output.Warn("replicas that run already keep their log level; to change it, stop and start them");
             }
             return parsed.GetValue(foreground) ? Keep(directory, processes)
                 : Start(directory, processes, parsed.GetValue(keepGoing), parsed.GetValue(forMount),
@@ -241,8 +256,8 @@ internal static class ClusterCommands
         StartedForMount.Clear(directory);
         new ReplicaKeeper(directory, processes).Run(() =>
         {
-            Cli.Say($"the replicas of {directory.Path} run; Ctrl-C stops them");
-            processes.ReportBlank(Cli.Warn);
+            Output.Say($"the replicas of {directory.Path} run; Ctrl-C stops them");
+            processes.ReportBlank(Output.Warn);
             Systemd.NotifyReady();
         });
         return 0;
@@ -257,9 +272,9 @@ internal static class ClusterCommands
             throw new CommandException("--vote takes effect when a replica starts; first: bfs cluster stop");
         }
         IReadOnlyList<ReplicaId> started = running == processes.Local.Count
-            ? [] : Progress.While($"starting {processes.Local.Count - running} replicas",
+            ? [] : Busy.While($"starting {processes.Local.Count - running} replicas",
             () => processes.Start(processes.Local.Where(id => processes.PidOf(id) is null), keepGoing || forMount,
-                Cli.Warn, vote));
+                Output.Warn, vote));
         if (started.Count == 0)
         {
             // Perhaps by somebody else meanwhile.
@@ -270,10 +285,10 @@ internal static class ClusterCommands
         {
             StartedForMount.Note(directory, forMount);
         }
-        Cli.Say($"started {Names(started)}; stop with: bfs cluster stop --cluster {directory.Path}");
+        Output.Say($"started {Names(started)}; stop with: bfs cluster stop --cluster {directory.Path}");
         if (!vote)
         {
-            processes.ReportBlank(Cli.Warn);
+            processes.ReportBlank(Output.Warn);
         }
         return 0;
 
@@ -281,7 +296,7 @@ internal static class ClusterCommands
 
         int AllRun()
         {
-            Cli.Say(processes.Local.Count == 1 ? "this machine's replica runs already"
+            Output.Say(processes.Local.Count == 1 ? "this machine's replica runs already"
                 : $"all {processes.Local.Count} replicas of this machine run already");
             return 0;
         }
@@ -333,12 +348,12 @@ internal static class ClusterCommands
         IReadOnlyList<RunningRelay> others = RunningRelay.All(directory, config);
         if (others.Count > 0)
         {
-            Cli.Say("the replicas keep running for "
+            Output.Say("the replicas keep running for "
                 + string.Join(", ", others.Select(r => UserText.Of(r.MountPoint))));
         }
         else if (!StartedForMount.IsSet(directory))
         {
-            Cli.Say($"the replicas were not started for this mount; stop them with: bfs cluster stop --cluster "
+            Output.Say($"the replicas were not started for this mount; stop them with: bfs cluster stop --cluster "
                 + $"{directory.Path}");
         }
         else
@@ -351,10 +366,10 @@ internal static class ClusterCommands
     {
         var processes = new ReplicaProcesses(directory, config);
         StartedForMount.Clear(directory);
-        IReadOnlyList<ReplicaId> stopped = Progress.While("stopping the replicas",
+        IReadOnlyList<ReplicaId> stopped = Busy.While("stopping the replicas",
             () => processes.Stop(processes.Local.Where(id => processes.PidOf(id) is not null
-            || processes.MonitorOf(id) is not null), Cli.Say));
-        Cli.Say(stopped.Count == 0
+            || processes.MonitorOf(id) is not null), Output.Say));
+        Output.Say(stopped.Count == 0
             ? "no replica of this cluster runs here"
             : $"stopped {Names(stopped)}; {(stopped.Count == 1 ? "its" : "their")} state is saved");
     }

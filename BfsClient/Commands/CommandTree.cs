@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.ComponentModel;
 using System.Net.Sockets;
+using BfsClient.Admin.Terminal;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
@@ -110,7 +111,7 @@ internal static class CommandTree
         {
             bool followsSize = (joined is [.., var option, _] && sizes.Contains(option))
                 || (joined is [.., var last] && last.Split('=') is [var name, _] && sizes.Contains(name));
-            if (followsSize && Size.IsUnit(word))
+            if (followsSize && ByteSize.IsUnit(word))
             {
                 joined[^1] += " " + word;
             }

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using BfsClient.Admin.Terminal;
 
 namespace BfsClient.Commands;
 

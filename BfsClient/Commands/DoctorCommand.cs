@@ -1,7 +1,9 @@
 using System.CommandLine;
 using System.Runtime.Versioning;
 using System.Text.Json;
-using BfsClient.Doctor;
+using BfsClient.Admin.Doctor;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
@@ -74,7 +76,7 @@ internal static class DoctorCommand
         const string check = "cluster";
         try
         {
-            ClusterConfig config = Cli.PresentMembers(directory, ClusterFile.Read(directory.ClusterFile));
+            ClusterConfig config = CurrentMembers.Read(directory);
             return (config, Finding.Well(check, $"{directory.ClusterFile}: {config.N} replicas"));
         }
         catch (ClusterFileException e)
@@ -100,8 +102,8 @@ internal static class DoctorCommand
             table.AddRow($"[{color}]{UserText.Markup(finding.Check)}[/]", UserText.Markup(finding.Found),
                 UserText.Markup(finding.ToDo ?? ""));
         }
-        Progress.Console.Write(table);
-        Cli.Say(report.Health switch
+        Output.Rich.Write(table);
+        Output.Say(report.Health switch
         {
             (int)Condition.Well => "all is well",
             (int)Condition.Attention => "something needs attention",

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 

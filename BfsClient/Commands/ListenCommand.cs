@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Net;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
@@ -35,13 +36,13 @@ internal static class ListenCommand
             ReplicaInfo replica = config.Replicas[Cli.Replica(config, parsed.GetValue(id)!).Value];
             if (parsed.GetValue(address) is not { } text)
             {
-                Cli.Say(Describe(replica));
+                Output.Say(Describe(replica));
                 return 0;
             }
             replica = replica with { Listen = text == Default ? null : Check(directory, config, replica, text) };
             ListenFile.Set(directory, replica, replica.Listen);
             int number = replica.Id.Value;
-            Cli.Say(Describe(replica) + (ProcessLock.HolderOf(directory.PidFile(replica.Id)) is null ? ""
+            Output.Say(Describe(replica) + (ProcessLock.HolderOf(directory.PidFile(replica.Id)) is null ? ""
                 : $", after: bfs replica stop {number}; bfs replica start {number}"));
             return 0;
         });

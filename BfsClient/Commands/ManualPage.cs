@@ -50,6 +50,9 @@ internal static class ManualPage
             .TP
             .B BFS_HOME
             The cluster's directory, unless \-\-cluster names one (default: \(ti/.bfs).
+            .TP
+            .B BFS_LOG_LEVEL
+            How much replicas and mounts log, unless \-\-log\-level says: debug, info (default), warning or error.
             .SH EXIT STATUS
             0 on success, 1 on failure, 2 for a wrong command line, unless the command says otherwise.
             .SH SEE ALSO

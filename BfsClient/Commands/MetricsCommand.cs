@@ -2,8 +2,9 @@ using System.CommandLine;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsClient.Monitoring;
-using BfsClient.Service;
+using BfsClient.Admin.Monitoring;
+using BfsClient.Admin.Service;
+using BfsClient.Admin.Terminal;
 using BfsCore.Hosting;
 
 namespace BfsClient.Commands;
@@ -36,7 +37,7 @@ internal static class MetricsCommand
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             int number = RequirePort(port.Name, parsed.GetValue(port));
             // Whoever starts it hears at once of a file that is missing or wrong.
-            var monitoring = new MonitoringServer(directory, ClusterFile.Read(directory.ClusterFile), Cli.Warn);
+            var monitoring = new MonitoringServer(directory, ClusterFile.Read(directory.ClusterFile), Output.Warn);
             using LoopbackHttpServer server = Listen(number, monitoring);
             Serve(server);
             return 0;
@@ -71,7 +72,7 @@ internal static class MetricsCommand
         }
         using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
         using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
-        Cli.Say($"http://localhost:{server.Port}/ shows the status; Ctrl-C ends");
+        Output.Say($"http://localhost:{server.Port}/ shows the status; Ctrl-C ends");
         Systemd.NotifyReady();
         server.RunAsync(end.Token).GetAwaiter().GetResult();
     }

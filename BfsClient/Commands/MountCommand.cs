@@ -1,8 +1,12 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Service;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
-using BfsClient.Service;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -48,9 +52,10 @@ internal static class MountCommand
             Description = "If too few replicas answer, wait so long for them",
             HelpName = "SECONDS"
         };
+        LogLevelOption logLevel = new();
         var command = new Command("mount", "Mount the cluster's drive, and return when it is usable.")
         {
-            mountPoint, cluster, options, client, foreground, wait,
+            mountPoint, cluster, options, client, foreground, wait, logLevel,
         }.WithExamples(OperatingSystem.IsWindows() ? """
             bfs mount B:
             bfs mount B: --cluster C:\bfs -o uid=1000,gid=1000
@@ -62,6 +67,7 @@ internal static class MountCommand
             """);
         command.SetAction(parsed =>
         {
+            logLevel.Export(parsed);
             string text = string.Join(',', parsed.GetValue(options) ?? []);
             ClientId? id = parsed.GetValue(client) is { } number ? new ClientId(number) : null;
             RelayPlan plan = Plan(Cli.Directory(parsed, cluster), id, parsed.GetValue(mountPoint)!, text);
@@ -86,17 +92,17 @@ internal static class MountCommand
 
     private static int Foreground(RelayPlan plan)
     {
-        RelayProcess.Run(plan, client =>
+        RelayProcess.Run(plan, plan.CreateLogger(file: null), client =>
         {
             GiveToOwner(plan.Directory);
-            Cli.Say($"mounted {plan.MountPoint} as client {client.Value} of {plan.Directory.Path}; Ctrl-C unmounts");
+            Output.Say($"mounted {plan.MountPoint} as client {client.Value} of {plan.Directory.Path}; Ctrl-C unmounts");
             Console.Out.Flush();
             if (OperatingSystem.IsLinux())
             {
                 Systemd.NotifyReady();
             }
-        }, Cli.Warn);
-        Cli.Say($"unmounted {plan.MountPoint}");
+        });
+        Output.Say($"unmounted {plan.MountPoint}");
         return 0;
     }
 
@@ -106,7 +112,7 @@ internal static class MountCommand
         string logPath = Path.Combine(plan.Directory.Clients, LogName);
         var log = new LogTail(logPath);
         using Process relay = Programs.StartDetached(CommandLine(plan, options), logPath, pipeOutput: true);
-        string? line = Progress.While($"mounting {plan.MountPoint}", relay.StandardOutput.ReadLine);
+        string? line = Busy.While($"mounting {plan.MountPoint}", relay.StandardOutput.ReadLine);
         GiveToOwner(plan.Directory);
         if (line is null || !line.StartsWith(RelayCommand.Ready, StringComparison.Ordinal))
         {
@@ -123,7 +129,7 @@ internal static class MountCommand
             throw new CommandException(
                 $"{plan.MountPoint} is mounted and does not answer; see \"bfs status\" and {logPath}");
         }
-        Cli.Say($"mounted {plan.MountPoint}: client {line[RelayCommand.Ready.Length..]} of {plan.Directory.Path}, "
+        Output.Say($"mounted {plan.MountPoint}: client {line[RelayCommand.Ready.Length..]} of {plan.Directory.Path}, "
             + $"process {relay.Id}; unmount with: bfs unmount {plan.MountPoint}");
         return 0;
     }
@@ -142,7 +148,7 @@ internal static class MountCommand
         }
         catch (CommandException e)
         {
-            Cli.Warn($"{e.Message}; if the cluster's owner cannot mount the drive, see bfs doctor");
+            Output.Warn($"{e.Message}; if the cluster's owner cannot mount the drive, see bfs doctor");
         }
     }
 
@@ -181,7 +187,7 @@ internal static class MountCommand
         }
         if (answering == config.N && config.CanRecover && IsAboutToChangeVersion(config))
         {
-            Progress.While("waiting for the replicas to agree on their version", () => AwaitVersion(config));
+            Busy.While("waiting for the replicas to agree on their version", () => AwaitVersion(config));
         }
     }
 

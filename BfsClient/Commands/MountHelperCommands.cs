@@ -1,4 +1,7 @@
 using System.CommandLine;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Service;
+using BfsClient.Admin.Terminal;
 using BfsCore.Hosting;
 
 namespace BfsClient.Commands;
@@ -9,9 +12,6 @@ namespace BfsClient.Commands;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class MountHelperCommands
 {
-    public const string MountName = "mount-helper";
-    public const string UnmountName = "umount-helper";
-
     private const string SourcePrefix = "bfs:";
 
     /// <summary>At boot the replicas start at the same time, and systemd waits 90 seconds.</summary>
@@ -24,7 +24,7 @@ internal static class MountHelperCommands
         Option<string> options = new("-o") { DefaultValueFactory = _ => "" };
         Option<bool> fake = new("-f");
         Option<bool> sloppy = new("-s");
-        var command = new Command(MountName) { source, mountPoint, options, fake, sloppy };
+        var command = new Command(MountHelpers.MountCommand) { source, mountPoint, options, fake, sloppy };
         AddIgnored(command);
         command.SetAction(parsed =>
         {
@@ -51,7 +51,7 @@ internal static class MountHelperCommands
         Argument<string> mountPoint = new("MOUNTPOINT");
         Option<bool> lazy = new("-l");
         Option<bool> force = new("-f");
-        var command = new Command(UnmountName) { mountPoint, lazy, force, new Option<bool>("-r") };
+        var command = new Command(MountHelpers.UnmountCommand) { mountPoint, lazy, force, new Option<bool>("-r") };
         AddIgnored(command);
         command.SetAction(parsed => UnmountCommand.Unmount(MountPoints.Resolve(parsed.GetValue(mountPoint)!), null,
             parsed.GetValue(lazy) || parsed.GetValue(force), stopStarted: false));

@@ -4,6 +4,8 @@ using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
 using BfsCore.FileProtocol;
 using Spectre.Console;
@@ -47,12 +49,12 @@ internal static class QuotaCommands
                 throw new CommandException("--files must be at least 1; see bfs quota clear") { ExitCode = 2 };
             }
             ulong bytes = parsed.GetValue(space) is not { } text ? FileLimits.SameQuota
-                : (ulong)(Size.Parse(text) ?? throw new CommandException(Size.Refusal("--space", text))
+                : (ulong)(ByteSize.Parse(text) ?? throw new CommandException(ByteSize.Refusal("--space", text))
                 { ExitCode = 2 });
             uint? uid = UserOf(parsed.GetValue(user));
             using MountedQuotas quotas = new(parsed.GetValue(directory)!);
             quotas.Set(uid, bytes, parsed.GetValue(files) ?? FileLimits.SameQuota);
-            Cli.Say($"limited {Limited(uid, parsed.GetValue(directory)!)}; bfs quota list shows what is taken");
+            Output.Say($"limited {Limited(uid, parsed.GetValue(directory)!)}; bfs quota list shows what is taken");
             return 0;
         });
         return command;
@@ -74,7 +76,7 @@ internal static class QuotaCommands
             uint? uid = UserOf(parsed.GetValue(user));
             using MountedQuotas quotas = new(parsed.GetValue(directory)!);
             quotas.Set(uid, 0, 0);
-            Cli.Say($"{Limited(uid, parsed.GetValue(directory)!)} has no limits any more");
+            Output.Say($"{Limited(uid, parsed.GetValue(directory)!)} has no limits any more");
             return 0;
         });
         return command;
@@ -95,15 +97,15 @@ internal static class QuotaCommands
                 quota.IsOfUser ? NameOf((uint)quota.Subject) : quotas.PathOf(quota.Directory)))];
             if (parsed.GetValue(json))
             {
-                Cli.Say(Json(all));
+                Output.Say(Json(all));
             }
             else if (all.Count == 0)
             {
-                Cli.Say("nobody is limited, and no directory");
+                Output.Say("nobody is limited, and no directory");
             }
             else
             {
-                Progress.Console.Write(TableOf(all));
+                Output.Rich.Write(TableOf(all));
             }
             return 0;
         });

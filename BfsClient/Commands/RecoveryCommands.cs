@@ -1,4 +1,7 @@
 using System.CommandLine;
+using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
@@ -72,7 +75,7 @@ internal static class RecoveryCommands
             MonitorConnection.SendAsync(directory.MonitorSocket(id), command, onLine).GetAwaiter().GetResult());
         if (end?.Record is { } record)
         {
-            RecoveryReportText.Write(Progress.Console, record);
+            RecoveryReportText.Write(Output.Rich, record);
         }
         return end is { Done: true } ? 0 : throw new CommandException(end?.Error is { } error
             ? $"replica {id.Value} was not recovered: {error}"
@@ -108,7 +111,7 @@ internal static class RecoveryCommands
             records.AddRange(RecoveryJournal.Read(directory.Recoveries(id), out int unreadable));
             if (unreadable > 0)
             {
-                Cli.Warn($"bfs: {directory.Recoveries(id)}: {unreadable} lines cannot be read and are left out");
+                Output.Warn($"bfs: {directory.Recoveries(id)}: {unreadable} lines cannot be read and are left out");
             }
         }
         RecoveryRecord[] sorted = [.. records.OrderBy(r => r.Time)];
@@ -118,11 +121,11 @@ internal static class RecoveryCommands
         }
         else if (sorted.Length == 0)
         {
-            Cli.Say("no recoveries yet");
+            Output.Say("no recoveries yet");
         }
         else
         {
-            Progress.Console.Write(RecoveryReportText.Table(sorted));
+            Output.Rich.Write(RecoveryReportText.Table(sorted));
         }
         return 0;
     }

@@ -1,9 +1,13 @@
 using System.CommandLine;
 using System.Globalization;
 using System.Security.AccessControl;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
+using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Commands;
 
@@ -40,44 +44,40 @@ internal static class RelayCommand
     private static int Run(RelayPlan plan)
     {
         bool mounted = false;
+        string logPath = Path.Combine(plan.Directory.Clients, MountCommand.LogName);
         if (OperatingSystem.IsWindows())
         {
-            // Elsewhere whoever started it has seen to that. To append is all it may: other relays write here too.
-            FileStream log = new FileInfo(Path.Combine(plan.Directory.Clients, MountCommand.LogName)).Create(
+            // On Linux the parent has redirected standard error. Append only: other relays share the file.
+            FileStream file = new FileInfo(logPath).Create(
                 FileMode.OpenOrCreate, FileSystemRights.AppendData | FileSystemRights.Synchronize, FileShare.ReadWrite,
                 bufferSize: 1, FileOptions.None, fileSecurity: null);
-            Console.SetError(new StreamWriter(log) { AutoFlush = true });
+            Console.SetError(new StreamWriter(file) { AutoFlush = true });
         }
+        ILogger log = plan.CreateLogger(logPath);
         try
         {
-            RelayProcess.Run(plan, client =>
+            RelayProcess.Run(plan, log, client =>
             {
                 mounted = true;
-                Log($"client {client.Value} mounted {plan.MountPoint}");
+                log.LogInformation("client {Client} mounted {Path}", client.Value, UserText.Of(plan.MountPoint));
                 Console.Out.WriteLine(Ready + client.Value.ToString(CultureInfo.InvariantCulture));
                 if (OperatingSystem.IsLinux())
                 {
-                    Signals.DetachOutput();
+                    LinuxProcess.DetachOutput();
                 }
-            }, Log);
-            Log($"unmounted {plan.MountPoint}");
+            });
+            log.LogInformation("unmounted {Path}", UserText.Of(plan.MountPoint));
             return 0;
         }
         catch (Exception e) when (e is CommandException or ClusterFileException or TransportException or IOException
             or UnauthorizedAccessException)
         {
-            Log($"{plan.MountPoint}: {e.Message}");
+            log.LogError("{Path}: {Message}", UserText.Of(plan.MountPoint), UserText.Of(e.Message));
             if (!mounted)
             {
                 Console.Out.WriteLine(Failed + UserText.Of(e.Message));
             }
             return e is CommandException { ExitCode: var code } ? code : 1;
         }
-    }
-
-    private static void Log(string line)
-    {
-        string time = DateTime.UtcNow.ToString("yyyy-MM-dd HH:mm:ss.fff", CultureInfo.InvariantCulture);
-        Console.Error.WriteLine($"{time}Z process {Environment.ProcessId}: {UserText.Of(line)}");
     }
 }

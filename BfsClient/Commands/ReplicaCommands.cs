@@ -1,4 +1,8 @@
 using System.CommandLine;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -15,11 +19,16 @@ internal static class ReplicaCommands
             Description = "Vote again at once, and trust any single replica that is ahead. Only if the drive still "
                 + "waits after several machines lost their power or their disks (docs/operating.md)",
         };
+        LogLevelOption logLevel = new();
         return new Command("replica", "Start, stop, replace, restore or set up one replica")
         {
             Verb("start", "Start one of this machine's replicas in the background, and wait until it answers. It "
                 + "continues from its saved state and fetches what it missed.",
-                (processes, id, parsed) => Start(processes, id, parsed.GetValue(vote)), vote),
+                (processes, id, parsed) =>
+                {
+                    logLevel.Export(parsed);
+                    return Start(processes, id, parsed.GetValue(vote));
+                }, vote, logLevel),
             Verb("stop", "Stop one of this machine's replicas. It saves its state, and the drive stays usable as "
                 + "long as enough others run.", (processes, id, _) => Stop(processes, id)),
             Replace(),
@@ -47,7 +56,7 @@ internal static class ReplicaCommands
             ReplicaId replica = Cli.Replica(config, parsed.GetValue(id)!);
             // After a lost disk members/ may be missing, and the replica's key may be a later one.
             var processes =
-                new ReplicaProcesses(directory, name == "start" ? Cli.PresentMembers(directory, config) : config);
+                new ReplicaProcesses(directory, name == "start" ? CurrentMembers.Fetch(directory, config) : config);
             processes.RequireLocal(replica);
             return action(processes, replica, parsed);
         });
@@ -77,10 +86,15 @@ internal static class ReplicaCommands
             MemberChange change = new MemberChanges(directory, config).Replace(replica, parsed.GetValue(host)!,
                 parsed.GetValue(port));
             bool staysHere = LocalHosts.IsLocal(change.Host);
-            Cli.Say($"replica {replica.Value} is {change.Host}:{change.Port} from now on. " + (staysHere ? "Run: "
+            Output.Say($"replica {replica.Value} is {change.Host}:{change.Port} from now on. " + (staysHere ? "Run: "
                 : $"Copy cluster.json and members/ there, move {directory.ReplicaKey(replica)} there, and run: ")
                 + $"bfs replica start {replica.Value}");
-            // The one before counts no more, and would be in the way of one that is started in its place.
+            if (LocalHosts.Unresolved([change.Host]) is [_])
+            {
+                Output.Warn($"the name {change.Host} does not resolve here. Add it to DNS or /etc/hosts, or replace "
+                    + $"replica {replica.Value} again with the correct name");
+            }
+            // The old replica is no member any more, and would block a successor on this machine.
             new ReplicaProcesses(directory, config).Remove(replica);
             return 0;
         });
@@ -91,14 +105,14 @@ internal static class ReplicaCommands
     {
         if (processes.PidOf(id) is { } pid)
         {
-            throw new CommandException($"replica {id.Value} runs already (process {pid})");
+            throw new CommandException($"replica {id.Value} runs already ({LinuxProcess.Describe(pid)})");
         }
-        if (processes.Start([id], keepGoing: false, Cli.Say, vote).Count > 0)
+        if (processes.Start([id], keepGoing: false, Output.Say, vote).Count > 0)
         {
-            Cli.Say($"started replica {id.Value} (process {processes.PidOf(id)})");
+            Output.Say($"started replica {id.Value} ({LinuxProcess.Describe(processes.PidOf(id))})");
             if (!vote)
             {
-                processes.ReportBlank(Cli.Say);
+                processes.ReportBlank(Output.Say);
             }
         }
         return 0;
@@ -113,9 +127,9 @@ internal static class ReplicaCommands
             throw new CommandException($"replica {id.Value} does not run" + (monitored
                 ? "; its recovery monitor is stopped" : ""));
         }
-        if (processes.Stop([id], Cli.Say).Count > 0)
+        if (processes.Stop([id], Output.Say).Count > 0)
         {
-            Cli.Say($"stopped replica {id.Value}; its state is saved");
+            Output.Say($"stopped replica {id.Value}; its state is saved");
         }
         return 0;
     }

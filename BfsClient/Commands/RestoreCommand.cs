@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
@@ -55,11 +56,11 @@ internal static class RestoreCommand
     {
         foreach (ArchivedState state in states)
         {
-            Cli.Say(Invariant($"{state.Name}  last written {state.Written:yyyy-MM-dd HH:mm:ss} UTC, ")
+            Output.Say(Invariant($"{state.Name}  last written {state.Written:yyyy-MM-dd HH:mm:ss} UTC, ")
                 + (state.Checkpoint is { } checkpoint ? $"checkpoint {checkpoint.Value}" : "checkpoint unknown")
                 + (state.Problem is { } problem ? $"; cannot be restored: {problem}" : ""));
         }
-        Cli.Say($"to put one back: bfs replica restore {id.Value} STATE");
+        Output.Say($"to put one back: bfs replica restore {id.Value} STATE");
     }
 
     private static ArchivedState Choose(IReadOnlyList<ArchivedState> states, string name) =>
@@ -82,14 +83,14 @@ internal static class RestoreCommand
         {
             if (told.Elapsed >= ProgressInterval)
             {
-                Cli.Say($"copied {bytes >> 20} MB so far");
+                Output.Say($"copied {bytes >> 20} MB so far");
                 told.Restart();
             }
         });
-        Cli.Say($"restored {state.Name} for replica {id.Value}"
+        Output.Say($"restored {state.Name} for replica {id.Value}"
             + (aside is null ? "" : $"; the state that it had is now {aside}"));
-        Cli.Say($"start it with: bfs replica start {id.Value}. It does not vote at first, and follows the others if a "
-            + "quorum of them votes. To make the restored state the drive's, see \"Restoring a state\" in "
+        Output.Say($"start it with: bfs replica start {id.Value}. It does not vote at first, and follows the others "
+            + "if a quorum of them votes. To make the restored state the drive's, see \"Restoring a state\" in "
             + "docs/operating.md");
 
         CommandException Runs() =>

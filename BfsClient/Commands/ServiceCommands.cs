@@ -1,7 +1,11 @@
 using System.CommandLine;
 using System.Runtime.Versioning;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Service;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
-using BfsClient.Service;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
@@ -41,12 +45,13 @@ internal static class ServiceCommands
             Description = "Serve metrics and a status page on this local port, too (see bfs metrics --help)",
             HelpName = "PORT"
         };
+        LogLevelOption logLevel = new("as installed, or info");
         Option<bool> dryRun = new("--dry-run") { Description = "Show the files instead of writing them" };
         var command = new Command("install", "Have systemd start this machine's replicas and mount drives at boot, and "
             + "start again what fails, as the user who owns the cluster's directory. Starts them now, too, and "
             + "restarts those whose options have changed.")
         {
-            cluster, mounts, options, metrics, dryRun,
+            cluster, mounts, options, metrics, logLevel, dryRun,
         }.WithExamples("""
             bfs service install --dry-run
             sudo bfs service install --cluster /srv/bfs
@@ -75,6 +80,8 @@ internal static class ServiceCommands
             }
             units.AddRange(mountPoints.Select(where =>
                 ServiceUnit.Mount(directory, owner, Programs.Self, where, words)));
+            units = units.ConvertAll(unit =>
+                unit.WithLogLevel(logLevel.LevelIn(parsed), ServiceUnit.Installed(directory)));
             if (parsed.GetValue(metrics) is { } port)
             {
                 units.Add(ServiceUnit.Metrics(directory, owner, Programs.Self,
@@ -133,7 +140,7 @@ internal static class ServiceCommands
             throw new CommandException("not all of them have started; systemd tries again every 5 s. "
                 + "To see why: journalctl " + string.Join(' ', names.Select(name => $"-u '{name}'")));
         }
-        Cli.Say($"installed and started, as {owner}: {string.Join(", ", names)}");
+        Output.Say($"installed and started, as {owner}: {string.Join(", ", names)}");
         return 0;
     }
 
@@ -166,7 +173,7 @@ internal static class ServiceCommands
             {
                 MountHelpers.Remove(Programs.Self);
             }
-            Cli.Say("stopped and removed " + string.Join(", ", names));
+            Output.Say("stopped and removed " + string.Join(", ", names));
             return 0;
         });
         return command;
@@ -194,7 +201,7 @@ internal static class ServiceCommands
                 table.AddRow(UserText.Markup(unit.Name), UserText.Markup(state),
                     UserText.Markup(Systemd.PropertyOf(unit.Name, "UnitFileState")));
             }
-            Progress.Console.Write(table);
+            Output.Rich.Write(table);
             return allRun ? 0 : 1;
         });
         return command;

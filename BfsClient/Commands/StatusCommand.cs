@@ -1,5 +1,8 @@
 using System.CommandLine;
 using System.Diagnostics;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
@@ -47,11 +50,11 @@ internal static class StatusCommand
             ClusterConfig config;
             try
             {
-                config = Cli.PresentMembers(directory, ClusterFile.Read(directory.ClusterFile));
+                config = CurrentMembers.Read(directory);
             }
             catch (ClusterFileException e) when (parsed.GetValue(check))
             {
-                Cli.Say(UserText.Of(e.Message));
+                Output.Say(UserText.Of(e.Message));
                 return ClusterStatus.DoesNotWork;
             }
             if (parsed.GetValue(wait) is var seconds and > 0 && !CaughtUp(config, TimeSpan.FromSeconds(seconds)))
@@ -62,7 +65,7 @@ internal static class StatusCommand
             if (parsed.GetValue(check))
             {
                 ClusterStatus status = StatusSample.Take(directory, config, null, TimeSpan.Zero);
-                Cli.Say(StatusText.Summary(status).RemoveMarkup());
+                Output.Say(StatusText.Summary(status).RemoveMarkup());
                 return status.Health;
             }
             return parsed.GetValue(watch) ? Watch(directory, config, parsed.GetValue(json))
@@ -80,7 +83,7 @@ internal static class StatusCommand
         }
         else
         {
-            IAnsiConsole console = Progress.Console;
+            IAnsiConsole console = Output.Rich;
             console.Write(StatusText.Table(status, console.Profile.Width));
             console.MarkupLine(StatusText.Summary(status));
             console.MarkupLine(StatusText.Durability(status.Config));
@@ -90,7 +93,7 @@ internal static class StatusCommand
             }
             foreach (RunningRelay relay in RunningRelay.All(directory, config))
             {
-                Cli.Say($"mounted here: {UserText.Of(relay.MountPoint)} (client {relay.Client.Value}, "
+                Output.Say($"mounted here: {UserText.Of(relay.MountPoint)} (client {relay.Client.Value}, "
                     + $"process {relay.Pid})");
             }
         }
@@ -146,7 +149,7 @@ internal static class StatusCommand
         return 0;
 
         ClusterStatus Next(ClusterStatus last) =>
-            StatusSample.Take(directory, Cli.PresentMembers(directory, last.Config), last, WatchInterval);
+            StatusSample.Take(directory, CurrentMembers.Fetch(directory, last.Config), last, WatchInterval);
 
         static Table TableOf(ClusterStatus status) => StatusText.Table(status, AnsiConsole.Profile.Width);
     }

@@ -1,6 +1,9 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Runtime.Versioning;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
@@ -78,7 +81,7 @@ internal static class UnmountCommand
         {
             WaitForEnd(directory!, relay, lazy);
         }
-        Cli.Say(config is not null && relay is null
+        Output.Say(config is not null && relay is null
             ? $"cleared the stale mount on {mountPoint}: its relay had died" : $"unmounted {mountPoint}");
         if (stopStarted && config is not null)
         {
@@ -89,7 +92,7 @@ internal static class UnmountCommand
 
     private static int UnmountOnWindows(string mountPoint, string? cluster, bool lazy)
     {
-        var directory = new ClusterDirectory(cluster ?? ClusterDirectory.DefaultPath);
+        var directory = new ClusterDirectory(cluster ?? HomePath.Expand(ClusterDirectory.DefaultPath));
         RunningRelay relay = RunningRelay.All(directory, ClusterFile.Read(directory.ClusterFile))
             .FirstOrDefault(r => r.MountPoint.Equals(mountPoint, StringComparison.OrdinalIgnoreCase))
             ?? throw new CommandException($"no drive of the cluster in {directory.Path} is mounted on {mountPoint}; "
@@ -100,7 +103,7 @@ internal static class UnmountCommand
             throw new CommandException(error);
         }
         WaitForEnd(directory, relay, lazy);
-        Cli.Say($"unmounted {mountPoint}");
+        Output.Say($"unmounted {mountPoint}");
         return 0;
     }
 

@@ -1,9 +1,9 @@
 using System.Runtime.Versioning;
-using BfsClient.Commands;
+using BfsClient.Admin.Machine;
 using BfsClient.Fuse;
 using BfsCore.Hosting;
 
-namespace BfsClient.Doctor;
+namespace BfsClient.Admin.Doctor;
 
 /// <summary>A cluster's directory: who may do what in it, and the disk below.</summary>
 [SupportedOSPlatform("linux")]
@@ -18,7 +18,7 @@ internal static class DirectoryChecks
     public static IEnumerable<Finding> Rights(ClusterDirectory directory)
     {
         const string check = "rights";
-        string[] owner = Programs.Output("stat", "-c", "%u %U", "--", directory.Path).Split(' ');
+        string[] owner = Programs.Output("stat", "--dereference", "-c", "%u %U", "--", directory.Path).Split(' ');
         uint user = Native.EffectiveUser();
         if (user != 0 && owner[0] != $"{user}")
         {
@@ -56,5 +56,5 @@ internal static class DirectoryChecks
 
     /// <summary>The first that is so, directly in the directory or one level below.</summary>
     private static string Files(string directory, params string[] test) =>
-        Programs.Output("find", [directory, "-maxdepth", "2", .. test, "-print", "-quit"]);
+        Programs.Output("find", ["-H", directory, "-maxdepth", "2", .. test, "-print", "-quit"]);
 }

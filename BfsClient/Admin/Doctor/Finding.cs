@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace BfsClient.Doctor;
+namespace BfsClient.Admin.Doctor;
 
 /// <summary>How something is; the numbers are those of "bfs status --check".</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<Condition>))]

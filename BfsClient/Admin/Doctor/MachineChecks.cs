@@ -5,7 +5,7 @@ using BfsClient.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Doctor;
+namespace BfsClient.Admin.Doctor;
 
 /// <summary>What BFS needs of a machine, whatever the cluster.</summary>
 [SupportedOSPlatform("linux")]

@@ -1,12 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
-using BfsClient.Commands;
+using BfsClient.Admin.Machine;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Doctor;
+namespace BfsClient.Admin.Doctor;
 
 /// <summary>The way from this machine to each replica.</summary>
 [SupportedOSPlatform("linux")]

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Fuse;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Machine;
 
 /// <summary>The "~" that shells leave alone: after "=", in quotes, and on Windows.</summary>
 internal static class HomePath

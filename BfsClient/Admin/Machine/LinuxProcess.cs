@@ -1,18 +1,44 @@
-using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using BfsClient.Fuse;
+using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Machine;
 
 /// <summary>What .NET does not offer for processes on Linux.</summary>
 [SupportedOSPlatform("linux")]
-internal static unsafe class Signals
+internal static class LinuxProcess
 {
     private const int SigTerm = 15;
     private const int OpenWriteOnly = 1;
 
-    /// <summary>Asks a process to end in order.</summary>
-    public static void Terminate(int pid) => _ = Native.Signal(pid, SigTerm);
+    /// <summary>Sends SIGTERM.</summary>
+    /// <returns>False for a process outside this PID namespace: kill(2) would take its pid 0 for our group.</returns>
+    public static bool TryTerminate(int pid)
+    {
+        if (pid > 0)
+        {
+            _ = Native.Signal(pid, SigTerm);
+        }
+        return pid > 0;
+    }
+
+    /// <summary>Names the holder of a <see cref="ProcessLock"/> in a message.</summary>
+    public static string Describe(int? pid) =>
+        pid == ProcessLock.UnknownHolder ? "a process of another PID namespace" : $"process {pid}";
+
+    /// <summary>An environment variable that a process was started with; null if it is unset or unreadable.</summary>
+    public static string? VariableOf(int pid, string name)
+    {
+        try
+        {
+            return File.ReadAllText($"/proc/{pid}/environ").Split('\0')
+                .FirstOrDefault(entry => entry.StartsWith(name + "=", StringComparison.Ordinal))?[(name.Length + 1)..];
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
 
     /// <summary>
     /// Whether a process that need not be a child has ended: that shows in /proc, if need be between opening and
@@ -51,18 +77,5 @@ internal static unsafe class Signals
         int nothing = Native.Open("/dev/null", OpenWriteOnly);
         _ = Native.Duplicate(nothing, 1);
         _ = Native.Close(nothing);
-    }
-
-    /// <summary>The absolute path without symbolic links; null when there is none.</summary>
-    public static string? RealPath(string path)
-    {
-        byte* resolved = Native.RealPath(path, null);
-        if (resolved == null)
-        {
-            return null;
-        }
-        string text = Marshal.PtrToStringUTF8((nint)resolved)!;
-        NativeMemory.Free(resolved);
-        return text;
     }
 }

@@ -2,9 +2,10 @@ using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using BfsCore;
+using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Machine;
 
 /// <summary>Which hosts of a cluster file are this machine.</summary>
 internal static class LocalHosts
@@ -24,8 +25,14 @@ internal static class LocalHosts
                     i => i.GetIPProperties().UnicastAddresses.Any(u => u.Address.Equals(a))));
     }
 
+    /// <summary>A message if some replicas would listen on loopback, out of the others' reach; else null.</summary>
+    public static string? LoopbackProblem(IReadOnlyList<string> hosts) =>
+        hosts.FirstOrDefault(HostSyntax.IsLoopback) is { } loopback
+        && !hosts.All(host => HostSyntax.IsLoopback(host) || IsLocal(host))
+            ? $"the other replicas cannot reach {loopback}: give the machine's public name or address" : null;
+
     /// <summary>The names that have no address.</summary>
-    public static string[] Unknown(IReadOnlyList<string> hosts)
+    public static string[] Unresolved(IReadOnlyList<string> hosts)
     {
         IPAddress[][] found = Task.WhenAll(hosts.Select(h => HostName.Of(h).FindAsync())).GetAwaiter().GetResult();
         return [.. hosts.Where((_, i) => found[i].Length == 0).Distinct()];

@@ -1,4 +1,4 @@
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Machine;
 
 /// <summary>What a process has written to its log since it was started.</summary>
 internal sealed class LogTail
@@ -23,7 +23,8 @@ internal sealed class LogTail
         {
             using var file = new FileStream(_path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite
                 | FileShare.Delete);
-            file.Position = Math.Max(_start, file.Length - MaxBytes);
+            // A shorter file has been rotated.
+            file.Position = Math.Max(file.Length < _start ? 0 : _start, file.Length - MaxBytes);
             using var reader = new StreamReader(file);
             string[] lines = reader.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries);
             return lines.Length == 0

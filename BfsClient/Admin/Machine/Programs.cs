@@ -1,10 +1,11 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using BfsClient.Admin.Terminal;
 using BfsClient.Windows;
 using BfsCore.Hosting.Recovery;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Machine;
 
 /// <summary>Where our programs are, and how one is started so that it lives on by itself.</summary>
 internal static class Programs
@@ -73,7 +74,7 @@ internal static class Programs
     /// <summary>The user whom a file belongs to: by name, or by number if the system has no name for it.</summary>
     public static string OwnerOf(string path)
     {
-        string[] owner = Output("stat", "-c", "%U %u", "--", path).Split(' ');
+        string[] owner = Output("stat", "--dereference", "-c", "%U %u", "--", path).Split(' ');
         return owner[0] == "UNKNOWN" ? owner[1] : owner[0];
     }
 
@@ -104,7 +105,7 @@ internal static class Programs
             }) ?? throw new CommandException($"cannot start {command.First()}");
         }
         // setsid does not fork here, since a new process leads no group: the process is the one that was started.
-        string detach = OperatingSystem.IsLinux() && Service.Automounter.StartedThisProcess() ? "" : "setsid";
+        string detach = OperatingSystem.IsLinux() && Automounter.StartedThisProcess() ? "" : "setsid";
         string script = $"log=$1; shift; exec {detach} \"$@\" </dev/null "
             + (pipeOutput ? "2>>\"$log\"" : ">>\"$log\" 2>&1");
         var start = new ProcessStartInfo("/bin/sh") { RedirectStandardOutput = pipeOutput, WorkingDirectory = "/" };

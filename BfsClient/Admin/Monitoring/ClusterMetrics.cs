@@ -1,12 +1,12 @@
 using System.Globalization;
-using BfsClient.Commands;
+using BfsClient.Admin.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using Prometheus;
 
-namespace BfsClient.Monitoring;
+namespace BfsClient.Admin.Monitoring;
 
 /// <summary>
 /// A status as metrics of Prometheus. They are made anew each time: what is not known is not there, and counters are

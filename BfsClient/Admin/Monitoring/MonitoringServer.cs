@@ -1,14 +1,15 @@
 using System.Diagnostics;
 using System.Net;
 using System.Text;
-using BfsClient.Commands;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using Prometheus;
 using Spectre.Console;
 
-namespace BfsClient.Monitoring;
+namespace BfsClient.Admin.Monitoring;
 
 /// <summary>
 /// Answers /metrics, /health and /. It asks the replicas as "bfs status" does, and is a process of its own, so that
@@ -70,7 +71,7 @@ internal sealed class MonitoringServer(ClusterDirectory directory, ClusterConfig
     {
         try
         {
-            _config = Cli.PresentMembers(directory, ClusterFile.Read(directory.ClusterFile));
+            _config = CurrentMembers.Read(directory);
             _problem = null;
         }
         catch (Exception e) when (e is ClusterFileException or IOException or UnauthorizedAccessException)

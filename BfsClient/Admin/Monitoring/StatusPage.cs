@@ -1,12 +1,13 @@
 using System.Globalization;
 using System.Net;
 using System.Text;
-using BfsClient.Commands;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting.Recovery;
 using Spectre.Console;
 
-namespace BfsClient.Monitoring;
+namespace BfsClient.Admin.Monitoring;
 
 /// <summary>
 /// A status as a page without scripts or anything from elsewhere. All that replicas and files say is escaped: one of

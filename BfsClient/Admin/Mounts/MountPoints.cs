@@ -1,8 +1,10 @@
 using System.Diagnostics;
+using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Mounts;
 
 /// <summary>Mount points as people name them, and who uses what is mounted there.</summary>
 internal static class MountPoints
@@ -25,9 +27,23 @@ internal static class MountPoints
         }
         string full = Path.GetFullPath(path).TrimEnd('/');
         string parent = Path.GetDirectoryName(full) ?? "/";
-        string above = Signals.RealPath(parent) ?? parent;
+        string above = RealPath(parent) ?? parent;
         string here = Path.Combine(above, Path.GetFileName(full));
-        return MountTable.Find(here) is null ? Signals.RealPath(full) ?? here : here;
+        return MountTable.Find(here) is null ? RealPath(full) ?? here : here;
+    }
+
+    /// <summary>The absolute path without symbolic links; null when there is none.</summary>
+    [SupportedOSPlatform("linux")]
+    private static unsafe string? RealPath(string path)
+    {
+        byte* resolved = Native.RealPath(path, null);
+        if (resolved == null)
+        {
+            return null;
+        }
+        string text = Marshal.PtrToStringUTF8((nint)resolved)!;
+        NativeMemory.Free(resolved);
+        return text;
     }
 
     /// <summary>"B:\" for a drive letter, however it is written; else the absolute path of a directory.</summary>

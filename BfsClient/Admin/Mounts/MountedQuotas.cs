@@ -2,10 +2,11 @@ using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Text;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Mounts;
 
 /// <summary>The limits of the drive on which a file is, reached through its mount.</summary>
 [SupportedOSPlatform("linux")]

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.IO.Pipes;
 using System.Net.Sockets;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Mounts;
 
 /// <summary>
 /// How "bfs unmount" has the relay of a Windows drive unmount it: Dokan lets only administrators do that from outside.

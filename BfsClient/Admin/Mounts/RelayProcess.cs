@@ -1,20 +1,17 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using BfsClient.Admin.Terminal;
 using BfsClient.FileSystem;
 using BfsClient.Fuse;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
+using BfsCore.Logging;
+using Microsoft.Extensions.Logging;
 
-namespace BfsClient.Commands;
-
-/// <summary>What a relay is started with.</summary>
-/// <param name="Client">Null: the first client identifier that no other relay of this machine uses.</param>
-/// <param name="Words">Those that <paramref name="Mount"/> was read from.</param>
-internal sealed record RelayPlan(ClusterDirectory Directory, ClientId? Client, string MountPoint, MountOptions Mount,
-    string Words);
+namespace BfsClient.Admin.Mounts;
 
 /// <summary>A process's life as a relay: mounts, serves until it is unmounted, says how it went.</summary>
 internal static class RelayProcess
@@ -23,11 +20,13 @@ internal static class RelayProcess
     private const long LingerMicros = 100;
 
     /// <param name="mounted">Called when the drive is usable, with the client identifier in use.</param>
-    /// <param name="warn">Told what the person who ends it should know.</param>
     /// <exception cref="CommandException">The drive could not be mounted, or not everything was written at the
     /// end.</exception>
-    public static void Run(RelayPlan plan, Action<ClientId> mounted, Action<string> warn)
+    public static void Run(RelayPlan plan, ILogger log, Action<ClientId> mounted)
     {
+        // Most of the relay's warnings are the only record of lost changes, so no log level hides them.
+        void Warn(string line) => log.LogWarning(TextLogger.Essential, "{Text}", UserText.Of(line));
+
         ClusterConfig config = ClusterFile.Read(plan.Directory.ClusterFile);
         Directory.CreateDirectory(plan.Directory.Clients);
         if (OperatingSystem.IsLinux())
@@ -40,11 +39,16 @@ internal static class RelayProcess
         using (var loop = new EventLoop { LingerMicros = LingerMicros })
         using (UdpTransport transport = UdpTransport.ForClient(config))
         {
-            RunningRelay.NoteMounted(plan.Directory, client, plan.MountPoint, plan.Words);
+            RunningRelay.NoteMounted(plan.Directory, client, plan.MountPoint, plan.OptionText);
             var invoker = new ClusterInvoker(loop, config, client, transport, new KeyExchange(config, signer),
                 plan.Mount.SoftTimeoutMillis * 1000)
             {
-                MembersChanged = change => MemberFiles.Keep(plan.Directory, change),
+                MembersChanged = change =>
+                {
+                    MemberFiles.Keep(plan.Directory, change);
+                    log.LogInformation("membership change {Number} concerns member {Id}", change.Number,
+                        change.Principal);
+                },
             };
             invoker.Superseded += signer.Counter.SkipPast;
             MountOptions mount = OperatingSystem.IsWindows() ? NameUser(plan.Mount, config.FindClient(client)!)
@@ -57,14 +61,17 @@ internal static class RelayProcess
                 Rights = config.FindClient(client) is { RootSquash: true } or { IsLimited: true }
                     ? config.FindClient(client) : null,
             };
-            using var relay = new Relay(invoker, loop, options) { Warn = warn };
+            using var relay = new Relay(invoker, loop, options) { Warn = Warn };
+            log.LogDebug("client {Client} connects to {Replicas}", client.Value,
+                string.Join(", ", config.Replicas.Select(replica => $"{replica.Host}:{replica.Port}")));
+            log.LogDebug("mounting {Path} with {Options}", UserText.Of(plan.MountPoint), UserText.Of($"{mount}"));
             Check(relay.Mount());
             if (OperatingSystem.IsLinux() && MountTable.Find(plan.MountPoint) is { } entry)
             {
                 RunningRelay.NoteDevice(plan.Directory, client, entry.Device);
             }
             mounted(client);
-            MountResult end = Serve(relay, warn);
+            MountResult end = Serve(relay, Warn);
             RunningRelay.NoteEnded(plan.Directory, client, plan.MountPoint, end.Error);
             Check(end);
         }

@@ -1,8 +1,9 @@
 using System.Runtime.Versioning;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Mounts;
 
 /// <summary>
 /// "mount -o remount": the kernel changes what it sees to itself, and the relay goes on as it is. mount(8) gives all

@@ -1,7 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Mounts;
 
 /// <summary>
 /// A relay of this machine. Beside its lock lies a note: the mount point, how it has ended, its mount options, and

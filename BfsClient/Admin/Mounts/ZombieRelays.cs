@@ -1,9 +1,11 @@
 using System.Diagnostics;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Terminal;
 using BfsClient.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Mounts;
 
 /// <summary>
 /// A relay that is killed during a <see cref="PageInvalidation"/> cannot exit: that thread waits uninterruptibly for a
@@ -22,13 +24,13 @@ internal static class ZombieRelays
     {
         foreach (RunningRelay relay in RunningRelay.All(directory, config))
         {
-            if (relay.MountPoint != mountPoint || relay.Device.Length == 0 || !Signals.IsZombie(relay.Pid))
+            if (relay.MountPoint != mountPoint || relay.Device.Length == 0 || !LinuxProcess.IsZombie(relay.Pid))
             {
                 continue;
             }
             // While the relay has the device open, no other drive gets its number.
             FuseControl.Abort(relay.Device);
-            if (!Progress.While($"ending the killed relay of {mountPoint}", () => AwaitExit(directory, relay))
+            if (!Busy.While($"ending the killed relay of {mountPoint}", () => AwaitExit(directory, relay))
                 && MountTable.Find(mountPoint)?.Device == relay.Device)
             {
                 throw new CommandException($"the relay of {mountPoint} (process {relay.Pid}) was killed and cannot "

@@ -1,8 +1,11 @@
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Replicas;
 
 /// <summary>Changes who belongs to a cluster, with the administrator's key.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
@@ -11,7 +14,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
     /// <summary>The members as the replicas know them.</summary>
-    public ClusterConfig Refresh() => Progress.While("asking the replicas",
+    public ClusterConfig Refresh() => Busy.While("asking the replicas",
         () => Call(() => MembershipClient.RefreshAsync(directory, config)));
 
     public MemberChange Replace(ReplicaId id, string host, int? port)
@@ -45,7 +48,8 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
         }
         ReplicaInfo[] others = [.. config.Replicas.Where(r => r.Id != id)];
         if (Array.Find(others, r => r.Port == port && (r.Host.Equals(host, StringComparison.OrdinalIgnoreCase)
-            || (HostSyntax.IsLoopback(r.Host) && host == "localhost"))) is { } other)
+            || (HostSyntax.IsLoopback(r.Host) && host.Equals("localhost", StringComparison.OrdinalIgnoreCase))))
+            is { } other)
         {
             return $"replica {other.Id.Value} has port {port} on {other.Host}: choose another with --port";
         }
@@ -101,7 +105,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
         }).SignedBy(administrator);
         try
         {
-            Progress.While("waiting until the replicas agree", () =>
+            Busy.While("waiting until the replicas agree", () =>
             {
                 MembershipClient.MakeAsync(directory, members, change, Patience).GetAwaiter().GetResult();
                 return true;

@@ -1,10 +1,11 @@
 using System.Diagnostics;
 using System.Globalization;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting.Recovery;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Replicas;
 
 /// <summary>
 /// Shows the phases of a recovery as they begin: what is under way at a terminal, plain lines elsewhere.
@@ -16,7 +17,7 @@ internal static class RecoveryProgress
         var watch = Stopwatch.StartNew();
         if (Console.IsOutputRedirected)
         {
-            return run(line => Cli.Say(Line(watch, line.Text ?? line.Phase ?? "")));
+            return run(line => Output.Say(Line(watch, line.Text ?? line.Phase ?? "")));
         }
         return AnsiConsole.Status().Start($"recovering replica {id.Value} ...", context =>
         {

@@ -1,9 +1,10 @@
 using System.Globalization;
+using BfsClient.Admin.Terminal;
 using BfsCore.Hosting.Recovery;
 using Spectre.Console;
 using static System.FormattableString;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Replicas;
 
 /// <summary>Records of recoveries for people.</summary>
 internal static class RecoveryReportText

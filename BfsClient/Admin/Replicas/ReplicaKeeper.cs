@@ -1,11 +1,11 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsClient.Commands;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Service;
+namespace BfsClient.Admin.Replicas;
 
 /// <summary>
 /// Keeps the replicas of this machine running: starts again what died, and leaves alone what an operator has stopped.
@@ -45,7 +45,7 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
             missing = Missing();
             if (missing.Length == processes.Local.Count && !missing.Any(IsWanted))
             {
-                Cli.Say("all replicas of this machine have been stopped");
+                Output.Say("all replicas of this machine have been stopped");
                 return;
             }
             ReplicaId[] dead = [.. missing.Intersect(before).Where(IsWanted)];
@@ -56,8 +56,8 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
             }
         }
         processes.Stop(processes.Local.Where(id => processes.MonitorOf(id) is not null
-            || processes.PidOf(id) is not null), Cli.Say);
-        Cli.Say("stopped the replicas; their state is saved");
+            || processes.PidOf(id) is not null), Output.Say);
+        Output.Say("stopped the replicas; their state is saved");
     }
 
     private ReplicaId[] Missing()
@@ -76,11 +76,11 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
         ReplicaId[] missing = Missing();
         try
         {
-            processes.Start(missing, keepGoing: true, Cli.Say);
+            processes.Start(missing, keepGoing: true, Output.Say);
         }
         catch (CommandException e) when (missing.Length > 1)
         {
-            Cli.Warn(e.Message);
+            Output.Warn(e.Message);
             Array.ForEach(missing, TryStart);
             if (Missing().Length == processes.Local.Count)
             {
@@ -93,12 +93,12 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
     {
         try
         {
-            processes.Start([id], keepGoing: false, Cli.Say);
-            Cli.Say($"started replica {id.Value}");
+            processes.Start([id], keepGoing: false, Output.Say);
+            Output.Say($"started replica {id.Value}");
         }
         catch (CommandException e)
         {
-            Cli.Warn(e.Message);
+            Output.Warn(e.Message);
         }
     }
 

@@ -1,11 +1,15 @@
 using System.Diagnostics;
 using System.Globalization;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Status;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Storage;
+using BfsCore.Logging;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Replicas;
 
 /// <summary>The replicas of a cluster that run on this machine, each under its recovery monitor.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
@@ -13,9 +17,6 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
 {
     private const int LogLines = 5;
     private const int PollMillis = 10;
-
-    /// <summary>What a replica writes last.</summary>
-    private const string StoppedInOrder = "stopped; state and log are saved";
 
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan GoOnPatience = TimeSpan.FromSeconds(10);
@@ -89,7 +90,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         {
             if (PidOf(id) is { } pid)
             {
-                say($"replica {id.Value} runs already ({Describe(pid)})");
+                say($"replica {id.Value} runs already ({LinuxProcess.Describe(pid)})");
                 continue;
             }
             starting.Add(id);
@@ -229,12 +230,9 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
                 return turn;
             }
         }
-        throw new CommandException($"{Describe(ProcessLock.HolderOf(directory.StartLock))} has been starting "
-            + $"replicas of this cluster for {2 * StartPatience.TotalSeconds:F0} s; try again when it has ended");
+        throw new CommandException($"{LinuxProcess.Describe(ProcessLock.HolderOf(directory.StartLock))} has been "
+            + $"starting replicas of this cluster for {2 * StartPatience.TotalSeconds:F0} s; try again when it exits");
     }
-
-    private static string Describe(int? pid) =>
-        pid == ProcessLock.UnknownHolder ? "a process of another PID namespace" : $"process {pid}";
 
     /// <returns>What is wrong; null when it runs.</returns>
     private async Task<string?> StartAsync(ReplicaId id, Action<string> say, bool vote)
@@ -268,15 +266,15 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     }
 
     /// <summary>
-    /// Leaves a recovery monitor that runs alone, unless the program was built anew since it was installed.
+    /// Reuses a running recovery monitor, unless the program was rebuilt since or another log level is wanted.
     /// </summary>
     private async Task<bool> StartMonitorAsync(ReplicaId id, Action<string> say)
     {
         (string source, ProgramManifest manifest) = _source.Value;
         var program = new InstalledProgram(directory, id);
-        if (MonitorOf(id) is not null)
+        if (MonitorOf(id) is { } running)
         {
-            if (ProgramManifest.TryRead(program.ManifestFile)?.Digest == manifest.Digest)
+            if (ProgramManifest.TryRead(program.ManifestFile)?.Digest == manifest.Digest && HasWantedLevel(running))
             {
                 return true;
             }
@@ -312,6 +310,10 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         return false;
     }
 
+    /// <summary>A replica inherits its monitor's log level.</summary>
+    private static bool HasWantedLevel(int monitor) => LogLevels.FromEnvironment() is not { } wanted
+        || wanted == (LogLevels.Parse(LinuxProcess.VariableOf(monitor, LogLevels.Variable)) ?? LogLevels.Default);
+
     /// <summary>
     /// Ends whatever runs of a replica, and waits until it is gone: a process lets go of its locks a moment earlier,
     /// and who stops a replica may want to unmount the disk that it was on.
@@ -324,7 +326,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         // The process of an application that had both in it goes on.
         bool areTheirOwn = processes[0] != processes[1];
         for (var watch = Stopwatch.StartNew(); areTheirOwn && watch.Elapsed < EndPatience
-            && processes.Any(p => p is { } pid && !Signals.HasEnded(pid));)
+            && processes.Any(p => p is { } pid && !LinuxProcess.HasEnded(pid));)
         {
             await Task.Delay(PollMillis).ConfigureAwait(false);
         }
@@ -340,7 +342,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             {
                 MonitorLine? answer = await SendAsync(id, new MonitorCommand { Command = MonitorCommand.Stop }, _ =>
                     { }, StopPatience).ConfigureAwait(false);
-                if (answer is null && !TryTerminate(monitor))
+                if (answer is null && !LinuxProcess.TryTerminate(monitor))
                 {
                     return OutOfReach(id);
                 }
@@ -354,12 +356,12 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             // Its monitor was killed: the replica went on without.
             if (PidOf(id) is { } pid)
             {
-                if (!TryTerminate(pid))
+                if (!LinuxProcess.TryTerminate(pid))
                 {
                     return OutOfReach(id);
                 }
                 await WaitForEndAsync(() => PidOf(id) == pid).ConfigureAwait(false);
-                return log.Contains(StoppedInOrder) ? null
+                return log.Contains(TextLogger.StoppedCleanly) ? null
                     : $"replica {id.Value} stopped but could not save everything:\n{log.LastLines(LogLines)}";
             }
             return null;
@@ -369,16 +371,6 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             return $"replica {id.Value} has not stopped after {StopPatience.TotalSeconds:F0} s; see "
                 + $"{directory.LogFile(id)}";
         }
-    }
-
-    /// <summary>To kill(2), 0 means the caller's own process group.</summary>
-    private static bool TryTerminate(int pid)
-    {
-        if (pid > 0)
-        {
-            Signals.Terminate(pid);
-        }
-        return pid > 0;
     }
 
     private static string OutOfReach(ReplicaId id) => $"replica {id.Value} runs in another PID namespace, and its "

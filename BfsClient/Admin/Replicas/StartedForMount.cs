@@ -1,6 +1,6 @@
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Replicas;
 
 /// <summary>
 /// A note in the cluster directory that its replicas were started to mount a drive, and so are to be stopped with the

@@ -1,12 +1,14 @@
 using System.Runtime.Versioning;
-using BfsClient.Commands;
 
-namespace BfsClient.Service;
+namespace BfsClient.Admin.Service;
 
 /// <summary>What mount(8) and umount(8) run for our type of file system: scripts that call this program.</summary>
 [SupportedOSPlatform("linux")]
 internal static class MountHelpers
 {
+    /// <summary>The hidden commands that the helpers run.</summary>
+    public const string MountCommand = "mount-helper", UnmountCommand = "umount-helper";
+
     private const string FileSystemTable = "/etc/fstab";
     private const UnixFileMode Executable = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute
         | UnixFileMode.GroupRead | UnixFileMode.GroupExecute | UnixFileMode.OtherRead | UnixFileMode.OtherExecute;
@@ -21,9 +23,9 @@ internal static class MountHelpers
     /// <summary>Each file with its text. The type is bfs in fstab, and fuse.bfs for what is mounted.</summary>
     private static IReadOnlyList<(string Path, string Text)> Files(IReadOnlyList<string> program) =>
     [
-        ("/sbin/mount.bfs", Script(program, MountHelperCommands.MountName)),
-        ("/sbin/mount.fuse.bfs", Script(program, MountHelperCommands.MountName)),
-        ("/sbin/umount.fuse.bfs", Script(program, MountHelperCommands.UnmountName)),
+        ("/sbin/mount.bfs", Script(program, MountCommand)),
+        ("/sbin/mount.fuse.bfs", Script(program, MountCommand)),
+        ("/sbin/umount.fuse.bfs", Script(program, UnmountCommand)),
     ];
 
     /// <summary>Whether all files are there that a script of <see cref="Script"/> runs.</summary>

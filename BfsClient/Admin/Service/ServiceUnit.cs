@@ -1,7 +1,9 @@
 using System.Runtime.Versioning;
 using BfsCore.Hosting;
+using BfsCore.Logging;
+using Microsoft.Extensions.Logging;
 
-namespace BfsClient.Service;
+namespace BfsClient.Admin.Service;
 
 /// <summary>A unit of systemd that runs one of our commands as the owner of a cluster's directory.</summary>
 /// <param name="Name">Of its file, too.</param>
@@ -10,10 +12,17 @@ internal sealed record ServiceUnit(string Name, string Text)
 {
     private const string ClusterMark = "# Cluster: ";
 
+    private const string ServiceSection = "\n[Service]\n";
+    private const string LevelSetting = "Environment=" + LogLevels.Variable + "=";
+
     /// <summary>All units of BFS begin so.</summary>
     private const string Prefix = "bfs-";
 
     public string Path => System.IO.Path.Combine(Systemd.UnitDirectory, Name);
+
+    /// <summary>The level that the unit sets, if any.</summary>
+    public LogLevel? LogLevel => LogLevels.Parse(Text.Split('\n')
+        .FirstOrDefault(line => line.StartsWith(LevelSetting, StringComparison.Ordinal))?[LevelSetting.Length..]);
 
     /// <summary>
     /// The replicas of this machine. A stop has to wait for them to save their state, and while one is killed for its
@@ -50,6 +59,14 @@ internal sealed record ServiceUnit(string Name, string Text)
         Create(Systemd.UnitName(Prefix + "metrics-", directory.Path), "BFS status of " + directory.Path,
             directory, owner, [.. program, "metrics", "--port", $"{port}", "--cluster", directory.Path],
             after: "", "NoNewPrivileges=yes");
+
+    /// <summary>This unit with a log level: the given one, or else that of the installed unit it replaces.</summary>
+    public ServiceUnit WithLogLevel(LogLevel? level, IEnumerable<ServiceUnit> installed) =>
+        (level ?? installed.FirstOrDefault(unit => unit.Name == Name)?.LogLevel) is not { } chosen ? this : this with
+        {
+            Text = Text.Replace(ServiceSection, $"{ServiceSection}{LevelSetting}{LogLevels.NameOf(chosen)}\n",
+                StringComparison.Ordinal),
+        };
 
     /// <summary>The units of a cluster that are installed.</summary>
     public static IReadOnlyList<ServiceUnit> Installed(ClusterDirectory directory) =>

@@ -4,7 +4,7 @@ using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Text;
 
-namespace BfsClient.Service;
+namespace BfsClient.Admin.Service;
 
 /// <summary>What there is to say to systemd, and how it writes things.</summary>
 [SupportedOSPlatform("linux")]

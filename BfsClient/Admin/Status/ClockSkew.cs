@@ -1,7 +1,8 @@
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Status;
 
 /// <summary>Compares the replicas' clocks with each other, with this machine's, and with the agreed time.</summary>
 /// <param name="reports">By replica; null for one that did not say.</param>

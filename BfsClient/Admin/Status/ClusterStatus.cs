@@ -1,3 +1,4 @@
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
@@ -5,7 +6,7 @@ using BfsCore.Hosting.Recovery;
 using BfsCore.Replication;
 using static System.FormattableString;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Status;
 
 /// <summary>What the replicas of a cluster said at two moments. Each speaks for itself only, and may lie.</summary>
 internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorAnswer?> earlier,

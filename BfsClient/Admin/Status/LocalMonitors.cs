@@ -2,7 +2,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Status;
 
 /// <summary>Asks the recovery monitors of this machine how they are.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

@@ -6,7 +6,7 @@ using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Replication;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Status;
 
 /// <summary>
 /// The status of a cluster as one JSON object. What is not known, as of a replica that does not answer, is null.

@@ -4,7 +4,7 @@ using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Status;
 
 /// <summary>Asks everybody for a <see cref="ClusterStatus"/>.</summary>
 internal static class StatusSample

@@ -1,11 +1,12 @@
 using System.Globalization;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Status;
 
 /// <summary>The status of a cluster for people: a table, a sentence, and what else is worth a line.</summary>
 internal static class StatusText

@@ -1,4 +1,4 @@
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Terminal;
 
 /// <summary>A command cannot do what it was asked; the message is for people and says what to do.</summary>
 public sealed class CommandException : Exception

@@ -1,6 +1,6 @@
 using static System.FormattableString;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Terminal;
 
 /// <summary>How long something takes or is ago, for people: 4.3 s, 12 min, 30 h, 5 days.</summary>
 internal static class TimeText

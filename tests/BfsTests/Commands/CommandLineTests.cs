@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.RegularExpressions;
+using BfsClient.Admin.Machine;
 using BfsClient.Commands;
 using BfsTests.Hosting.Files;
 using BfsTests.Mounted;
@@ -51,6 +52,8 @@ public sealed partial class CommandLineTests : IDisposable
     [InlineData("ID '4294967296' is too large", "client revoke 4294967296")]
     [InlineData("--cluster needs a directory", "unmount /x --cluster ")]
     [InlineData("unknown command 'frob'", "help cluster frob")]
+    [InlineData("--log-level 'loud' is no log level; use debug, info", "cluster start --log-level loud")]
+    [InlineData("'loglevel=loud': expected debug, info", "mount /tmp -o loglevel=loud")]
     [InlineData("no completion for 'csh'", "completion csh")]
     public void A_refusal_names_the_value(string message, string line)
     {

@@ -2,7 +2,8 @@ using System.Net;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
 using System.Text.Json;
-using BfsClient.Doctor;
+using BfsClient.Admin.Doctor;
+using BfsClient.Admin.Machine;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsTests.Hosting.Files;
@@ -31,6 +32,24 @@ public sealed class DoctorTests : IDisposable
         Assert.Equal(Condition.Attention, finding.Condition);
         Assert.Contains(key, finding.Found, StringComparison.Ordinal);
         Assert.Contains("chmod 600", finding.ToDo, StringComparison.Ordinal);
+    }
+
+    /// <summary>Services run as that owner; a link that root has made must not make them root's.</summary>
+    [Fact]
+    public void The_owner_of_a_linked_cluster_directory_is_not_the_owner_of_the_link()
+    {
+        ClusterFounder.Create(_directory, new ClusterPlan());
+        string link = _temp.File("link"), linkToRoot = _temp.File("root");
+        File.CreateSymbolicLink(link, _directory.Path);
+        File.CreateSymbolicLink(linkToRoot, "/");
+        if (Environment.IsPrivilegedProcess)
+        {
+            Programs.Output("chown", "--no-dereference", "4242", link, linkToRoot);
+        }
+        Assert.Equal("root", Programs.OwnerOf(linkToRoot));
+        Finding finding = Assert.Single(DirectoryChecks.Rights(new ClusterDirectory(link)));
+        Assert.Equal((Condition.Well, $"{link} belongs to {Programs.OwnerOf(_directory.Path)}"),
+            (finding.Condition, finding.Found));
     }
 
     [Fact]

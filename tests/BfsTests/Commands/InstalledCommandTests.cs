@@ -1,3 +1,4 @@
+using BfsClient.Admin.Machine;
 using BfsTests.Hosting.Files;
 using BfsTests.Mounted;
 
@@ -25,7 +26,7 @@ public sealed class InstalledCommandTests : IDisposable
         File.WriteAllText(runtime, "#!/bin/sh\necho \"$@\"\nsh -c 'command -v env'\n");
         File.SetUnixFileMode(runtime, UnixFileMode.UserRead | UnixFileMode.UserExecute);
         File.CreateSymbolicLink(_temp.File(name), "lib dir/bfs");
-        string said = BfsClient.Commands.Programs.Output("/usr/bin/env",
+        string said = Programs.Output("/usr/bin/env",
             ["-i", _temp.File(name), .. arguments.Split(' ')]);
         Assert.Equal($"{installed}/bfs.dll {command}", said.Split('\n')[0]);
         Assert.EndsWith("/env", said, StringComparison.Ordinal);

@@ -1,6 +1,6 @@
 using System.Text;
-using BfsClient.Commands;
-using BfsClient.Monitoring;
+using BfsClient.Admin.Monitoring;
+using BfsClient.Admin.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;

@@ -1,5 +1,6 @@
 using BfsClient;
-using BfsClient.Commands;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Terminal;
 
 namespace BfsTests.Commands;
 

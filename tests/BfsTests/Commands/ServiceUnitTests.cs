@@ -1,8 +1,11 @@
 using System.Runtime.Versioning;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Service;
+using BfsClient.Admin.Terminal;
 using BfsClient.Commands;
 using BfsClient.Fuse;
-using BfsClient.Service;
 using BfsCore.Hosting;
+using Microsoft.Extensions.Logging;
 
 namespace BfsTests.Commands;
 
@@ -40,6 +43,19 @@ public sealed class ServiceUnitTests
         Assert.Contains("RequiresMountsFor=/srv/5%%", lines);
         Assert.True(unit.BelongsTo(directory));
         Assert.False(unit.BelongsTo(new ClusterDirectory("/srv/5%/a")));
+    }
+
+    [Fact]
+    public void A_unit_keeps_its_log_level_until_another_is_named()
+    {
+        ServiceUnit plain = ServiceUnit.Replicas(new ClusterDirectory("/srv/b"), "alice", ["/usr/bin/bfs"]);
+        ServiceUnit mount = ServiceUnit.Mount(new ClusterDirectory("/srv/b"), "alice", ["/usr/bin/bfs"], "/m", "");
+        ServiceUnit verbose = plain.WithLogLevel(LogLevel.Debug, [plain]);
+        Assert.Contains("\n[Service]\nEnvironment=BFS_LOG_LEVEL=debug\n", verbose.Text, StringComparison.Ordinal);
+        Assert.Equal(plain, plain.WithLogLevel(null, [plain]));
+        Assert.Equal(verbose, plain.WithLogLevel(null, [mount, verbose]));
+        Assert.Equal(mount, mount.WithLogLevel(null, [mount, verbose]));
+        Assert.Equal(LogLevel.Error, plain.WithLogLevel(LogLevel.Error, [verbose]).LogLevel);
     }
 
     [Fact]

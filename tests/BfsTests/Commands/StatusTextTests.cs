@@ -1,4 +1,4 @@
-using BfsClient.Commands;
+using BfsClient.Admin.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;

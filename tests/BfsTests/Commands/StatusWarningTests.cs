@@ -1,7 +1,7 @@
 using System.Text;
 using System.Text.Json;
-using BfsClient.Commands;
-using BfsClient.Monitoring;
+using BfsClient.Admin.Monitoring;
+using BfsClient.Admin.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
-using BfsClient.Commands;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsTests.Mounted;

@@ -1,7 +1,8 @@
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
-using BfsClient.Commands;
+using BfsClient.Admin.Machine;
+using BfsClient.Admin.Status;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -151,7 +152,7 @@ internal sealed class ClusterFixture : IDisposable
         {
             // It has ended already.
         }
-        while (!Signals.HasEnded(pid))
+        while (!LinuxProcess.HasEnded(pid))
         {
             Thread.Sleep(10);
         }

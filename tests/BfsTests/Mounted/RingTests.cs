@@ -1,3 +1,4 @@
+using BfsClient.Admin.Machine;
 using BfsClient.Commands;
 using BfsClient.Fuse;
 using BfsCore;
@@ -122,7 +123,7 @@ public sealed class RingTests : IDisposable
             thread.join()
             """));
         Assert.Equal("-1\n", output);
-        ClusterFixture.WaitFor(() => Signals.HasEnded(relay));
+        ClusterFixture.WaitFor(() => LinuxProcess.HasEnded(relay));
         _cluster.Bfs("mount", drive).Succeeded();
         Assert.Equal("kept\n", _cluster.Work(drive, "cat file"));
     }

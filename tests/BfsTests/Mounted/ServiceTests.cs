@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using BfsClient.Service;
+using BfsClient.Admin.Service;
 using BfsTests.Fuse;
 
 namespace BfsTests.Mounted;

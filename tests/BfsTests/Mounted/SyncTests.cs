@@ -1,3 +1,4 @@
+using BfsClient.Admin.Machine;
 using BfsClient.Commands;
 using BfsClient.Fuse;
 using BfsCore;
@@ -64,7 +65,7 @@ public sealed class SyncTests : IDisposable
                 tell(signal.SIGCONT, *replicas)
             EOF
             """);
-        ClusterFixture.WaitFor(() => Signals.HasEnded(relay));
+        ClusterFixture.WaitFor(() => LinuxProcess.HasEnded(relay));
         Assert.DoesNotContain("sync ", File.ReadAllText(Path.Combine(_cluster.Files.Clients, MountCommand.LogName)),
             StringComparison.Ordinal);
     }

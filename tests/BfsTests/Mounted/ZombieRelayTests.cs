@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using BfsClient.Commands;
+using BfsClient.Admin.Machine;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -60,10 +60,10 @@ public sealed class ZombieRelayTests : IDisposable
         try
         {
             Assert.Equal("killed", program.StandardOutput.ReadLine());
-            Assert.False(Signals.HasEnded(relay));
+            Assert.False(LinuxProcess.HasEnded(relay));
             string output = _cluster.Bfs(command).Succeeded().Output;
             Assert.Equal("failed", program.StandardOutput.ReadLine());
-            ClusterFixture.WaitFor(() => Signals.HasEnded(relay));
+            ClusterFixture.WaitFor(() => LinuxProcess.HasEnded(relay));
             return output;
         }
         catch

@@ -1,13 +1,13 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Admin.Terminal;
 
 /// <summary>
 /// Sizes as people write them: 1048576, 512M, 16GB, 1.5T, 500 MiB. All units are powers of 1024, so that 16G and 16GB
 /// are the same size, the one that df -h shows.
 /// </summary>
-internal static partial class Size
+internal static partial class ByteSize
 {
     private const string Units = "KMGTP";
 

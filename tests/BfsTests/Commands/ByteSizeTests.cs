@@ -1,9 +1,9 @@
-using BfsClient.Commands;
+using BfsClient.Admin.Terminal;
 
 namespace BfsTests.Commands;
 
 /// <summary>Sizes as people write them.</summary>
-public sealed class SizeTests
+public sealed class ByteSizeTests
 {
     [Theory]
     [InlineData("1048576", 1L << 20, "1 MiB")]
@@ -25,8 +25,8 @@ public sealed class SizeTests
     [InlineData("9223372036854775807", long.MaxValue, "8192 PiB")]
     public void Sizes_are_read_and_written(string text, long bytes, string shown)
     {
-        Assert.Equal(bytes, Size.Parse(text));
-        Assert.Equal(shown, Size.Text(bytes));
+        Assert.Equal(bytes, ByteSize.Parse(text));
+        Assert.Equal(shown, ByteSize.Text(bytes));
     }
 
     [Theory]
@@ -46,5 +46,5 @@ public sealed class SizeTests
     [InlineData("9223372036854775808")]
     [InlineData("9007199254740992K")]
     [InlineData("16777216T")]
-    public void Anything_else_is_none(string text) => Assert.Null(Size.Parse(text));
+    public void Anything_else_is_none(string text) => Assert.Null(ByteSize.Parse(text));
 }

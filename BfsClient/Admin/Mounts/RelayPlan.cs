@@ -1,0 +1,21 @@
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.Logging;
+using Microsoft.Extensions.Logging;
+
+namespace BfsClient.Admin.Mounts;
+
+/// <summary>What a relay is started with.</summary>
+/// <param name="Client">Null: the first client that no other relay of this machine uses.</param>
+/// <param name="OptionText">The text from which <paramref name="Mount"/> was parsed.</param>
+internal sealed record RelayPlan(ClusterDirectory Directory, ClientId? Client, string MountPoint, MountOptions Mount,
+    string OptionText)
+{
+    /// <summary>A logger that writes to standard error.</summary>
+    /// <param name="file">The log that all relays of the cluster share, if standard error is redirected to it.</param>
+    public ILogger CreateLogger(string? file) => new TextLogger(Console.Error,
+        Mount.LogLevel ?? LogLevels.FromEnvironment() ?? LogLevels.Default, file is null ? null : new LogRotation(file))
+    {
+        Prefix = file is null ? "" : $"process {Environment.ProcessId}: ",
+    };
+}

@@ -1,0 +1,11 @@
+using Spectre.Console;
+
+namespace BfsClient.Admin.Terminal;
+
+/// <summary>Shows at a terminal that work is in progress; prints nothing to files and pipes.</summary>
+internal static class Busy
+{
+    public static T While<T>(string what, Func<T> work) => Console.IsOutputRedirected
+        ? work()
+        : AnsiConsole.Status().Start(UserText.Markup(what) + " ...", _ => work());
+}
