@@ -8,8 +8,8 @@ using Microsoft.Extensions.Options;
 namespace BfsHosting;
 
 /// <summary>
-/// Runs the replica for as long as its host runs, and no longer: a host whose replica was stopped ends, so that whoever
-/// keeps it running starts both again.
+/// Ties the replica's lifetime to the host's: when the replica is stopped the host exits, so that its supervisor
+/// restarts both.
 /// </summary>
 internal sealed class ReplicaHostedService<TService>(IServiceProvider services, IOptionsMonitor<ReplicaOptions> options,
     IHostApplicationLifetime host, ILogger<TService> logger) : BackgroundService
@@ -17,7 +17,7 @@ internal sealed class ReplicaHostedService<TService>(IServiceProvider services, 
 {
     private readonly TaskCompletionSource _running = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Until the replica runs: a host that cannot have it does not start, and says why.</summary>
+    /// <summary>Waits until the replica runs, so that a failure to start it fails the host's start.</summary>
     public override async Task StartAsync(CancellationToken cancellationToken)
     {
         await base.StartAsync(cancellationToken).ConfigureAwait(false);

@@ -13,8 +13,7 @@ public static class ReplicaServices
     /// </summary>
     /// <param name="services">The host's.</param>
     /// <param name="configuration">A section with what <see cref="ReplicaOptions"/> has.</param>
-    /// <typeparam name="TService">The service; made anew whenever the replica starts, with what the host
-    /// provides.</typeparam>
+    /// <typeparam name="TService">The service; created by dependency injection whenever the replica starts.</typeparam>
     public static IServiceCollection AddReplica<TService>(this IServiceCollection services,
         IConfiguration configuration)
         where TService : class, IService =>

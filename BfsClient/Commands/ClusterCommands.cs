@@ -18,13 +18,13 @@ namespace BfsClient.Commands;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class ClusterCommands
 {
-    /// <summary>Clients that can be added later; each place takes a few kilobytes of every replica.</summary>
+    /// <summary>Slots for clients that are added later; each costs every replica a few kilobytes.</summary>
     private const int SpareClients = 56;
 
     private const int LowestPort = 7000;
     private const int PortStep = 100;
 
-    /// <summary>Up to port 26 999: above 32 767 the kernel gives ports to whoever asks for any.</summary>
+    /// <summary>Up to port 26 999, below the kernel's ephemeral ports.</summary>
     private const int PortRanges = 200;
 
     public static Command Create() => new("cluster", "Create a cluster; start and stop its replicas")
@@ -129,7 +129,7 @@ internal static class ClusterCommands
                 | StringSplitOptions.TrimEntries),
             Clients = parsed.GetValue(clients),
             SpareClients = SpareClients,
-            // Whoever makes the cluster must be able to use the drive.
+            // The cluster's creator must be able to use the drive.
             OwnerUid = Native.EffectiveUser(),
             OwnerGid = Native.EffectiveGroup(),
             ServiceStateBytes = ByteSize.Parse(parsed.GetValue(size)!) ?? throw new CommandException(
@@ -172,8 +172,8 @@ internal static class ClusterCommands
     }
 
     /// <summary>
-    /// Ports that are free now. Where the search starts depends on the directory: two clusters that are made while
-    /// neither runs are to run together later.
+    /// Finds ports that are free now. The search starts at a hash of the directory, so that two clusters created while
+    /// neither runs can run together later.
     /// </summary>
     private static int FindPort(ClusterDirectory directory, ClusterPlan plan)
     {
@@ -254,7 +254,7 @@ internal static class ClusterCommands
     private static int Keep(ClusterDirectory directory, ReplicaProcesses processes)
     {
         StartedForMount.Clear(directory);
-        new ReplicaKeeper(directory, processes).Run(() =>
+        new ReplicaSupervisor(directory, processes).Run(() =>
         {
             Output.Say($"the replicas of {directory.Path} run; Ctrl-C stops them");
             processes.ReportBlank(Output.Warn);
@@ -277,7 +277,7 @@ internal static class ClusterCommands
                 Output.Warn, vote));
         if (started.Count == 0)
         {
-            // Perhaps by somebody else meanwhile.
+            // Another command may have started them meanwhile.
             return Running() == processes.Local.Count
                 ? AllRun() : throw new CommandException("no other replica could be started");
         }
@@ -342,7 +342,7 @@ internal static class ClusterCommands
         return 0;
     }
 
-    /// <summary>After a drive has gone: its replicas go too if they were started for it and serve no other.</summary>
+    /// <summary>After an unmount: stops the replicas if they were started for a mount and serve no other.</summary>
     public static void StopIfStartedForMount(ClusterDirectory directory, ClusterConfig config)
     {
         IReadOnlyList<RunningRelay> others = RunningRelay.All(directory, config);

@@ -8,7 +8,7 @@ using BfsCore.Hosting.Net;
 
 namespace BfsClient.Commands;
 
-/// <summary>All commands of bfs, and how a command line becomes an action, an error message and an exit code.</summary>
+/// <summary>All commands of bfs; turns a command line into an action, an error message and an exit code.</summary>
 internal static class CommandTree
 {
     public static RootCommand Create()
@@ -60,7 +60,7 @@ internal static class CommandTree
         parent.Subcommands.FirstOrDefault(c => c.Name == word || c.Aliases.Contains(word));
 
     /// <param name="output">For help, the manual page and completions.</param>
-    /// <param name="error">Null: the error stream as it is after the command, which may have redirected it.</param>
+    /// <param name="error">Null: standard error as it is after the command, which may have redirected it.</param>
     public static int Run(string[] arguments, TextWriter output, TextWriter? error)
     {
         RootCommand root = Create();
@@ -124,7 +124,7 @@ internal static class CommandTree
     }
 
     /// <summary>
-    /// A word that looks like an option and is none would otherwise be taken as an argument, and the next one blamed.
+    /// Reports an unknown option as such: the parser would take it for an argument, and blame the next word.
     /// </summary>
     private static string? UsageProblem(ParseResult parsed)
     {

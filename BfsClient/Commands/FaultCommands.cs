@@ -8,7 +8,7 @@ namespace BfsClient.Commands;
 /// <summary>bfs fault cut and heal: partitions without a firewall, for tests.</summary>
 internal static class FaultCommands
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
 
     public static Command Create() => new("fault",
         "For tests: cut links between replicas. Works only with replicas that were started with BFS_TEST_FAULTS=1 in "
@@ -82,13 +82,13 @@ internal static class FaultCommands
         ? 0
         : throw new CommandException(string.Join('\n', problems.Where(p => p is not null)));
 
-    /// <summary>What is wrong, or null.</summary>
+    /// <summary>An error message, or null.</summary>
     private static string? Send(ClusterConfig config, ReplicaId id, ulong from, ulong to)
     {
         ReplicaInfo replica = config.Replicas[id.Value];
-        MonitorAnswer? answer = MonitorClient.CutAsync(replica, from, to, Patience).GetAwaiter().GetResult();
+        MonitorAnswer? answer = MonitorClient.CutAsync(replica, from, to, Timeout).GetAwaiter().GetResult();
         return answer is { } done && done.CutFrom == from && done.CutTo == to ? null
-            : MonitorClient.AskAsync(replica, Patience).GetAwaiter().GetResult() is null
+            : MonitorClient.AskAsync(replica, Timeout).GetAwaiter().GetResult() is null
             ? $"replica {id.Value} cannot be reached"
             : $"replica {id.Value} takes no faults: it was not started with BFS_TEST_FAULTS=1 in its environment";
     }

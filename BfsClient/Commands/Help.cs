@@ -6,7 +6,7 @@ using BfsClient.Admin.Terminal;
 
 namespace BfsClient.Commands;
 
-/// <summary>Help that ends with examples: what people look for first.</summary>
+/// <summary>Help that ends with examples.</summary>
 internal static class Help
 {
     public const string Name = "help";

@@ -11,7 +11,7 @@ internal static class LinuxCommands
         "cluster", "replica", "client", "quota", "recover", "recoveries", "service", "doctor", "metrics", "bench",
     ];
 
-    /// <summary>The commands, or on other systems what says why they are not there.</summary>
+    /// <summary>The commands; on other systems, placeholders that explain their absence.</summary>
     public static IEnumerable<Command> Create() => OperatingSystem.IsLinux()
         ?
         [

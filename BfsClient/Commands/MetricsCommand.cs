@@ -36,7 +36,7 @@ internal static class MetricsCommand
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             int number = RequirePort(port.Name, parsed.GetValue(port));
-            // Whoever starts it hears at once of a file that is missing or wrong.
+            // A missing or invalid file fails the start; later it is only reported.
             var monitoring = new MonitoringServer(directory, ClusterFile.Read(directory.ClusterFile), Output.Warn);
             using LoopbackHttpServer server = Listen(number, monitoring);
             Serve(server);
@@ -61,7 +61,7 @@ internal static class MetricsCommand
         }
     }
 
-    /// <summary>Until a signal comes.</summary>
+    /// <summary>Serves until SIGINT or SIGTERM.</summary>
     private static void Serve(LoopbackHttpServer server)
     {
         using var end = new CancellationTokenSource();

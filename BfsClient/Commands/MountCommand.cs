@@ -15,15 +15,15 @@ namespace BfsClient.Commands;
 /// <summary>bfs mount.</summary>
 internal static class MountCommand
 {
-    /// <summary>What relays write for people, in the directory of the clients.</summary>
+    /// <summary>The relays' log, in the clients' directory.</summary>
     public const string LogName = "relay.log";
 
     private const int LogLines = 5;
 
-    private static readonly TimeSpan UsablePatience = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan MonitorPatience = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan VersionPatience = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan BetweenQuestions = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan UsableTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan MonitorTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan VersionTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     public static Command Create()
     {
@@ -77,11 +77,11 @@ internal static class MountCommand
         return command;
     }
 
-    /// <summary>What mount(8) asks for: a drive that is usable when this returns.</summary>
-    public static int Mount(ClusterDirectory directory, string mountPoint, string options, TimeSpan patience)
+    /// <summary>For mount(8): the drive is usable when this returns.</summary>
+    public static int Mount(ClusterDirectory directory, string mountPoint, string options, TimeSpan timeout)
     {
         RelayPlan plan = Plan(directory, null, mountPoint, options);
-        RequireQuorum(plan, patience);
+        RequireQuorum(plan, timeout);
         return Background(plan, options);
     }
 
@@ -94,7 +94,7 @@ internal static class MountCommand
     {
         RelayProcess.Run(plan, plan.CreateLogger(file: null), client =>
         {
-            GiveToOwner(plan.Directory);
+            ChownToClusterOwner(plan.Directory);
             Output.Say($"mounted {plan.MountPoint} as client {client.Value} of {plan.Directory.Path}; Ctrl-C unmounts");
             Console.Out.Flush();
             if (OperatingSystem.IsLinux())
@@ -113,7 +113,7 @@ internal static class MountCommand
         var log = new LogTail(logPath);
         using Process relay = Programs.StartDetached(CommandLine(plan, options), logPath, pipeOutput: true);
         string? line = Busy.While($"mounting {plan.MountPoint}", relay.StandardOutput.ReadLine);
-        GiveToOwner(plan.Directory);
+        ChownToClusterOwner(plan.Directory);
         if (line is null || !line.StartsWith(RelayCommand.Ready, StringComparison.Ordinal))
         {
             relay.WaitForExit();
@@ -124,7 +124,7 @@ internal static class MountCommand
                 ExitCode = relay.ExitCode == 2 ? 2 : 1,
             };
         }
-        if (OperatingSystem.IsLinux() && !MountPoints.WaitUntilUsable(plan.MountPoint, UsablePatience))
+        if (OperatingSystem.IsLinux() && !MountPoints.WaitUntilUsable(plan.MountPoint, UsableTimeout))
         {
             throw new CommandException(
                 $"{plan.MountPoint} is mounted and does not answer; see \"bfs status\" and {logPath}");
@@ -134,8 +134,8 @@ internal static class MountCommand
         return 0;
     }
 
-    /// <summary>Files that root has made there would keep the cluster's owner from mounting the drive.</summary>
-    private static void GiveToOwner(ClusterDirectory directory)
+    /// <summary>Files that root has created there would keep the cluster's owner from mounting the drive.</summary>
+    private static void ChownToClusterOwner(ClusterDirectory directory)
     {
         if (!OperatingSystem.IsLinux() || Native.EffectiveUser() != 0)
         {
@@ -164,17 +164,17 @@ internal static class MountCommand
     }
 
     /// <summary>
-    /// Replicas that do not run are the usual reason why a drive cannot be mounted: found here at once, with what to
-    /// do, instead of after the relay's patience.
+    /// Stopped replicas are the usual reason why a mount fails: this reports them at once, with advice, rather than
+    /// after the relay's timeout.
     /// </summary>
-    private static void RequireQuorum(RelayPlan plan, TimeSpan patience)
+    private static void RequireQuorum(RelayPlan plan, TimeSpan timeout)
     {
         ClusterConfig config = ClusterFile.Read(plan.Directory.ClusterFile);
         var watch = Stopwatch.StartNew();
         int answering = CountAnswering(plan.Directory, ref config);
-        while (answering < config.Quorum && watch.Elapsed < patience)
+        while (answering < config.Quorum && watch.Elapsed < timeout)
         {
-            Thread.Sleep(BetweenQuestions);
+            Thread.Sleep(PollInterval);
             answering = CountAnswering(plan.Directory, ref config);
         }
         if (answering < config.Quorum)
@@ -191,11 +191,11 @@ internal static class MountCommand
         }
     }
 
-    /// <param name="config">Follows the members, if too few answer: they may have been replaced meanwhile.</param>
+    /// <param name="config">Updated if too few replicas answer, since they may have been replaced.</param>
     private static int CountAnswering(ClusterDirectory directory, ref ClusterConfig config)
     {
         static int Count(ClusterConfig members) =>
-            MonitorClient.AskAllAsync(members, MonitorPatience).GetAwaiter().GetResult().Count(a => a is not null);
+            MonitorClient.AskAllAsync(members, MonitorTimeout).GetAwaiter().GetResult().Count(a => a is not null);
 
         ClusterConfig known = config;
         int answering = Count(known);
@@ -207,7 +207,7 @@ internal static class MountCommand
     }
 
     /// <summary>
-    /// As in a cluster that has just been started for the first time. Its drive would at first refuse ACLs, say.
+    /// True for a cluster that has just started for the first time, whose drive would briefly refuse ACLs, say.
     /// </summary>
     private static bool IsAboutToChangeVersion(ClusterConfig config)
     {
@@ -216,10 +216,10 @@ internal static class MountCommand
         return builds.Count(b => b?.InForce < spoken) > config.F;
     }
 
-    /// <returns>False if they did not agree in time: a liar can prevent that, and the drive works anyway.</returns>
+    /// <returns>False after a timeout: a faulty replica can prevent the upgrade, and the drive works anyway.</returns>
     private static bool AwaitVersion(ClusterConfig config)
     {
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < VersionPatience; Thread.Sleep(BetweenQuestions / 10))
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < VersionTimeout; Thread.Sleep(PollInterval / 10))
         {
             if (!IsAboutToChangeVersion(config))
             {

@@ -6,16 +6,14 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands;
 
-/// <summary>
-/// What mount(8) and umount(8) have done through their helpers, with the arguments that they give those.
-/// </summary>
+/// <summary>The commands behind the helpers of mount(8) and umount(8), with the arguments that those pass.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class MountHelperCommands
 {
     private const string SourcePrefix = "bfs:";
 
     /// <summary>At boot the replicas start at the same time, and systemd waits 90 seconds.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
     public static Command Mount()
     {
@@ -41,7 +39,7 @@ internal static class MountHelperCommands
                 return 0;
             }
             return MountCommand.Mount(directory, parsed.GetValue(mountPoint)!,
-                parsed.GetValue(sloppy) ? Understood(words) : words, Patience);
+                parsed.GetValue(sloppy) ? Understood(words) : words, Timeout);
         });
         return command;
     }
@@ -64,7 +62,7 @@ internal static class MountHelperCommands
             ? throw new CommandException("name the cluster's directory, as in bfs:/srv/bfs") { ExitCode = 2 }
             : new(source.StartsWith(SourcePrefix, StringComparison.Ordinal) ? source[SourcePrefix.Length..] : source);
 
-    /// <summary>Only the words that mean something here, for "mount -s".</summary>
+    /// <summary>Only the known options, for "mount -s".</summary>
     internal static string Understood(string options) => string.Join(',', options.Split(',')
         .Where(word => MountOptions.TryParse(word, out _, out _)));
 

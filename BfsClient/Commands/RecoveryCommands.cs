@@ -13,8 +13,8 @@ namespace BfsClient.Commands;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class RecoveryCommands
 {
-    /// <summary>Monitors that are asked whether they are there answer at once.</summary>
-    private static readonly TimeSpan StatusPatience = TimeSpan.FromSeconds(2);
+    /// <summary>A running monitor answers a status query at once.</summary>
+    private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(2);
 
     public static Command Recover()
     {
@@ -96,8 +96,8 @@ internal static class RecoveryCommands
                     + $"start it: "
                     + $"bfs replica stop {id.Value}; bfs replica start {id.Value}");
         }
-        // Between its two lives in a recovery it does not run; the monitor says then that it recovers.
-        if (pid is null && LocalMonitors.Ask(directory, id, StatusPatience) is not { RecoveringSince: not null })
+        // During a recovery's restart the replica does not run, but its monitor reports the recovery.
+        if (pid is null && LocalMonitors.Ask(directory, id, StatusTimeout) is not { RecoveringSince: not null })
         {
             throw new CommandException($"replica {id.Value} does not run; start it: bfs replica start {id.Value}");
         }

@@ -12,8 +12,8 @@ using Microsoft.Extensions.Logging;
 namespace BfsClient.Commands;
 
 /// <summary>
-/// The process behind a mounted drive, which "bfs mount" starts. On its output it tells that command, in one line, that
-/// the drive is usable or what is wrong; what happens later goes to its log.
+/// The daemon behind a mount, which "bfs mount" starts. It reports readiness or an error in one line of standard
+/// output; everything later goes to its log.
 /// </summary>
 internal static class RelayCommand
 {

@@ -75,7 +75,7 @@ internal static class RestoreCommand
 
     private static void Restore(ClusterDirectory directory, ReplicaId id, ArchivedState state)
     {
-        // With both locks, nobody starts the replica meanwhile.
+        // Both locks keep the replica from starting meanwhile.
         using ProcessLock monitor = ProcessLock.TryTake(directory.MonitorLock(id)) ?? throw Runs();
         using ProcessLock replica = ProcessLock.TryTake(directory.PidFile(id)) ?? throw Runs();
         var told = Stopwatch.StartNew();

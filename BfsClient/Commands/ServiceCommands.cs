@@ -70,7 +70,7 @@ internal static class ServiceCommands
             }
             if (mountPoints.Length > 0 && mount.AllowOther && owner != "root" && !FuseHelper.AllowsOthers())
             {
-                // The service would fail again and again, and only its log say why.
+                // The service would fail in a loop, with the reason only in its log.
                 throw new CommandException(FuseHelper.OthersForbidden + $", as {owner} mounts the drive");
             }
             List<ServiceUnit> units = [];
@@ -131,7 +131,7 @@ internal static class ServiceCommands
             File.WriteAllText(unit.Path, unit.Text);
         }
         string[] names = [.. ServiceUnit.Installed(directory).Select(unit => unit.Name)];
-        // What runs goes on with its former options until it is restarted.
+        // A running unit keeps its old options until it is restarted.
         string[] waiting = [.. changed.Select(unit => unit.Name)
             .Union(names.Where(name => Systemd.PropertyOf(name, "ActiveState") != "active"))];
         if (Systemd.Control("daemon-reload") != 0 || Systemd.Control(["enable", "--", .. names]) != 0

@@ -9,7 +9,7 @@ using Spectre.Console;
 
 namespace BfsClient.Commands;
 
-/// <summary>bfs status: asks every replica how it is.</summary>
+/// <summary>bfs status: queries every replica.</summary>
 internal static class StatusCommand
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
@@ -101,17 +101,17 @@ internal static class StatusCommand
     }
 
     /// <summary>
-    /// Waits until every replica takes part and has what one correct replica at least had committed at the beginning.
-    /// Under load the replicas are never seen equal, as they are not asked at the same moment.
+    /// Waits until every replica takes part and has committed what a correct replica had committed at the start.
+    /// Waiting for equal numbers would never end under load, as the answers are not simultaneous.
     /// </summary>
-    private static bool CaughtUp(ClusterConfig config, TimeSpan patience)
+    private static bool CaughtUp(ClusterConfig config, TimeSpan timeout)
     {
         var watch = Stopwatch.StartNew();
         long? target = null;
         while (true)
         {
             MonitorAnswer?[] answers =
-                MonitorClient.AskAllAsync(config, StatusSample.Patience).GetAwaiter().GetResult();
+                MonitorClient.AskAllAsync(config, StatusSample.Timeout).GetAwaiter().GetResult();
             var status = new ClusterStatus(config, answers, answers);
             target ??= status.HasQuorum ? status.CommittedByCorrect : null;
             if (target is { } committed
@@ -120,7 +120,7 @@ internal static class StatusCommand
             {
                 return true;
             }
-            if (watch.Elapsed > patience)
+            if (watch.Elapsed > timeout)
             {
                 return false;
             }

@@ -18,7 +18,7 @@ internal static class UnmountCommand
     private const int MaxUsersShown = 10;
 
     /// <summary>Longer than a relay waits for its last operations.</summary>
-    private static readonly TimeSpan RelayPatience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan RelayTimeout = TimeSpan.FromSeconds(60);
 
     public static Command Create()
     {
@@ -74,12 +74,12 @@ internal static class UnmountCommand
         }
         RunningRelay? relay = config is null ? null
             : RunningRelay.All(directory!, config).FirstOrDefault(r => r.MountPoint == mountPoint);
-        // Called from within the drive, this process would itself be one that uses it.
+        // A working directory on the drive would keep it busy.
         Directory.SetCurrentDirectory("/");
         Detach(mountPoint, lazy, stale: config is not null && relay is null);
         if (relay is not null)
         {
-            WaitForEnd(directory!, relay, lazy);
+            WaitForExit(directory!, relay, lazy);
         }
         Output.Say(config is not null && relay is null
             ? $"cleared the stale mount on {mountPoint}: its relay had died" : $"unmounted {mountPoint}");
@@ -102,7 +102,7 @@ internal static class UnmountCommand
         {
             throw new CommandException(error);
         }
-        WaitForEnd(directory, relay, lazy);
+        WaitForExit(directory, relay, lazy);
         Output.Say($"unmounted {mountPoint}");
         return 0;
     }
@@ -120,17 +120,17 @@ internal static class UnmountCommand
             + ": end them or leave the drive, or unmount with --lazy");
     }
 
-    private static void WaitForEnd(ClusterDirectory directory, RunningRelay relay, bool lazy)
+    private static void WaitForExit(ClusterDirectory directory, RunningRelay relay, bool lazy)
     {
         var watch = Stopwatch.StartNew();
         while (ProcessLock.HolderOf(directory.ClientLock(relay.Client)) == relay.Pid)
         {
             if (lazy)
             {
-                // It ends with the last open file.
+                // The relay exits when the last file is closed.
                 return;
             }
-            if (watch.Elapsed > RelayPatience)
+            if (watch.Elapsed > RelayTimeout)
             {
                 throw new CommandException(
                     $"{relay.MountPoint} is unmounted, but its relay (process {relay.Pid}) still waits for "
@@ -138,7 +138,7 @@ internal static class UnmountCommand
             }
             Thread.Sleep(PollMillis);
         }
-        if (RunningRelay.EndOf(directory, relay.Client) is { Length: > 0 } error)
+        if (RunningRelay.ExitErrorOf(directory, relay.Client) is { Length: > 0 } error)
         {
             throw new CommandException($"{relay.MountPoint} is unmounted, but {error}");
         }

@@ -7,7 +7,7 @@ using BfsClient.Admin.Machine;
 namespace BfsClient.Commands;
 
 /// <summary>
-/// Reads the values of all options and arguments alike: numbers by their type, and paths by their name in the help.
+/// Parses all options and arguments alike: numbers by their type, and paths by their name in the help.
 /// </summary>
 internal static class Values
 {

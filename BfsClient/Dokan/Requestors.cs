@@ -6,8 +6,8 @@ using DokanNet;
 namespace BfsClient.Dokan;
 
 /// <summary>
-/// Who may use a drive of Windows: all its programs are the same user on it, so by default those of whoever mounted it,
-/// of administrators and of the system. An answer counts a moment for the same process.
+/// Decides which processes may use a Windows drive. All act as the same user on it, so by default only the mounting
+/// user, administrators and the system may. The decision is cached briefly per process.
 /// </summary>
 [SupportedOSPlatform("windows")]
 internal sealed class Requestors(SecurityIdentifier owner)

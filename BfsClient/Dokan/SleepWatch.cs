@@ -2,12 +2,12 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Dokan;
 
-/// <summary>Knows whether the machine has slept: then a timer runs much later than it should.</summary>
+/// <summary>Detects that the machine has slept, from a timer that fires much too late.</summary>
 internal sealed class SleepWatch
 {
     private const int Late = 3;
 
-    /// <summary>So long after waking Windows' driver may still find out that it was not answered.</summary>
+    /// <summary>For this long after waking, the driver may still detect a timeout.</summary>
     private const long RecentMicros = 60_000_000;
 
     private readonly EventLoop _loop;
@@ -15,7 +15,7 @@ internal sealed class SleepWatch
     private long _lastMicros;
     private long? _wokeMicros;
 
-    /// <param name="beat">How often it looks; three times as long without a look is sleep.</param>
+    /// <param name="beat">The timer's period; a gap of three periods counts as sleep.</param>
     public SleepWatch(EventLoop loop, TimeSpan beat)
     {
         (_loop, _beat) = (loop, beat);
@@ -23,7 +23,7 @@ internal sealed class SleepWatch
         loop.AddTimer(beat, Beat);
     }
 
-    /// <summary>The machine has woken within the last minute. Asked on the loop's thread.</summary>
+    /// <summary>The machine has woken within the last minute. For the loop's thread only.</summary>
     public bool HasJustWoken
     {
         get

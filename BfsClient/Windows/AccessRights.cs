@@ -1,6 +1,6 @@
 namespace BfsClient.Windows;
 
-/// <summary>What who opens a file wants to do with it: Windows' ACCESS_MASK ([MS-DTYP] section 2.4.3).</summary>
+/// <summary>The access that an open requests: Windows' ACCESS_MASK ([MS-DTYP] section 2.4.3).</summary>
 [Flags]
 internal enum AccessRights : uint
 {
@@ -14,7 +14,7 @@ internal enum AccessRights : uint
     WriteAttributes = 0x100,
     Delete = 0x1_0000,
 
-    /// <summary>Whatever the caller may do; that is never refused.</summary>
+    /// <summary>All rights that the caller has; never refused.</summary>
     MaximumAllowed = 0x200_0000,
     GenericAll = 0x1000_0000,
     GenericExecute = 0x2000_0000,

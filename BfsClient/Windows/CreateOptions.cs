@@ -6,7 +6,7 @@ internal enum CreateOptions : uint
 {
     None = 0,
 
-    /// <summary>Only a directory will do, and one is made.</summary>
+    /// <summary>Opens or creates a directory only.</summary>
     Directory = 1,
 
     /// <summary>Writes and renames return when they are on the disks, as with O_SYNC.</summary>

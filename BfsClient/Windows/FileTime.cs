@@ -1,6 +1,6 @@
 namespace BfsClient.Windows;
 
-/// <summary>Times of the file protocol, nanoseconds since 1970, as Windows counts: in steps of 100 ns.</summary>
+/// <summary>Converts between the file protocol's nanoseconds since 1970 and Windows' 100 ns ticks.</summary>
 internal static class FileTime
 {
     private const long NanosPerTick = 100;
@@ -8,9 +8,7 @@ internal static class FileTime
     public static DateTime FromNanos(long nanos) =>
         DateTime.UnixEpoch.AddTicks((nanos / NanosPerTick) - (nanos % NanosPerTick < 0 ? 1 : 0));
 
-    /// <summary>
-    /// Times beyond what 64 bits of nanoseconds hold (years 1678 to 2262) become the last one that fits.
-    /// </summary>
+    /// <summary>Times outside the range of 64-bit nanoseconds (years 1678 to 2262) are clamped.</summary>
     public static long ToNanos(DateTime time) => NanosPerTick
         * Math.Clamp((time.ToUniversalTime() - DateTime.UnixEpoch).Ticks, long.MinValue / NanosPerTick,
             long.MaxValue / NanosPerTick);

@@ -2,7 +2,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Windows;
 
-/// <summary>Results as Windows names them, with its values ([MS-ERREF] section 2.3.1).</summary>
+/// <summary>NTSTATUS values ([MS-ERREF] section 2.3.1).</summary>
 internal enum NtStatus : uint
 {
     Success = 0,
@@ -42,7 +42,7 @@ internal enum NtStatus : uint
     FileTooLarge = 0xC0000904,
 }
 
-/// <summary>What Windows is told for the errors of the file protocol.</summary>
+/// <summary>Maps the file protocol's errors to NTSTATUS values.</summary>
 internal static class NtStatuses
 {
     public static NtStatus Of(Errno error) => error switch
@@ -73,7 +73,7 @@ internal static class NtStatuses
         Errno.ENODATA => NtStatus.NotFound,
         Errno.EPROTO => NtStatus.UnexpectedNetworkError,
         Errno.ETIMEDOUT => NtStatus.IoTimeout,
-        // Somebody else removed the file.
+        // Another client has removed the file.
         Errno.ESTALE => NtStatus.FileInvalid,
         Errno.EDQUOT => NtStatus.DiskQuotaExceeded,
         _ => NtStatus.InternalError,

@@ -4,12 +4,11 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Windows;
 
 /// <summary>
-/// Owner and mode of a file as a security descriptor, and back, in the Security Descriptor Definition Language
-/// (learn.microsoft.com, "Security Descriptor String Format"). It tells Windows' programs who may do what; what is
-/// allowed is for the replicas to say.
+/// Converts between a file's owner and mode and a security descriptor in SDDL (learn.microsoft.com, "Security
+/// Descriptor String Format"). The descriptor only informs programs; the replicas enforce permissions.
 /// </summary>
-/// <param name="uid">The user of the drive whom Windows' user stands for.</param>
-/// <param name="userSid">That user of Windows.</param>
+/// <param name="uid">The uid to which the Windows user is mapped.</param>
+/// <param name="userSid">The Windows user's SID.</param>
 internal sealed class SecurityText(uint uid, string userSid)
 {
     private const string Everyone = "S-1-1-0";
@@ -79,7 +78,7 @@ internal sealed class SecurityText(uint uid, string userSid)
             uint mask = MaskOf(rights);
             uint bits = ((mask & ReadData) != 0 ? 4u : 0) | ((mask & WriteData) != 0 ? 2u : 0)
                 | ((mask & Execute) != 0 ? 1u : 0);
-            // What everybody may, the owner and the group may too.
+            // Rights of Everyone also apply to the owner and the group.
             uint who = sid == owner ? 0x40u
                 : sid == group ? 0x08u
                 : sid is Everyone or "WD" or "AU" or "BU" ? 0x49u : 0;

@@ -4,10 +4,9 @@ using System.Text;
 namespace BfsClient.Windows;
 
 /// <summary>
-/// Names of files as Windows can have them. A name on the drive is any bytes but '/'; Windows wants UTF-16 without some
-/// characters (learn.microsoft.com, "Naming Files, Paths, and Namespaces"). What it cannot have is shown as a character
-/// of the private use area, U+F000 and the byte, which is also how Cygwin and the Linux kernel's SMB client write such
-/// names. So every name can be shown, and what is shown leads back to the same bytes.
+/// Maps file names to and from Windows. A name on the drive is any bytes but '/'; Windows needs UTF-16 without certain
+/// characters (learn.microsoft.com, "Naming Files, Paths, and Namespaces"). A forbidden byte is shown as U+F000 plus
+/// the byte, in the private use area, as Cygwin and Linux's SMB client do. The mapping is reversible.
 /// </summary>
 internal static class WindowsName
 {
@@ -39,9 +38,7 @@ internal static class WindowsName
         return text.ToString();
     }
 
-    /// <summary>
-    /// The bytes of a name that Windows gives; null if it is none, which Windows' programs can hardly ask for.
-    /// </summary>
+    /// <summary>The bytes of a name from Windows; null if it is invalid, which programs can hardly cause.</summary>
     public static byte[]? ToBytes(ReadOnlySpan<char> name)
     {
         if (name.Length == 0 || name.ContainsAny(s_forbidden) || name[^1] is '.' or ' ')
@@ -68,10 +65,10 @@ internal static class WindowsName
         return bytes.WrittenSpan is [(byte)'.'] or [(byte)'.', (byte)'.'] ? null : bytes.WrittenSpan.ToArray();
     }
 
-    /// <summary>The same for all names that Windows takes for one.</summary>
+    /// <summary>The case-folded name.</summary>
     public static string Fold(string name) => name.ToUpperInvariant();
 
-    /// <summary>Whether another spelling would be the same name.</summary>
+    /// <summary>Whether the name has another spelling in a different case.</summary>
     public static bool HasCase(string name) =>
         !string.Equals(name.ToUpperInvariant(), name.ToLowerInvariant(), StringComparison.Ordinal);
 

@@ -15,7 +15,7 @@ internal static class WindowsPattern
     public static bool Matches(ReadOnlySpan<char> pattern, ReadOnlySpan<char> name)
     {
         int lastDot = name.LastIndexOf('.');
-        // Places in the pattern that the name may have led to so far.
+        // The pattern positions that the name so far can reach.
         var places = new bool[pattern.Length + 1];
         places[0] = true;
         Skip(pattern, places, name, 0);
@@ -46,7 +46,7 @@ internal static class WindowsPattern
         _ => char.ToUpperInvariant(expected) == char.ToUpperInvariant(c),
     };
 
-    /// <summary>Steps over what may stand for nothing before the character at <paramref name="i"/>.</summary>
+    /// <summary>Skips wildcards that can match the empty string before the character at <paramref name="i"/>.</summary>
     private static void Skip(ReadOnlySpan<char> pattern, bool[] places, ReadOnlySpan<char> name, int i)
     {
         bool atEnd = i == name.Length;

@@ -5,15 +5,15 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Admin.Doctor;
 
-/// <summary>A cluster's directory: who may do what in it, and the disk below.</summary>
+/// <summary>Checks the ownership and permissions of a cluster's directory, and its disk.</summary>
 [SupportedOSPlatform("linux")]
 internal static class DirectoryChecks
 {
     private const long LowBytes = 1 << 30;
-    private const long LeastBytes = 16 << 20;
+    private const long MinBytes = 16 << 20;
 
-    /// <summary>They lose what they hold, or have no files with holes.</summary>
-    private static readonly string[] s_unfit = ["tmpfs", "ramfs", "vfat", "msdos", "exfat"];
+    /// <summary>File systems that are volatile or lack sparse files.</summary>
+    private static readonly string[] s_unsuitable = ["tmpfs", "ramfs", "vfat", "msdos", "exfat"];
 
     public static IEnumerable<Finding> Rights(ClusterDirectory directory)
     {
@@ -47,14 +47,14 @@ internal static class DirectoryChecks
         const string check = "disk";
         var disk = new DriveInfo(directory.Path);
         string found = $"{disk.AvailableFreeSpace >> 20} MB free, {disk.DriveFormat}";
-        return s_unfit.Contains(disk.DriveFormat)
+        return s_unsuitable.Contains(disk.DriveFormat)
             ? Finding.Attention(check, found, "replicas need a disk with ext4, xfs, btrfs or the like")
-            : disk.AvailableFreeSpace < LeastBytes ? Finding.Broken(check, found, "make room")
+            : disk.AvailableFreeSpace < MinBytes ? Finding.Broken(check, found, "make room")
             : disk.AvailableFreeSpace < LowBytes ? Finding.Attention(check, found, "make room soon")
             : Finding.Well(check, found);
     }
 
-    /// <summary>The first that is so, directly in the directory or one level below.</summary>
+    /// <summary>The first file that matches a test of find(1), at most two levels deep.</summary>
     private static string Files(string directory, params string[] test) =>
         Programs.Output("find", ["-H", directory, "-maxdepth", "2", .. test, "-print", "-quit"]);
 }

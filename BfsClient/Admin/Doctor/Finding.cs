@@ -2,7 +2,7 @@ using System.Text.Json.Serialization;
 
 namespace BfsClient.Admin.Doctor;
 
-/// <summary>How something is; the numbers are those of "bfs status --check".</summary>
+/// <summary>A check's result; the numbers are those of "bfs status --check".</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<Condition>))]
 internal enum Condition
 {
@@ -18,7 +18,7 @@ internal enum Condition
     Broken,
 }
 
-/// <summary>What was looked at, how it is, and what to do if it is not well.</summary>
+/// <summary>A check, its result, and advice unless it passed.</summary>
 internal sealed record Finding(string Check, Condition Condition, string Found, string? ToDo = null)
 {
     public static Finding Well(string check, string found) => new(check, Condition.Well, found);

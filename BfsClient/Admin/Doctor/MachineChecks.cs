@@ -7,14 +7,14 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Admin.Doctor;
 
-/// <summary>What BFS needs of a machine, whatever the cluster.</summary>
+/// <summary>Checks what BFS needs of any machine.</summary>
 [SupportedOSPlatform("linux")]
 internal static class MachineChecks
 {
     private const string Helper = "fusermount3";
 
     /// <summary>
-    /// What sockets ask for, and root gets; with much less, bursts between machines get lost and are sent again.
+    /// The buffer size that sockets request, and root gets; with much less, bursts are dropped and retransmitted.
     /// </summary>
     private const long SocketBufferBytes = 8 << 20;
 
@@ -71,7 +71,7 @@ internal static class MachineChecks
         return Finding.Well(check, $"{FuseMount.Device} can be used");
     }
 
-    /// <summary>Root does without it.</summary>
+    /// <summary>Root does not need fusermount3.</summary>
     public static Finding FuseHelper()
     {
         string? path = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':')

@@ -8,26 +8,26 @@ using BfsCore.Hosting.Net;
 
 namespace BfsClient.Admin.Doctor;
 
-/// <summary>The way from this machine to each replica.</summary>
+/// <summary>Checks the network path from this machine to each replica.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig config)
 {
     /// <summary>Packets shrink to 1 232 bytes, and the largest headers have 48.</summary>
-    private const int LeastMtu = 1_280;
+    private const int MinMtu = 1_280;
 
-    /// <summary>One packet in so many may get lost without anybody noticing.</summary>
+    /// <summary>Losing one packet in this many is tolerable.</summary>
     private const int TolerableLoss = 50;
 
     private const int OptionMtu = 14, OptionMtu6 = 24, LevelIp = 0, LevelIp6 = 41;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
 
     /// <summary>Whether all replicas are on this machine.</summary>
     public bool Alone { get; } = config.Replicas.All(LocalHosts.IsLocal);
 
     public IEnumerable<Finding> All()
     {
-        Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, Patience);
+        Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, Timeout);
         Probe[][] probes = Task.WhenAll(config.Replicas.Select(ProbeAsync)).GetAwaiter().GetResult();
         int reachable = probes.Count(all => Array.Exists(all, probe => probe.Answers));
         foreach (ReplicaInfo replica in config.Replicas)
@@ -46,7 +46,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     private static async Task<Probe[]> ProbeAsync(ReplicaInfo replica) => await Task.WhenAll(
         (await ReplicaAddresses.FindAsync(replica).ConfigureAwait(false)).Select(async address => new Probe(address,
             await MonitorClient.AskAsync(new ReplicaInfo(replica.Id, $"{address.Address}", address.Port, default),
-                Patience).ConfigureAwait(false) is not null))).ConfigureAwait(false);
+                Timeout).ConfigureAwait(false) is not null))).ConfigureAwait(false);
 
     /// <param name="works">Enough others answer for the drive to work.</param>
     private Finding Replica(ReplicaInfo replica, Probe[] probes, bool works)
@@ -65,9 +65,9 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
                 return Finding.Attention(check, $"{where} answers at {address}, but not at {probes[0].Address}",
                     "let UDP through to that address, or remove it from the name");
             }
-            return MtuTo(address) is < LeastMtu and var mtu
+            return MtuTo(address) is < MinMtu and var mtu
                 ? Finding.Attention(check, $"{where}: packets on the way have at most {mtu} bytes",
-                    $"set the MTU of the network or tunnel to {LeastMtu} or more")
+                    $"set the MTU of the network or tunnel to {MinMtu} or more")
                 : Finding.Well(check, $"{where} answers");
         }
         if (!LocalHosts.IsLocal(replica))
@@ -100,7 +100,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
             : Finding.Attention("packets", found, "see which replicas it concerns (bfs status); test their network");
     }
 
-    /// <summary>What the kernel knows of the way; null when it knows of none.</summary>
+    /// <summary>The path MTU as the kernel knows it; null without a route.</summary>
     private static int? MtuTo(IPEndPoint replica)
     {
         try

@@ -3,7 +3,7 @@ using BfsClient.Fuse;
 
 namespace BfsClient.Admin.Machine;
 
-/// <summary>The "~" that shells leave alone: after "=", in quotes, and on Windows.</summary>
+/// <summary>Expands a "~" that the shell has not expanded: after "=", in quotes, and on Windows.</summary>
 internal static class HomePath
 {
     /// <summary>

@@ -4,7 +4,7 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Admin.Machine;
 
-/// <summary>What .NET does not offer for processes on Linux.</summary>
+/// <summary>Operations on Linux processes that .NET lacks.</summary>
 [SupportedOSPlatform("linux")]
 internal static class LinuxProcess
 {
@@ -41,8 +41,8 @@ internal static class LinuxProcess
     }
 
     /// <summary>
-    /// Whether a process that need not be a child has ended: that shows in /proc, if need be between opening and
-    /// reading. Its first thread may have ended while others still wait for a disk, with the process's files open.
+    /// Whether any process, not only a child, has exited. A zombie's other threads may still wait for a disk and hold
+    /// its files open, so they must have exited too.
     /// </summary>
     public static bool HasEnded(int pid)
     {
@@ -57,7 +57,7 @@ internal static class LinuxProcess
         }
     }
 
-    /// <summary>Whether a process's first thread has ended and the process is still there.</summary>
+    /// <summary>Whether a process's main thread has exited while the process still exists.</summary>
     public static bool IsZombie(int pid)
     {
         try
@@ -70,7 +70,7 @@ internal static class LinuxProcess
         }
     }
 
-    /// <summary>Lets go of the standard output, so that whoever reads it sees its end.</summary>
+    /// <summary>Redirects standard output to /dev/null, so that its reader sees end of file.</summary>
     public static void DetachOutput()
     {
         Console.Out.Flush();

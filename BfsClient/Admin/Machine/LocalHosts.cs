@@ -7,7 +7,7 @@ using BfsCore.Hosting.Net;
 
 namespace BfsClient.Admin.Machine;
 
-/// <summary>Which hosts of a cluster file are this machine.</summary>
+/// <summary>Decides which hosts of a cluster file are this machine.</summary>
 internal static class LocalHosts
 {
     public static bool IsLocal(ReplicaInfo replica) => replica.Listen is not null || IsLocal(replica.Host);
@@ -31,7 +31,7 @@ internal static class LocalHosts
         && !hosts.All(host => HostSyntax.IsLoopback(host) || IsLocal(host))
             ? $"the other replicas cannot reach {loopback}: give the machine's public name or address" : null;
 
-    /// <summary>The names that have no address.</summary>
+    /// <summary>The names that do not resolve.</summary>
     public static string[] Unresolved(IReadOnlyList<string> hosts)
     {
         IPAddress[][] found = Task.WhenAll(hosts.Select(h => HostName.Of(h).FindAsync())).GetAwaiter().GetResult();

@@ -1,6 +1,6 @@
 namespace BfsClient.Admin.Machine;
 
-/// <summary>What a process has written to its log since it was started.</summary>
+/// <summary>The lines appended to a log since this object was created.</summary>
 internal sealed class LogTail
 {
     private const int MaxBytes = 64 * 1024;
@@ -16,7 +16,7 @@ internal sealed class LogTail
 
     public bool Contains(string text) => LastLines(int.MaxValue).Contains(text, StringComparison.Ordinal);
 
-    /// <summary>The last lines, indented; says so when there are none.</summary>
+    /// <summary>The last lines, indented, or a note that there are none.</summary>
     public string LastLines(int count)
     {
         try

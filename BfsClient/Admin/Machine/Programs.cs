@@ -7,11 +7,11 @@ using BfsCore.Hosting.Recovery;
 
 namespace BfsClient.Admin.Machine;
 
-/// <summary>Where our programs are, and how one is started so that it lives on by itself.</summary>
+/// <summary>Locates BFS's programs, and runs programs as children or as daemons.</summary>
 internal static class Programs
 {
     /// <summary>
-    /// Names the directory of the replica's program when it is neither with this one nor in the source tree.
+    /// Names the directory of the replica program if it is neither beside this one nor in the source tree.
     /// </summary>
     private const string ReplicaVariable = "BFS_REPLICA";
 
@@ -22,9 +22,7 @@ internal static class Programs
         Path.GetFileNameWithoutExtension(Environment.ProcessPath) == Name
             ? [Environment.ProcessPath!] : Command(Path.Combine(AppContext.BaseDirectory, Name + ".dll"));
 
-    /// <summary>
-    /// The directory with the replica's program as it was built, from which it is installed for each replica.
-    /// </summary>
+    /// <summary>The build output of the replica program, from which each replica's copy is installed.</summary>
     [SupportedOSPlatform("linux")]
     public static string ReplicaSource
     {
@@ -55,9 +53,9 @@ internal static class Programs
             : File.Exists(beside) ? beside : "dotnet", program];
     }
 
-    /// <summary>Runs a program of the system to its end.</summary>
-    /// <returns>What it says.</returns>
-    /// <exception cref="CommandException">It fails; the message is its own.</exception>
+    /// <summary>Runs a system program and waits for it to exit.</summary>
+    /// <returns>Its standard output.</returns>
+    /// <exception cref="CommandException">It has failed; the message is its standard error.</exception>
     public static string Output(string program, params string[] arguments)
     {
         var start = new ProcessStartInfo(program, arguments)
@@ -71,31 +69,29 @@ internal static class Programs
         return process.ExitCode == 0 ? output : throw new CommandException(error);
     }
 
-    /// <summary>The user whom a file belongs to: by name, or by number if the system has no name for it.</summary>
+    /// <summary>A file's owner: the user name, or the uid if it has no name.</summary>
     public static string OwnerOf(string path)
     {
         string[] owner = Output("stat", "--dereference", "-c", "%U %u", "--", path).Split(' ');
         return owner[0] == "UNKNOWN" ? owner[1] : owner[0];
     }
 
-    /// <summary>
-    /// Starts a program in a session of its own, so that neither the terminal's end nor Ctrl-C reaches it.
-    /// </summary>
-    /// <param name="log">Receives its error output, and its output too unless that is piped.</param>
-    /// <param name="pipeOutput">Its output is for the caller to read.</param>
-    /// <param name="waitsMostly">
-    /// It has little to do, and starts a third sooner when the runtime does not begin to optimise methods meanwhile.
+    /// <summary>Starts a program in its own session, out of reach of SIGHUP and Ctrl-C.</summary>
+    /// <param name="log">Receives its standard error, and its standard output unless that is piped.</param>
+    /// <param name="pipeOutput">The caller reads its standard output.</param>
+    /// <param name="isMostlyIdle">
+    /// The program is mostly idle, and starts a third faster without tiered compilation.
     /// </param>
     public static Process StartDetached(IEnumerable<string> command, string log, bool pipeOutput,
-        bool waitsMostly = false)
+        bool isMostlyIdle = false)
     {
         if (OperatingSystem.IsWindows())
         {
             HandleInheritance.Disable();
-            // It opens its log itself, and has a console of its own, which nobody sees.
+            // The child opens its log itself, and gets a hidden console.
             return Process.Start(new ProcessStartInfo(command.First(), command.Skip(1))
             {
-                // All three or none: Windows would pass the numbers of the others, which the child does not have.
+                // All three or none: otherwise the child gets handle values that are invalid for it.
                 RedirectStandardInput = pipeOutput,
                 RedirectStandardOutput = pipeOutput,
                 RedirectStandardError = pipeOutput,
@@ -104,14 +100,14 @@ internal static class Programs
                 WorkingDirectory = Environment.SystemDirectory,
             }) ?? throw new CommandException($"cannot start {command.First()}");
         }
-        // setsid does not fork here, since a new process leads no group: the process is the one that was started.
+        // setsid does not fork, since the child is no group leader: the program keeps the child's pid.
         string detach = OperatingSystem.IsLinux() && Automounter.StartedThisProcess() ? "" : "setsid";
         string script = $"log=$1; shift; exec {detach} \"$@\" </dev/null "
             + (pipeOutput ? "2>>\"$log\"" : ">>\"$log\" 2>&1");
         var start = new ProcessStartInfo("/bin/sh") { RedirectStandardOutput = pipeOutput, WorkingDirectory = "/" };
         // The runtime's diagnostics socket and debugger pipes let any process of the user read memory and load code.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
-        if (waitsMostly)
+        if (isMostlyIdle)
         {
             start.Environment["DOTNET_TieredCompilation"] = "0";
         }

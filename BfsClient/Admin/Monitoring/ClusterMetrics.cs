@@ -9,9 +9,8 @@ using Prometheus;
 namespace BfsClient.Admin.Monitoring;
 
 /// <summary>
-/// A status as metrics of Prometheus. They are made anew each time: what is not known is not there, and counters are
-/// those of the replicas, which begin again when these do. A replica may lie, but not make a counter fall below zero,
-/// which the library refuses.
+/// A status as Prometheus metrics. They are rebuilt for each scrape: unknown values are absent, and counters reset when
+/// a replica restarts. A faulty replica's negative counters are clamped, since the library rejects them.
 /// </summary>
 internal static class ClusterMetrics
 {
@@ -56,7 +55,7 @@ internal static class ClusterMetrics
             }
             active.WithLabels(id).Set(ClusterStatus.TakesPart(known) ? 1 : 0);
             primary.WithLabels(id).Set(status.IsPrimary(replica.Id) ? 1 : 0);
-            latency.WithLabels(id).Set(status.AnsweredAfter[replica.Id.Value].TotalSeconds);
+            latency.WithLabels(id).Set(status.ResponseTimes[replica.Id.Value].TotalSeconds);
             executed.WithLabels(id).Set(known.LastExecuted);
             stable.WithLabels(id).Set(known.StableCheckpoint);
             uptime.WithLabels(id).Set(known.UptimeMicros * Micro);
@@ -96,7 +95,7 @@ internal static class ClusterMetrics
         }
     }
 
-    /// <summary>Between machines, where packets are followed.</summary>
+    /// <summary>Only links between machines have these statistics.</summary>
     private static void AddLinks(MetricFactory metrics, ClusterStatus status)
     {
         string[] ends = ["from", "to"];

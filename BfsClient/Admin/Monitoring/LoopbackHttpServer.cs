@@ -29,7 +29,7 @@ internal sealed class LoopbackHttpServer : IDisposable
 
     private readonly List<Socket> _listeners = [];
     private readonly Func<string, HttpReply> _answer;
-    private readonly SemaphoreSlim _turn = new(1);
+    private readonly SemaphoreSlim _mutex = new(1);
 
     /// <param name="port">0: any that is free.</param>
     /// <param name="answer">Gets a path without its query; one call at a time.</param>
@@ -63,7 +63,7 @@ internal sealed class LoopbackHttpServer : IDisposable
     public void Dispose()
     {
         _listeners.ForEach(listener => listener.Dispose());
-        _turn.Dispose();
+        _mutex.Dispose();
     }
 
     private int Listen(IPAddress address, int port)
@@ -119,19 +119,19 @@ internal sealed class LoopbackHttpServer : IDisposable
 
     private async Task<HttpReply> AnswerAsync(string path, CancellationToken end)
     {
-        await _turn.WaitAsync(end).ConfigureAwait(false);
+        await _mutex.WaitAsync(end).ConfigureAwait(false);
         try
         {
             return _answer(path);
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            // Whatever has failed, monitoring goes on and reports it.
+            // Monitoring must survive any failure, and report it.
             return HttpReply.Line(HttpStatusCode.ServiceUnavailable, "the status is unknown: " + e.Message);
         }
         finally
         {
-            _turn.Release();
+            _mutex.Release();
         }
     }
 

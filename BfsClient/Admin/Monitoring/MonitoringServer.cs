@@ -12,15 +12,15 @@ using Spectre.Console;
 namespace BfsClient.Admin.Monitoring;
 
 /// <summary>
-/// Answers /metrics, /health and /. It asks the replicas as "bfs status" does, and is a process of its own, so that
-/// nothing that comes over HTTP is near a replica.
+/// Serves /metrics, /health and /. It queries the replicas as "bfs status" does, and runs as a separate process, so
+/// that no HTTP input reaches a replica.
 /// </summary>
 /// <param name="config">As read at the start.</param>
 /// <param name="warn">Told when the cluster's files become unreadable.</param>
 internal sealed class MonitoringServer(ClusterDirectory directory, ClusterConfig config, Action<string> warn)
 {
-    /// <summary>Requests within this time get the same status.</summary>
-    private static readonly TimeSpan LeastAge = TimeSpan.FromSeconds(1);
+    /// <summary>A status is cached for this long.</summary>
+    private static readonly TimeSpan CacheTtl = TimeSpan.FromSeconds(1);
 
     private readonly Stopwatch _age = new();
     private ClusterConfig _config = config;
@@ -52,10 +52,10 @@ internal sealed class MonitoringServer(ClusterDirectory directory, ClusterConfig
         HttpReply.Line(status.HasQuorum ? HttpStatusCode.OK : HttpStatusCode.ServiceUnavailable,
             StatusText.Summary(status).RemoveMarkup() + (_problem is null ? "" : "; " + UserText.Of(_problem)));
 
-    /// <summary>Rates are those since the status before, or of a moment if there is none.</summary>
+    /// <summary>Rates cover the time since the previous status, or a short interval if there is none.</summary>
     private ClusterStatus Status()
     {
-        if (_status is null || _age.Elapsed >= LeastAge)
+        if (_status is null || _age.Elapsed >= CacheTtl)
         {
             FollowMembers();
             ClusterStatus? earlier = _status?.Config.N == _config.N ? _status : null;

@@ -10,12 +10,12 @@ using Spectre.Console;
 namespace BfsClient.Admin.Monitoring;
 
 /// <summary>
-/// A status as a page without scripts or anything from elsewhere. All that replicas and files say is escaped: one of
-/// them may lie.
+/// A status as a page without scripts or external resources. All text from replicas and files is escaped, since it may
+/// be hostile.
 /// </summary>
 internal static class StatusPage
 {
-    /// <summary>What browsers are to allow on it.</summary>
+    /// <summary>The page's Content-Security-Policy.</summary>
     public const string ContentPolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
 
     private const int ShownRecoveries = 10;
@@ -78,7 +78,7 @@ internal static class StatusPage
             [
                 .. name, status.Activity(answer), Text($"{answer.View}"),
                 Text($"{status.RequestsPerSecond(replica.Id):F0}"),
-                Text($"{status.AnsweredAfter[replica.Id.Value].TotalMilliseconds:F1} ms"),
+                Text($"{status.ResponseTimes[replica.Id.Value].TotalMilliseconds:F1} ms"),
                 TimeText.Of(answer.UptimeMicros),
                 answer.SpaceLeftBytes is { } bytes ? Text($"{bytes >> 20} MB") : "",
             ];

@@ -6,14 +6,14 @@ using BfsClient.Fuse;
 
 namespace BfsClient.Admin.Mounts;
 
-/// <summary>Mount points as people name them, and who uses what is mounted there.</summary>
+/// <summary>Resolves mount points, and finds the processes that use them.</summary>
 internal static class MountPoints
 {
     private const int PollMillis = 10;
 
     /// <summary>
-    /// The absolute path without symbolic links. A stale mount cannot be looked at, and the kernel knows it by the path
-    /// to it anyway; so only what is above it is resolved then.
+    /// The absolute path without symbolic links. A stale mount fails stat, so for a mounted path only the parent is
+    /// resolved.
     /// </summary>
     public static string Resolve(string path)
     {
@@ -61,7 +61,7 @@ internal static class MountPoints
 
     /// <summary>Whether the drive is mounted and answers; this process is not its relay.</summary>
     [SupportedOSPlatform("linux")]
-    public static bool WaitUntilUsable(string mountPoint, TimeSpan patience)
+    public static bool WaitUntilUsable(string mountPoint, TimeSpan timeout)
     {
         var watch = Stopwatch.StartNew();
         bool usable = false;
@@ -70,7 +70,7 @@ internal static class MountPoints
             IsBackground = true,
         };
         probe.Start();
-        while (!probe.Join(PollMillis) && watch.Elapsed < patience)
+        while (!probe.Join(PollMillis) && watch.Elapsed < timeout)
         {
         }
         return usable;
@@ -85,7 +85,7 @@ internal static class MountPoints
         }
         catch (UnauthorizedAccessException)
         {
-            // The drive is for others than who mounts it.
+            // The drive answers, but denies this user access.
             return true;
         }
         catch (IOException)
@@ -95,8 +95,8 @@ internal static class MountPoints
     }
 
     /// <summary>
-    /// Processes with a working directory, a program, a mapping or an open file on the mount. Only names of open files
-    /// are read, so a drive that does not answer is no hindrance. Of other users' processes it knows nothing.
+    /// Processes with a working directory, executable, mapping or open file on the mount. Only links in /proc are read,
+    /// so a hung drive does not block this. Other users' processes are not visible.
     /// </summary>
     public static IReadOnlyList<string> UsersOf(string mountPoint)
     {
@@ -121,7 +121,7 @@ internal static class MountPoints
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // It ended, or is not ours to look into.
+            // The process has exited, or belongs to another user.
             return false;
         }
     }

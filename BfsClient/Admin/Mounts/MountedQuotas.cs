@@ -8,7 +8,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Admin.Mounts;
 
-/// <summary>The limits of the drive on which a file is, reached through its mount.</summary>
+/// <summary>The quotas of the drive that holds a file, accessed through its mount.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed unsafe class MountedQuotas : IDisposable
 {
@@ -18,7 +18,7 @@ internal sealed unsafe class MountedQuotas : IDisposable
     private readonly string _path;
     private readonly int _descriptor;
 
-    // Directories whose names were looked for.
+    // Cached paths of directories.
     private readonly Dictionary<ulong, (ulong Parent, string Name)?> _names = [];
 
     public MountedQuotas(string path)
@@ -44,7 +44,7 @@ internal sealed unsafe class MountedQuotas : IDisposable
         }
     }
 
-    /// <summary>The replicas of a new drive agree only after a second on what all of them know.</summary>
+    /// <summary>A new drive's replicas take a second to agree on a protocol version that has quotas.</summary>
     private int Control(nuint call, void* buffer)
     {
         long begun = Stopwatch.GetTimestamp();
@@ -79,9 +79,7 @@ internal sealed unsafe class MountedQuotas : IDisposable
         return all;
     }
 
-    /// <summary>
-    /// Where a directory is, from the drive's root on; what the caller may not look into is left out.
-    /// </summary>
+    /// <summary>A directory's path from the drive's root, without the parts that the caller may not read.</summary>
     public string PathOf(FileHandle directory)
     {
         string path = "";

@@ -5,8 +5,8 @@ using System.Net.Sockets;
 namespace BfsClient.Admin.Mounts;
 
 /// <summary>
-/// How "bfs unmount" has the relay of a Windows drive unmount it: Dokan lets only administrators do that from outside.
-/// The relay listens on a named pipe, to which Windows lets this user and administrators write.
+/// Lets "bfs unmount" ask the relay of a Windows drive to unmount, since Dokan allows only administrators to unmount
+/// from outside. The relay listens on a named pipe that this user and administrators may write.
 /// </summary>
 internal sealed class RelayControl : IDisposable
 {
@@ -20,7 +20,7 @@ internal sealed class RelayControl : IDisposable
     private readonly SemaphoreSlim _answering = new(1);
     private volatile bool _ends;
 
-    /// <param name="unmount">Unmounts, lazily or not, and tells how that went.</param>
+    /// <param name="unmount">Unmounts, lazily or not, and reports the result.</param>
     public RelayControl(int pid, Action<bool, Action<MountResult>> unmount)
     {
         _unmount = unmount;
@@ -29,7 +29,7 @@ internal sealed class RelayControl : IDisposable
     }
 
     /// <summary>Asks a relay to unmount.</summary>
-    /// <returns>What speaks against it; empty when the drive is unmounted.</returns>
+    /// <returns>An error message; empty if the drive is unmounted.</returns>
     public static string Ask(int pid, bool lazy)
     {
         try
@@ -43,7 +43,7 @@ internal sealed class RelayControl : IDisposable
         }
         catch (IOException)
         {
-            // It has ended, and so unmounted, before it could answer.
+            // The relay has unmounted and exited before it could answer.
             return "";
         }
         catch (TimeoutException)
@@ -59,7 +59,7 @@ internal sealed class RelayControl : IDisposable
     public void Dispose()
     {
         _ends = true;
-        // Whoever had it unmounted is to hear of that.
+        // The requester must still get its answer.
         _answering.Wait(AnswerMillis);
         _pipe.Dispose();
         _answering.Dispose();
@@ -82,7 +82,7 @@ internal sealed class RelayControl : IDisposable
             catch (Exception e) when (e is IOException or SocketException or ObjectDisposedException
                 or InvalidOperationException)
             {
-                // Who asked is gone, or this relay ends.
+                // The requester has gone, or this relay is exiting.
             }
         }
     }

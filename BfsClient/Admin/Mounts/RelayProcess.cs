@@ -13,7 +13,7 @@ using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Admin.Mounts;
 
-/// <summary>A process's life as a relay: mounts, serves until it is unmounted, says how it went.</summary>
+/// <summary>Runs a relay: mounts the drive, serves it until it is unmounted, and records the outcome.</summary>
 internal static class RelayProcess
 {
     /// <summary>Most programs are woken and make their next system call within this, on virtual machines too.</summary>
@@ -39,7 +39,7 @@ internal static class RelayProcess
         using (var loop = new EventLoop { LingerMicros = LingerMicros })
         using (UdpTransport transport = UdpTransport.ForClient(config))
         {
-            RunningRelay.NoteMounted(plan.Directory, client, plan.MountPoint, plan.OptionText);
+            RunningRelay.RecordMount(plan.Directory, client, plan.MountPoint, plan.OptionText);
             var invoker = new ClusterInvoker(loop, config, client, transport, new KeyExchange(config, signer),
                 plan.Mount.SoftTimeoutMillis * 1000)
             {
@@ -68,21 +68,19 @@ internal static class RelayProcess
             Check(relay.Mount());
             if (OperatingSystem.IsLinux() && MountTable.Find(plan.MountPoint) is { } entry)
             {
-                RunningRelay.NoteDevice(plan.Directory, client, entry.Device);
+                RunningRelay.RecordDevice(plan.Directory, client, entry.Device);
             }
             mounted(client);
             MountResult end = Serve(relay, Warn);
-            RunningRelay.NoteEnded(plan.Directory, client, plan.MountPoint, end.Error);
+            RunningRelay.RecordExit(plan.Directory, client, plan.MountPoint, end.Error);
             Check(end);
         }
     }
 
-    /// <summary>What the mount table shows as the source: whose drive it is.</summary>
+    /// <summary>The mount's source in the mount table, which names the cluster.</summary>
     public static string SourceOf(ClusterDirectory directory) => "bfs:" + directory.Path;
 
-    /// <summary>
-    /// A client that may act as certain users only is the first of them, unless the options name one.
-    /// </summary>
+    /// <summary>A client that is restricted to some users acts as the first, unless the options name one.</summary>
     private static MountOptions NameUser(MountOptions mount, ClientInfo client) =>
         mount.Uid is null && client.AllowedUids.Count > 0 ? mount with { Uid = client.AllowedUids[0] } : mount;
 
@@ -101,7 +99,7 @@ internal static class RelayProcess
         void Stop(PosixSignalContext context)
         {
             context.Cancel = true;
-            // Asked a second time it does not wait for those who use the drive.
+            // A second signal unmounts lazily.
             bool lazy = Interlocked.Increment(ref asked) > 1;
             relay.RequestUnmount(lazy, result =>
             {
@@ -111,17 +109,17 @@ internal static class RelayProcess
                 }
             });
         }
-        // The console's window is being closed, or Windows shuts down: it ends the process when this returns.
-        void EndBeforeWindowsDoes(PosixSignalContext context)
+        // The console is closing or Windows is shutting down: the process is killed when this returns.
+        void UnmountBeforeKill(PosixSignalContext context)
         {
             relay.RequestUnmount(lazy: true);
             ended.Task.Wait();
         }
         using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM,
-            OperatingSystem.IsWindows() ? EndBeforeWindowsDoes : Stop);
+            OperatingSystem.IsWindows() ? UnmountBeforeKill : Stop);
         using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
         using PosixSignalRegistration? closing = OperatingSystem.IsWindows()
-            ? PosixSignalRegistration.Create(PosixSignal.SIGHUP, EndBeforeWindowsDoes) : null;
+            ? PosixSignalRegistration.Create(PosixSignal.SIGHUP, UnmountBeforeKill) : null;
         using RelayControl? control = OperatingSystem.IsWindows()
             ? new RelayControl(Environment.ProcessId, relay.RequestUnmount) : null;
         MountResult end = relay.Run();
@@ -148,7 +146,7 @@ internal static class RelayProcess
         int keys = 0;
         foreach (ClientInfo client in config.Clients.Where(c => !c.IsRevoked))
         {
-            // On a machine that may act as some of the clients only, the others have no key.
+            // This machine may have the keys of some clients only.
             if (!File.Exists(plan.Directory.ClientKey(client.Id)))
             {
                 continue;

@@ -6,17 +6,17 @@ using BfsCore.Hosting;
 namespace BfsClient.Admin.Mounts;
 
 /// <summary>
-/// "mount -o remount": the kernel changes what it sees to itself, and the relay goes on as it is. mount(8) gives all
-/// words that are to hold afterwards; those that do not change are from fstab or the mount table.
+/// "mount -o remount" changes the flags that the kernel enforces; the relay is unaffected. mount(8) passes all options
+/// that are to apply, taking the unchanged ones from fstab or the mount table.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static class Remounting
 {
-    /// <summary>What the mount table has, and fstab has not.</summary>
+    /// <summary>An option that only the mount table has, not fstab.</summary>
     private const string OfTable = "user_id=";
 
-    /// <summary>Words that no drive is mounted with.</summary>
-    private static readonly string[] s_left = ["remount", OfTable, "group_id=", "max_read="];
+    /// <summary>Options that mount(8) adds, and that are ignored.</summary>
+    private static readonly string[] s_ignored = ["remount", OfTable, "group_id=", "max_read="];
 
     public static void Remount(ClusterDirectory directory, string mountPoint, string words)
     {
@@ -34,13 +34,13 @@ internal static class Remounting
         }
     }
 
-    /// <summary>The options that a drive gets.</summary>
-    /// <param name="mountedWith">The words that its relay was started with.</param>
-    /// <param name="flags">What the mount table says of it now.</param>
+    /// <summary>The options after the remount.</summary>
+    /// <param name="mountedWith">The options with which the relay was started.</param>
+    /// <param name="flags">The current flags in the mount table.</param>
     internal static MountOptions Change(string mountedWith, string flags, string words)
     {
         string[] given = words.Split(',', StringSplitOptions.RemoveEmptyEntries);
-        // fstab lacks "nosuid" where the drive has it by default; the mount table only if it is to go.
+        // fstab omits "nosuid" because it is the default; the mount table omits it only to clear it.
         bool isWhole = given.Any(word => word.StartsWith(OfTable, StringComparison.Ordinal));
         _ = MountOptions.TryParse(mountedWith, out MountOptions options, out _);
         options = options with
@@ -50,7 +50,7 @@ internal static class Remounting
             AllowSetId = isWhole || !flags.Split(',').Contains("nosuid"),
             AllowDevices = isWhole || !flags.Split(',').Contains("nodev"),
         };
-        foreach (string word in given.Where(w => !s_left.Any(left => w.StartsWith(left, StringComparison.Ordinal))))
+        foreach (string word in given.Where(w => !s_ignored.Any(left => w.StartsWith(left, StringComparison.Ordinal))))
         {
             if (!MountOptions.TryParse(word, options, out MountOptions changed, out string error))
             {
@@ -66,7 +66,7 @@ internal static class Remounting
         return options;
     }
 
-    /// <summary>Without what the kernel sees to.</summary>
+    /// <summary>The options without the flags that the kernel enforces.</summary>
     private static MountOptions OfRelay(MountOptions options) =>
         options with { ReadOnly = false, NoExecute = false, AllowSetId = false, AllowDevices = false };
 }

@@ -4,8 +4,8 @@ using BfsCore.Hosting;
 namespace BfsClient.Admin.Mounts;
 
 /// <summary>
-/// A relay of this machine. Beside its lock lies a note: the mount point, how it has ended, its mount options, and
-/// the number of its drive's device, which is empty until it is mounted and on Windows.
+/// A relay on this machine. A status file beside its lock holds the mount point, the exit error, the mount options, and
+/// the drive's device number, which is empty before mounting and on Windows.
 /// </summary>
 internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint, string Options, string Device)
 {
@@ -27,18 +27,18 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
         return found;
     }
 
-    public static void NoteMounted(ClusterDirectory directory, ClientId client, string mountPoint, string options) =>
-        File.WriteAllText(NotePath(directory, client), Note(mountPoint, Died, options));
+    public static void RecordMount(ClusterDirectory directory, ClientId client, string mountPoint, string options) =>
+        File.WriteAllText(StatusPath(directory, client), Note(mountPoint, Died, options));
 
-    public static void NoteDevice(ClusterDirectory directory, ClientId client, string device) =>
-        File.AppendAllText(NotePath(directory, client), Note(device));
+    public static void RecordDevice(ClusterDirectory directory, ClientId client, string device) =>
+        File.AppendAllText(StatusPath(directory, client), Note(device));
 
-    /// <param name="error">Empty when all was well.</param>
-    public static void NoteEnded(ClusterDirectory directory, ClientId client, string mountPoint, string error) =>
-        File.WriteAllText(NotePath(directory, client), Note(mountPoint, error));
+    /// <param name="error">Empty after a clean exit.</param>
+    public static void RecordExit(ClusterDirectory directory, ClientId client, string mountPoint, string error) =>
+        File.WriteAllText(StatusPath(directory, client), Note(mountPoint, error));
 
-    /// <summary>How a relay that is gone ended: an error, or empty.</summary>
-    public static string EndOf(ClusterDirectory directory, ClientId client) => Lines(directory, client) switch
+    /// <summary>The error with which a relay exited; empty after a clean exit.</summary>
+    public static string ExitErrorOf(ClusterDirectory directory, ClientId client) => Lines(directory, client) switch
     {
         [_, string error, ..] => error,
         _ => Died,
@@ -50,11 +50,11 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
 
     private static string[] Lines(ClusterDirectory directory, ClientId client)
     {
-        string path = NotePath(directory, client);
+        string path = StatusPath(directory, client);
         return File.Exists(path)
             ? [.. File.ReadAllText(path).Split('\n').SkipLast(1).Select(line => line.Replace('\0', '\n'))] : [];
     }
 
-    private static string NotePath(ClusterDirectory directory, ClientId client) =>
+    private static string StatusPath(ClusterDirectory directory, ClientId client) =>
         Path.Combine(directory.Clients, $"{client.Value}.mount");
 }

@@ -16,10 +16,10 @@ internal static class ZombieRelays
 {
     private const int PollMillis = 20;
 
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(10);
 
-    /// <summary>Ends those of a mount point, which leaves an ordinary stale mount.</summary>
-    /// <exception cref="CommandException">One stays, and its drive is still mounted there.</exception>
+    /// <summary>Aborts the zombie relays of a mount point, which leaves an ordinary stale mount.</summary>
+    /// <exception cref="CommandException">One does not exit, and its drive is still mounted.</exception>
     public static void End(ClusterDirectory directory, ClusterConfig config, string mountPoint)
     {
         foreach (RunningRelay relay in RunningRelay.All(directory, config))
@@ -41,7 +41,7 @@ internal static class ZombieRelays
 
     private static bool AwaitExit(ClusterDirectory directory, RunningRelay relay)
     {
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < s_patience; Thread.Sleep(PollMillis))
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < s_timeout; Thread.Sleep(PollMillis))
         {
             if (ProcessLock.HolderOf(directory.ClientLock(relay.Client)) != relay.Pid)
             {

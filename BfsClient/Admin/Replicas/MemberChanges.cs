@@ -7,11 +7,11 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Admin.Replicas;
 
-/// <summary>Changes who belongs to a cluster, with the administrator's key.</summary>
+/// <summary>Changes a cluster's membership, with the administrator's key.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig config)
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(20);
 
     /// <summary>The members as the replicas know them.</summary>
     public ClusterConfig Refresh() => Busy.While("asking the replicas",
@@ -95,7 +95,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
         using var administrator = new KeySigner(
             KeyFiles.Read(directory.AdministratorKey, config.Administrator.Span), () => 0);
         ClusterConfig members = Refresh();
-        // A name of its own: the key of an earlier attempt may belong to a change that has happened after all.
+        // A unique name: an earlier attempt that timed out may still take effect, and needs its key.
         string? made = keyFile is null ? null : $"{keyFile}.made-{Guid.NewGuid().ToString("N")[..8]}";
         MemberChange? last = members.Changes.Count > 0 ? members.Changes[^1] : null;
         MemberChange change = (describe(made is null ? default : KeyFiles.Create(made)) with
@@ -107,7 +107,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, ClusterConfig co
         {
             Busy.While("waiting until the replicas agree", () =>
             {
-                MembershipClient.MakeAsync(directory, members, change, Patience).GetAwaiter().GetResult();
+                MembershipClient.MakeAsync(directory, members, change, Timeout).GetAwaiter().GetResult();
                 return true;
             });
         }

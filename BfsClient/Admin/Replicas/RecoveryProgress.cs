@@ -7,9 +7,7 @@ using Spectre.Console;
 
 namespace BfsClient.Admin.Replicas;
 
-/// <summary>
-/// Shows the phases of a recovery as they begin: what is under way at a terminal, plain lines elsewhere.
-/// </summary>
+/// <summary>Shows a recovery's phases as they begin: with a spinner at a terminal, otherwise as plain lines.</summary>
 internal static class RecoveryProgress
 {
     public static MonitorLine? Show(ReplicaId id, Func<Action<MonitorLine>, MonitorLine?> run)

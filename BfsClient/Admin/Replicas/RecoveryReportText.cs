@@ -6,10 +6,10 @@ using static System.FormattableString;
 
 namespace BfsClient.Admin.Replicas;
 
-/// <summary>Records of recoveries for people.</summary>
+/// <summary>Formats recovery records for the user.</summary>
 internal static class RecoveryReportText
 {
-    /// <summary>So many damaged pages are named; the record has more.</summary>
+    /// <summary>At most this many damaged pages are listed; the record has more.</summary>
     private const int MaxNamed = 40;
 
     /// <summary>One recovery: its phases as in Table 8.11, and what it found.</summary>
@@ -72,7 +72,7 @@ internal static class RecoveryReportText
         }
     }
 
-    /// <summary>Many recoveries, a row for each.</summary>
+    /// <summary>A table with one row per recovery.</summary>
     public static Table Table(IEnumerable<RecoveryRecord> records)
     {
         Table table = new Table().Border(TableBorder.Rounded)

@@ -18,12 +18,12 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     private const int LogLines = 5;
     private const int PollMillis = 10;
 
-    private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan GoOnPatience = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan BlankPatience = TimeSpan.FromMilliseconds(300);
-    private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(120);
-    private static readonly TimeSpan EndPatience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan StartTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan ResumeTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan BlankTimeout = TimeSpan.FromMilliseconds(300);
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(120);
+    private static readonly TimeSpan ExitTimeout = TimeSpan.FromSeconds(5);
 
     private readonly Lazy<(string Directory, ProgramManifest Manifest)> _source = new(() =>
         (Programs.ReplicaSource, ProgramManifest.Of(Programs.ReplicaSource)));
@@ -47,11 +47,11 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     /// </summary>
     public void ReportBlank(Action<string> say)
     {
-        ClusterStatus status = Ask(BlankPatience);
-        for (var watch = Stopwatch.StartNew(); IsUndecided() && watch.Elapsed < GoOnPatience;)
+        ClusterStatus status = Ask(BlankTimeout);
+        for (var watch = Stopwatch.StartNew(); IsUndecided() && watch.Elapsed < ResumeTimeout;)
         {
             Thread.Sleep(5 * PollMillis);
-            status = Ask(AnswerPatience);
+            status = Ask(AnswerTimeout);
         }
         if (StatusText.BlankAdvice(status) is { } advice)
         {
@@ -73,16 +73,16 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     /// are stopped again, so that nothing is left behind.
     /// </summary>
     /// <param name="keepGoing">Leave the others running, as long as they make a quorum.</param>
-    /// <param name="vote">They vote again, though they may have forgotten votes.</param>
-    /// <returns>Those that were started; the others ran already.</returns>
+    /// <param name="vote">The replicas resume voting even if they may have lost votes.</param>
+    /// <returns>The replicas that were started; the others were running already.</returns>
     public IReadOnlyList<ReplicaId> Start(IEnumerable<ReplicaId> ids, bool keepGoing, Action<string> say,
         bool vote = false)
     {
-        using ProcessLock alone = AwaitTurn();
-        return StartInTurn(ids, keepGoing, say, vote);
+        using ProcessLock alone = TakeStartLock();
+        return StartLocked(ids, keepGoing, say, vote);
     }
 
-    private IReadOnlyList<ReplicaId> StartInTurn(IEnumerable<ReplicaId> ids, bool keepGoing, Action<string> say,
+    private IReadOnlyList<ReplicaId> StartLocked(IEnumerable<ReplicaId> ids, bool keepGoing, Action<string> say,
         bool vote)
     {
         var starting = new List<ReplicaId>();
@@ -96,10 +96,10 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             starting.Add(id);
         }
         bool lostPower = !vote && starting.Count == config.N && starting.Count(MayHaveLostVotes) > config.F;
-        var saying = new Lock();
+        var outputLock = new Lock();
         void Say(string line)
         {
-            lock (saying)
+            lock (outputLock)
             {
                 say(line);
             }
@@ -113,23 +113,23 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         {
             if (lostPower && IsStuckWithAllLogs())
             {
-                // Their disks did not keep what they had said to have. Whoever can lie for one can for all: they are
-                // files and processes of one machine.
+                // The disks lost synced votes. Trusting any one replica is safe here: all are on one machine, so an
+                // attacker who controls one controls all.
                 say("the power failed while the replicas ran: they continue from the most advanced state");
                 Stop(running, say);
-                return StartInTurn(running, keepGoing, say, vote: true);
+                return StartLocked(running, keepGoing, say, vote: true);
             }
             return running;
         }
-        // The monitor of one whose build is too old stays, and says so to "bfs status".
-        failed.FindAll(id => LocalMonitors.Ask(directory, id, AnswerPatience) is not { Outdated: true })
-            .ForEach(id => EndAsync(id).GetAwaiter().GetResult());
+        // The monitor of an outdated build keeps running, to report that to "bfs status".
+        failed.FindAll(id => LocalMonitors.Ask(directory, id, AnswerTimeout) is not { Outdated: true })
+            .ForEach(id => StopAndWaitAsync(id).GetAwaiter().GetResult());
         if (keepGoing && Enumerable.Range(0, config.N).Count(i => PidOf(new ReplicaId(i)) is not null) >= config.Quorum)
         {
             say(report);
             return running;
         }
-        running.ForEach(id => EndAsync(id).GetAwaiter().GetResult());
+        running.ForEach(id => StopAndWaitAsync(id).GetAwaiter().GetResult());
         string others = running.Count == 0 ? "" : "\nThe other replicas started with it were stopped again.";
         throw new CommandException(report + others);
     }
@@ -142,21 +142,21 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     {
         for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(10 * PollMillis))
         {
-            ClusterStatus status = Ask(AnswerPatience);
+            ClusterStatus status = Ask(AnswerTimeout);
             if (status is { HasQuorum: true, ViewChanging: false } or { Blank.Count: > 0 })
             {
                 return false;
             }
-            if (watch.Elapsed >= GoOnPatience)
+            if (watch.Elapsed >= ResumeTimeout)
             {
                 return status.Reachable == config.N;
             }
         }
     }
 
-    private ClusterStatus Ask(TimeSpan patience)
+    private ClusterStatus Ask(TimeSpan timeout)
     {
-        MonitorAnswer?[] answers = MonitorClient.AskAllAsync(config, patience).GetAwaiter().GetResult();
+        MonitorAnswer?[] answers = MonitorClient.AskAllAsync(config, timeout).GetAwaiter().GetResult();
         return new ClusterStatus(config, answers, answers);
     }
 
@@ -171,13 +171,13 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The replica will say what is wrong.
+            // The replica will report the problem.
             return false;
         }
     }
 
     /// <summary>Asks replicas to stop, with their recovery monitors, and waits until they have done so.</summary>
-    /// <returns>Those that were running.</returns>
+    /// <returns>The replicas that were running.</returns>
     /// <exception cref="CommandException">One has not stopped, or has not saved everything.</exception>
     public IReadOnlyList<ReplicaId> Stop(IEnumerable<ReplicaId> ids, Action<string> say)
     {
@@ -198,32 +198,32 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
                 say($"replica {id.Value} does not run");
             }
         }
-        string?[] problems = Task.WhenAll(stopping.Concat(ending).Select(id => Task.Run(() => EndAsync(id))))
+        string?[] problems = Task.WhenAll(stopping.Concat(ending).Select(id => Task.Run(() => StopAndWaitAsync(id))))
             .GetAwaiter().GetResult();
         string[] failures = [.. problems.OfType<string>()];
         return failures.Length == 0 ? stopping : throw new CommandException(string.Join('\n', failures));
     }
 
     /// <summary>
-    /// Ends a replica whose state nobody needs. It may not save it: it ends by itself when it hears that it was
-    /// replaced, and a broken disk is a reason to replace it.
+    /// Stops a replaced replica, whose state is not needed. Failing to save it is no error: the replica exits by itself
+    /// when it learns of the replacement, and its disk may be broken.
     /// </summary>
     /// <exception cref="CommandException">It still runs.</exception>
     public void Remove(ReplicaId id)
     {
-        if (EndAsync(id).GetAwaiter().GetResult() is { } problem && (PidOf(id) ?? MonitorOf(id)) is not null)
+        if (StopAndWaitAsync(id).GetAwaiter().GetResult() is { } problem && (PidOf(id) ?? MonitorOf(id)) is not null)
         {
             throw new CommandException(problem);
         }
     }
 
     /// <summary>
-    /// Two that start the same replicas would each take the other's for ones that failed, and stop them.
+    /// Serializes starts: concurrent commands would take each other's replicas for failed ones, and stop them.
     /// </summary>
-    private ProcessLock AwaitTurn()
+    private ProcessLock TakeStartLock()
     {
         Directory.CreateDirectory(directory.Run);
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < 2 * StartPatience; Thread.Sleep(PollMillis))
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < 2 * StartTimeout; Thread.Sleep(PollMillis))
         {
             if (ProcessLock.TryTake(directory.StartLock) is { } turn)
             {
@@ -231,10 +231,10 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             }
         }
         throw new CommandException($"{LinuxProcess.Describe(ProcessLock.HolderOf(directory.StartLock))} has been "
-            + $"starting replicas of this cluster for {2 * StartPatience.TotalSeconds:F0} s; try again when it exits");
+            + $"starting replicas of this cluster for {2 * StartTimeout.TotalSeconds:F0} s; try again when it exits");
     }
 
-    /// <returns>What is wrong; null when it runs.</returns>
+    /// <returns>An error message; null if the replica runs.</returns>
     private async Task<string?> StartAsync(ReplicaId id, Action<string> say, bool vote)
     {
         Directory.CreateDirectory(directory.Replica(id));
@@ -246,7 +246,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             {
                 MonitorLine? answer =
                     await SendAsync(id, new MonitorCommand { Command = MonitorCommand.Start, Vote = vote }, line =>
-                    say(line.Text ?? ""), StartPatience).ConfigureAwait(false);
+                    say(line.Text ?? ""), StartTimeout).ConfigureAwait(false);
                 if (answer is { Done: true })
                 {
                     return null;
@@ -260,7 +260,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         }
         catch (OperationCanceledException)
         {
-            problem = $"{problem} within {StartPatience.TotalSeconds:F0} s";
+            problem = $"{problem} within {StartTimeout.TotalSeconds:F0} s";
         }
         return $"{problem}:\n{log.LastLines(LogLines)}";
     }
@@ -278,7 +278,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             {
                 return true;
             }
-            if (await EndAsync(id).ConfigureAwait(false) is { } problem && MonitorOf(id) is not null)
+            if (await StopAndWaitAsync(id).ConfigureAwait(false) is { } problem && MonitorOf(id) is not null)
             {
                 throw new IOException(problem);
             }
@@ -296,9 +296,9 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         using Process monitor =
             Programs.StartDetached([.. Programs.Command(program.MonitorEntry), "monitor", "--cluster", directory.Path,
             "--id", id.Value.ToString(CultureInfo.InvariantCulture), "--manifest", manifest.Digest],
-                directory.LogFile(id), pipeOutput: false, waitsMostly: true);
+                directory.LogFile(id), pipeOutput: false, isMostlyIdle: true);
         var watch = Stopwatch.StartNew();
-        while (!monitor.HasExited && watch.Elapsed < StartPatience)
+        while (!monitor.HasExited && watch.Elapsed < StartTimeout)
         {
             if (MonitorOf(id) == monitor.Id && UnixSockets.TryConnect(directory.MonitorSocket(id)) is { } socket)
             {
@@ -315,17 +315,17 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         || wanted == (LogLevels.Parse(LinuxProcess.VariableOf(monitor, LogLevels.Variable)) ?? LogLevels.Default);
 
     /// <summary>
-    /// Ends whatever runs of a replica, and waits until it is gone: a process lets go of its locks a moment earlier,
-    /// and who stops a replica may want to unmount the disk that it was on.
+    /// Stops a replica's processes and waits until they have exited. They release their locks slightly earlier, and the
+    /// operator may want to unmount the replica's disk next.
     /// </summary>
-    /// <returns>What is wrong; null when it ended in order.</returns>
-    private async Task<string?> EndAsync(ReplicaId id)
+    /// <returns>An error message; null after a clean stop.</returns>
+    private async Task<string?> StopAndWaitAsync(ReplicaId id)
     {
         int?[] processes = [PidOf(id), MonitorOf(id), ProcessLock.HolderOf(directory.KeyHolderLock(id))];
-        string? problem = await EndInOrderAsync(id).ConfigureAwait(false);
-        // The process of an application that had both in it goes on.
-        bool areTheirOwn = processes[0] != processes[1];
-        for (var watch = Stopwatch.StartNew(); areTheirOwn && watch.Elapsed < EndPatience
+        string? problem = await RequestStopAsync(id).ConfigureAwait(false);
+        // An application that hosts both replica and monitor keeps running.
+        bool areSeparate = processes[0] != processes[1];
+        for (var watch = Stopwatch.StartNew(); areSeparate && watch.Elapsed < ExitTimeout
             && processes.Any(p => p is { } pid && !LinuxProcess.HasEnded(pid));)
         {
             await Task.Delay(PollMillis).ConfigureAwait(false);
@@ -333,7 +333,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         return problem;
     }
 
-    private async Task<string?> EndInOrderAsync(ReplicaId id)
+    private async Task<string?> RequestStopAsync(ReplicaId id)
     {
         var log = new LogTail(directory.LogFile(id));
         try
@@ -341,26 +341,26 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
             if (MonitorOf(id) is { } monitor)
             {
                 MonitorLine? answer = await SendAsync(id, new MonitorCommand { Command = MonitorCommand.Stop }, _ =>
-                    { }, StopPatience).ConfigureAwait(false);
+                    { }, StopTimeout).ConfigureAwait(false);
                 if (answer is null && !LinuxProcess.TryTerminate(monitor))
                 {
                     return OutOfReach(id);
                 }
-                // It stays only with a replica that has not stopped.
+                // The monitor exits unless its replica has failed to stop.
                 if (answer?.Error is null || PidOf(id) is null)
                 {
-                    await WaitForEndAsync(() => MonitorOf(id) == monitor).ConfigureAwait(false);
+                    await WaitForExitAsync(() => MonitorOf(id) == monitor).ConfigureAwait(false);
                 }
                 return answer?.Error is { } error ? $"{error}:\n{log.LastLines(LogLines)}" : null;
             }
-            // Its monitor was killed: the replica went on without.
+            // The replica has outlived its monitor.
             if (PidOf(id) is { } pid)
             {
                 if (!LinuxProcess.TryTerminate(pid))
                 {
                     return OutOfReach(id);
                 }
-                await WaitForEndAsync(() => PidOf(id) == pid).ConfigureAwait(false);
+                await WaitForExitAsync(() => PidOf(id) == pid).ConfigureAwait(false);
                 return log.Contains(TextLogger.StoppedCleanly) ? null
                     : $"replica {id.Value} stopped but could not save everything:\n{log.LastLines(LogLines)}";
             }
@@ -368,7 +368,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         }
         catch (OperationCanceledException)
         {
-            return $"replica {id.Value} has not stopped after {StopPatience.TotalSeconds:F0} s; see "
+            return $"replica {id.Value} has not stopped after {StopTimeout.TotalSeconds:F0} s; see "
                 + $"{directory.LogFile(id)}";
         }
     }
@@ -376,19 +376,19 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     private static string OutOfReach(ReplicaId id) => $"replica {id.Value} runs in another PID namespace, and its "
         + "recovery monitor does not answer; stop it in the container, or on the host, where it runs";
 
-    private static async Task WaitForEndAsync(Func<bool> runs)
+    private static async Task WaitForExitAsync(Func<bool> runs)
     {
-        using var patience = new CancellationTokenSource(StopPatience);
+        using var timeout = new CancellationTokenSource(StopTimeout);
         while (runs())
         {
-            await Task.Delay(PollMillis, patience.Token).ConfigureAwait(false);
+            await Task.Delay(PollMillis, timeout.Token).ConfigureAwait(false);
         }
     }
 
     private async Task<MonitorLine?> SendAsync(ReplicaId id, MonitorCommand command, Action<MonitorLine> onLine,
-        TimeSpan patience)
+        TimeSpan timeout)
     {
-        using var ending = new CancellationTokenSource(patience);
+        using var ending = new CancellationTokenSource(timeout);
         return await MonitorConnection.SendAsync(directory.MonitorSocket(id), command, onLine, ending.Token)
             .ConfigureAwait(false);
     }

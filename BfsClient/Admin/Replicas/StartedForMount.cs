@@ -3,15 +3,12 @@ using BfsCore.Hosting;
 namespace BfsClient.Admin.Replicas;
 
 /// <summary>
-/// A note in the cluster directory that its replicas were started to mount a drive, and so are to be stopped with the
-/// last one; replicas that an operator started are left alone.
+/// A marker file: the replicas were started for a mount, and stop with the last unmount. Replicas that an operator has
+/// started keep running.
 /// </summary>
 internal static class StartedForMount
 {
-    /// <summary>
-    /// All replicas of this machine have been started: to mount a drive, or by an operator, whatever the note says of
-    /// an earlier time.
-    /// </summary>
+    /// <summary>Records why all replicas of this machine were started, replacing any earlier marker.</summary>
     public static void Note(ClusterDirectory directory, bool forMount)
     {
         if (!forMount)

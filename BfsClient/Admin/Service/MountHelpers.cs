@@ -2,7 +2,7 @@ using System.Runtime.Versioning;
 
 namespace BfsClient.Admin.Service;
 
-/// <summary>What mount(8) and umount(8) run for our type of file system: scripts that call this program.</summary>
+/// <summary>The helper scripts that mount(8) and umount(8) run for BFS; they call this program.</summary>
 [SupportedOSPlatform("linux")]
 internal static class MountHelpers
 {
@@ -14,8 +14,7 @@ internal static class MountHelpers
         | UnixFileMode.GroupRead | UnixFileMode.GroupExecute | UnixFileMode.OtherRead | UnixFileMode.OtherExecute;
 
     /// <summary>
-    /// Those files that are missing, or run a program that is gone, with their text. A package may have brought its
-    /// own.
+    /// The helpers that are missing or whose program is gone, with their text. A package may have installed its own.
     /// </summary>
     public static IEnumerable<(string Path, string Text)> Wanted(IReadOnlyList<string> program) =>
         Files(program).Where(file => !File.Exists(file.Path) || !HasProgram(File.ReadAllText(file.Path)));
@@ -28,7 +27,7 @@ internal static class MountHelpers
         ("/sbin/umount.fuse.bfs", Script(program, UnmountCommand)),
     ];
 
-    /// <summary>Whether all files are there that a script of <see cref="Script"/> runs.</summary>
+    /// <summary>Whether all files exist that a <see cref="Script"/> runs.</summary>
     internal static bool HasProgram(string script) =>
         script.Split('\'').Where((_, i) => i % 2 == 1).All(word => !Path.IsPathRooted(word) || File.Exists(word));
 
@@ -41,7 +40,7 @@ internal static class MountHelpers
         }
     }
 
-    /// <summary>Removes what <see cref="Install"/> wrote, unless the table of file systems needs it.</summary>
+    /// <summary>Removes what <see cref="Install"/> wrote, unless fstab needs it.</summary>
     public static void Remove(IReadOnlyList<string> program)
     {
         if (File.Exists(FileSystemTable) && File.ReadLines(FileSystemTable).Any(IsOurs))

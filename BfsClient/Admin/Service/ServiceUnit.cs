@@ -5,17 +5,17 @@ using Microsoft.Extensions.Logging;
 
 namespace BfsClient.Admin.Service;
 
-/// <summary>A unit of systemd that runs one of our commands as the owner of a cluster's directory.</summary>
-/// <param name="Name">Of its file, too.</param>
+/// <summary>A systemd unit that runs a bfs command as the owner of the cluster's directory.</summary>
+/// <param name="Name">Also the name of its file.</param>
 [SupportedOSPlatform("linux")]
 internal sealed record ServiceUnit(string Name, string Text)
 {
-    private const string ClusterMark = "# Cluster: ";
+    private const string ClusterHeader = "# Cluster: ";
 
     private const string ServiceSection = "\n[Service]\n";
     private const string LevelSetting = "Environment=" + LogLevels.Variable + "=";
 
-    /// <summary>All units of BFS begin so.</summary>
+    /// <summary>The prefix of all BFS units.</summary>
     private const string Prefix = "bfs-";
 
     public string Path => System.IO.Path.Combine(Systemd.UnitDirectory, Name);
@@ -25,8 +25,7 @@ internal sealed record ServiceUnit(string Name, string Text)
         .FirstOrDefault(line => line.StartsWith(LevelSetting, StringComparison.Ordinal))?[LevelSetting.Length..]);
 
     /// <summary>
-    /// The replicas of this machine. A stop has to wait for them to save their state, and while one is killed for its
-    /// memory the others go on.
+    /// This machine's replicas. A stop waits for them to save their state, and an OOM kill of one spares the others.
     /// </summary>
     public static ServiceUnit Replicas(ClusterDirectory directory, string owner, IReadOnlyList<string> program) =>
         Create(NameOfReplicas(directory), "BFS replicas of " + directory.Path, directory, owner,
@@ -38,8 +37,8 @@ internal sealed record ServiceUnit(string Name, string Text)
             """);
 
     /// <summary>
-    /// A mounted drive. It is detached even from programs that use it, as the machine may be going down. One that
-    /// somebody has unmounted cannot be detached, which is no failure after which it would be mounted again.
+    /// A mount. It is unmounted lazily, as the machine may be shutting down. The unmount may fail because the user has
+    /// already unmounted; that must not count as a failure, which would mount it again.
     /// </summary>
     public static ServiceUnit Mount(ClusterDirectory directory, string owner, IReadOnlyList<string> program,
         string mountPoint, string options) =>
@@ -74,23 +73,23 @@ internal sealed record ServiceUnit(string Name, string Text)
 
     /// <summary>Earlier releases wrote the path as it was typed, perhaps with a slash at its end.</summary>
     public bool BelongsTo(ClusterDirectory directory) =>
-        Text.Split('\n')[0].TrimEnd('/') == (ClusterMark + Systemd.Line(directory.Path)).TrimEnd('/');
+        Text.Split('\n')[0].TrimEnd('/') == (ClusterHeader + Systemd.Line(directory.Path)).TrimEnd('/');
 
-    /// <summary>Those of all clusters.</summary>
+    /// <summary>The installed units of all clusters.</summary>
     public static IEnumerable<ServiceUnit> Installed() => !Directory.Exists(Systemd.UnitDirectory) ? []
         : Directory.EnumerateFiles(Systemd.UnitDirectory, Prefix + "*.service").Order(StringComparer.Ordinal)
             .Select(path => new ServiceUnit(System.IO.Path.GetFileName(path), File.ReadAllText(path)))
-            .Where(unit => unit.Text.StartsWith(ClusterMark, StringComparison.Ordinal));
+            .Where(unit => unit.Text.StartsWith(ClusterHeader, StringComparison.Ordinal));
 
     private static string NameOfReplicas(ClusterDirectory directory) =>
         Systemd.UnitName(Prefix + "replicas-", directory.Path);
 
     /// <summary>
-    /// They are started again for ever: what a service waits for, such as other machines, may take its time to come.
+    /// Units restart without limit: what they wait for, such as other machines, may be down for a long time.
     /// </summary>
     private static ServiceUnit Create(string name, string description, ClusterDirectory directory, string owner,
         IEnumerable<string> command, string after, string more) => new(name, $"""
-            {ClusterMark}{Systemd.Line(directory.Path)}
+            {ClusterHeader}{Systemd.Line(directory.Path)}
             [Unit]
             Description={Systemd.WithoutSpecifiers(Systemd.Line(description))}
             Wants=network-online.target

@@ -6,34 +6,34 @@ using System.Text;
 
 namespace BfsClient.Admin.Service;
 
-/// <summary>What there is to say to systemd, and how it writes things.</summary>
+/// <summary>Talks to systemd, and escapes text for its unit files.</summary>
 [SupportedOSPlatform("linux")]
 internal static class Systemd
 {
     public const string UnitDirectory = "/etc/systemd/system";
 
-    /// <summary>There while it is the system's service manager (sd_booted(3)).</summary>
-    private const string RunningMark = "/run/systemd/system";
+    /// <summary>Exists if systemd is the service manager (sd_booted(3)).</summary>
+    private const string BootedMarker = "/run/systemd/system";
 
     private const string SocketVariable = "NOTIFY_SOCKET";
     private const int MaxNameLength = 255;
 
-    public static bool Runs => Directory.Exists(RunningMark);
+    public static bool Runs => Directory.Exists(BootedMarker);
 
-    /// <summary>This process does its work now: a service of Type=notify has started. Else nothing happens.</summary>
+    /// <summary>Reports readiness if this process is a service of Type=notify.</summary>
     public static void NotifyReady()
     {
         if (Environment.GetEnvironmentVariable(SocketVariable) is not { Length: > 0 } path)
         {
             return;
         }
-        // What this process starts is not the service.
+        // Child processes must not notify on the service's behalf.
         Environment.SetEnvironmentVariable(SocketVariable, null);
         using var socket = new Socket(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified);
         socket.SendTo("READY=1"u8, new UnixDomainSocketEndPoint(path[0] == '@' ? '\0' + path[1..] : path));
     }
 
-    /// <summary>Runs systemctl; what it says goes to the terminal.</summary>
+    /// <summary>Runs systemctl, with its output on the terminal.</summary>
     public static int Control(params IEnumerable<string> arguments)
     {
         using Process process = Process.Start(new ProcessStartInfo("systemctl", arguments))!;
@@ -89,11 +89,11 @@ internal static class Systemd
     /// the first.
     /// </summary>
     public static string MountDependency(string path) =>
-        Quote("/" + string.Join('/', path.Split('/').Skip(1).TakeWhile(name => !name.Any(IsUnfit))));
+        Quote("/" + string.Join('/', path.Split('/').Skip(1).TakeWhile(name => !name.Any(NeedsEscape))));
 
-    /// <summary>Text for people that stays one line: a backslash at its end would join the next.</summary>
+    /// <summary>Free text as one line: a trailing backslash would join the next.</summary>
     public static string Line(string text) =>
-        text.EndsWith('\\') ? EscapeUnfit(text[..^1]) + @"\x5c" : EscapeUnfit(text);
+        text.EndsWith('\\') ? EscapeControls(text[..^1]) + @"\x5c" : EscapeControls(text);
 
     /// <summary>For settings in which "%" begins a specifier.</summary>
     public static string WithoutSpecifiers(string text) => text.Replace("%", "%%", StringComparison.Ordinal);
@@ -101,15 +101,15 @@ internal static class Systemd
     /// <summary>One word of a list of words, as systemd.syntax(7) quotes it.</summary>
     private static string Quote(string word)
     {
-        string escaped = EscapeUnfit(WithoutSpecifiers(word).Replace("\\", "\\\\", StringComparison.Ordinal)
+        string escaped = EscapeControls(WithoutSpecifiers(word).Replace("\\", "\\\\", StringComparison.Ordinal)
             .Replace("\"", "\\\"", StringComparison.Ordinal));
         bool isPlain = word.Length > 0 && escaped.All(c => c is not (' ' or '\'' or '\\' or ';'));
         return isPlain ? escaped : $"\"{escaped}\"";
     }
 
-    private static string EscapeUnfit(string text) => string.Concat(text.Select(c =>
-        IsUnfit(c) ? string.Concat(Encoding.UTF8.GetBytes([c]).Select(b => $"\\x{b:x2}")) : c.ToString()));
+    private static string EscapeControls(string text) => string.Concat(text.Select(c =>
+        NeedsEscape(c) ? string.Concat(Encoding.UTF8.GetBytes([c]).Select(b => $"\\x{b:x2}")) : c.ToString()));
 
     /// <summary>Control characters, and Unicode's noncharacters, which systemd takes for invalid UTF-8.</summary>
-    private static bool IsUnfit(char c) => char.IsControl(c) || (int)c is (>= 0xFDD0 and <= 0xFDEF) or >= 0xFFFE;
+    private static bool NeedsEscape(char c) => char.IsControl(c) || (int)c is (>= 0xFDD0 and <= 0xFDEF) or >= 0xFFFE;
 }

@@ -5,12 +5,12 @@ using BfsCore.Hosting;
 namespace BfsClient.Admin.Status;
 
 /// <summary>Compares the replicas' clocks with each other, with this machine's, and with the agreed time.</summary>
-/// <param name="reports">By replica; null for one that did not say.</param>
+/// <param name="reports">By replica; null if it sent no report.</param>
 internal sealed class ClockSkew(ClusterConfig config, IReadOnlyList<ClockReport?> reports)
 {
     private readonly ClockReport[] _known = [.. reports.OfType<ClockReport>()];
 
-    /// <summary>Between the earliest and the latest replica; null if none said.</summary>
+    /// <summary>Between the earliest and the latest replica; null without any report.</summary>
     public double? SpreadSeconds =>
         _known.Length == 0 ? null : _known.Max(r => r.OffsetSeconds) - _known.Min(r => r.OffsetSeconds);
 

@@ -8,25 +8,25 @@ using static System.FormattableString;
 
 namespace BfsClient.Admin.Status;
 
-/// <summary>What the replicas of a cluster said at two moments. Each speaks for itself only, and may lie.</summary>
+/// <summary>Two samples of the replicas' status. Each answer is one replica's claim, and may be false.</summary>
 internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorAnswer?> earlier,
     IReadOnlyList<MonitorAnswer?> answers)
 {
     public ClusterConfig Config => config;
 
-    /// <summary>Per replica its answer; null when it did not answer.</summary>
+    /// <summary>By replica; null if it did not answer.</summary>
     public IReadOnlyList<MonitorAnswer?> Answers => answers;
 
-    /// <summary>How long each took to answer; only where there is an answer.</summary>
-    public IReadOnlyList<TimeSpan> AnsweredAfter { get; init; } = new TimeSpan[config.N];
+    /// <summary>Response times; valid only where there is an answer.</summary>
+    public IReadOnlyList<TimeSpan> ResponseTimes { get; init; } = new TimeSpan[config.N];
 
-    /// <summary>What the recovery monitors of this machine say, by replica.</summary>
+    /// <summary>The status of this machine's recovery monitors, by replica.</summary>
     public IReadOnlyDictionary<int, MonitorLine> Monitors { get; init; } = new Dictionary<int, MonitorLine>();
 
-    /// <summary>What replicas know of the ways between them: by sender, null of one that did not say.</summary>
+    /// <summary>Statistics of the links between replicas, by sender; null if it sent no report.</summary>
     public IReadOnlyList<LinkReport[]?> Links { get; init; } = new LinkReport[]?[config.N];
 
-    /// <summary>What each replica runs; null of one that did not say, as those of earlier versions.</summary>
+    /// <summary>Each replica's build; null if it sent no report, as earlier versions do not.</summary>
     public IReadOnlyList<BuildReport?> Builds { get; init; } = new BuildReport?[config.N];
 
     public ClockSkew Clocks { get; init; } = new(config, new ClockReport?[config.N]);
@@ -36,53 +36,50 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
         .Select(monitor => $"replica {monitor.Key} is not being recovered: {monitor.Value.Refusal}")
         .Concat(Clocks.Warnings());
 
-    /// <summary>
-    /// The version of the protocol that the replicas use, as f+1 of them say; null if fewer say anything.
-    /// </summary>
+    /// <summary>The protocol version in force according to f+1 replicas; null if fewer report one.</summary>
     public int? Version => Builds.Select(b => b?.InForce).OfType<int>().OrderDescending().Cast<int?>()
         .ElementAtOrDefault(config.F);
 
-    /// <summary>What <see cref="Health"/> is at worst.</summary>
+    /// <summary>The worst value of <see cref="Health"/>.</summary>
     public const int DoesNotWork = 2;
 
-    /// <summary>0: all is well; 1: the drive works, though not everything is as it should be; 2: it does not.</summary>
+    /// <summary>0: healthy; 1: the drive works but needs attention; 2: it does not work.</summary>
     public int Health => !HasQuorum ? DoesNotWork
         : !ViewChanging && !Alarms.Any() && !Warnings.Any() && answers.All(a => a is { } known && TakesPart(known))
             ? 0 : 1;
 
     /// <summary>
-    /// Replicas whose recovery takes longer than it should, as they themselves or their monitors say, or more others
-    /// than may lie.
+    /// Replicas whose recovery is overdue, according to themselves, their monitors, or more than f others.
     /// </summary>
     public IEnumerable<int> Alarms => Enumerable.Range(0, config.N).Where(i => answers[i] is { RecoveryAlarm: true }
         || (Monitors.TryGetValue(i, out MonitorLine? monitor) && monitor.Alarm)
         || answers.Count(a => a is { } known && (known.SlowRecoveries >> i & 1) != 0) > config.F);
 
-    /// <summary>What a replica that does not answer is doing.</summary>
+    /// <summary>The state to show for a replica that does not answer.</summary>
     public string Unreachable(ReplicaId id) =>
         Monitors.TryGetValue(id.Value, out MonitorLine? monitor) && monitor.RecoveringSince is not null
             ? "recovering: restarts" : "unreachable";
 
     public int Reachable => answers.Count(a => a is not null);
 
-    /// <summary>Those that answer and vote for nothing, as they may have forgotten votes.</summary>
-    public int Silent => answers.Count(a => a is { Activity: ReplicaActivity.Silent } or { IsBlank: true });
+    /// <summary>The number of replicas that answer but do not vote, as they may have lost votes.</summary>
+    public int NonVoting => answers.Count(a => a is { Activity: ReplicaActivity.Silent } or { IsBlank: true });
 
-    /// <summary>Those of them that started without their vote log.</summary>
+    /// <summary>The non-voting replicas that started without their vote log.</summary>
     public IReadOnlyList<int> Blank => [.. Enumerable.Range(0, config.N).Where(i => answers[i] is { IsBlank: true })];
 
-    /// <summary>All answer and none has a history: the blank ones are about to find that out, and to vote.</summary>
+    /// <summary>All replicas answer and none has a history, so the blank ones will start to vote shortly.</summary>
     public bool IsFirstStart => Blank.Count > 0 && answers.All(a => a is { HasNoHistory: true });
 
-    /// <summary>Enough answer, and vote, for the drive to work.</summary>
-    public bool HasQuorum => Reachable - Silent >= config.Quorum;
+    /// <summary>Enough replicas answer and vote for the drive to work.</summary>
+    public bool HasQuorum => Reachable - NonVoting >= config.Quorum;
 
     /// <summary>
     /// Whether the primary answers. If not, the others replace it as soon as a call waits for it (§2.3.5).
     /// </summary>
     public bool PrimaryAnswers => answers[Primary.Value] is not null;
 
-    /// <summary>More replicas than may be faulty have left their view and not entered the next.</summary>
+    /// <summary>More than f replicas have left their view and not entered the next.</summary>
     public bool ViewChanging => answers.Count(a => a is { ViewChanging: true }) > config.F;
 
     public ReplicaId Primary => new View(View).Primary(config.N);
@@ -93,13 +90,13 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
     /// <summary>A batch that at least one correct replica knows to have committed.</summary>
     public long CommittedByCorrect => ByCorrect(a => a.LastCommitted);
 
-    /// <summary>Neither between two views nor fetching or repairing its state.</summary>
+    /// <summary>The replica is neither changing views nor fetching or repairing its state.</summary>
     public static bool TakesPart(MonitorAnswer answer) =>
         answer is { ViewChanging: false, Activity: ReplicaActivity.Active };
 
     public bool IsPrimary(ReplicaId id) => Primary == id;
 
-    /// <summary>Operations executed per second between the two moments; zero when the replica was restarted.</summary>
+    /// <summary>Operations executed per second between the two samples; zero after a restart.</summary>
     public double RequestsPerSecond(ReplicaId id)
     {
         if (earlier[id.Value] is not { } first || answers[id.Value] is not { } second
@@ -110,7 +107,7 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
         return (second.RequestsExecuted - first.RequestsExecuted) * 1e6 / (second.UptimeMicros - first.UptimeMicros);
     }
 
-    /// <summary>What a replica does, in a few words.</summary>
+    /// <summary>A replica's activity in a few words.</summary>
     public string Activity(MonitorAnswer answer)
     {
         string missing = Names(answer.MissingPeers), cut = Names(answer.CutFrom | answer.CutTo);
@@ -140,9 +137,7 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
     private string Names(ulong replicas) =>
         string.Join(", ", Enumerable.Range(0, config.N).Where(i => (replicas >> i & 1) != 0));
 
-    /// <summary>
-    /// How much of the state that a replica fetches is there, percent; null while it does not know how much differs.
-    /// </summary>
+    /// <summary>The progress of a state transfer in percent; null while its size is unknown.</summary>
     public static int? TransferPercent(MonitorAnswer answer) =>
         answer.TransferUnknown == 0 && answer.TransferPages + answer.TransferMissing > 0
             ? (int)(answer.TransferPages * 100 / (answer.TransferPages + answer.TransferMissing))
@@ -161,7 +156,7 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
         {
             return null;
         }
-        string duration = answer.ViewChanging ? $"under way for {TimeText.Of(answer.ViewChangeTookMicros)}"
+        string duration = answer.ViewChanging ? $"in progress for {TimeText.Of(answer.ViewChangeTookMicros)}"
             : Invariant($"took {answer.ViewChangeTookMicros / 1000.0:F1} ms");
         return Invariant($"left view {answer.ViewChangeFrom} for view {answer.ViewChangeTo}, ")
             + $"{TimeText.Of(answer.ViewChangeAgoMicros)} ago, because {Reason(answer.ViewChangeReason)} "
@@ -184,7 +179,7 @@ internal sealed class ClusterStatus(ClusterConfig config, IReadOnlyList<MonitorA
         _ => $"of {reason}",
     };
 
-    /// <summary>The highest value that f+1 replicas claim or exceed; of fewer answers the lowest.</summary>
+    /// <summary>The highest value that f+1 replicas claim or exceed; with fewer answers, the lowest.</summary>
     private long ByCorrect(Func<MonitorAnswer, long> value)
     {
         long[] claims = [.. answers.OfType<MonitorAnswer>().Select(value).OrderDescending()];

@@ -4,18 +4,18 @@ using BfsCore.Hosting.Recovery;
 
 namespace BfsClient.Admin.Status;
 
-/// <summary>Asks the recovery monitors of this machine how they are.</summary>
+/// <summary>Queries the status of this machine's recovery monitors.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class LocalMonitors
 {
-    /// <summary>The answers, by replica, of those that are there.</summary>
+    /// <summary>The answers of the running monitors, by replica.</summary>
     public static IReadOnlyDictionary<int, MonitorLine> AskAll(ClusterDirectory directory, ClusterConfig config,
-        TimeSpan patience)
+        TimeSpan timeout)
     {
         var answers = new Dictionary<int, MonitorLine>();
         foreach (ReplicaInfo replica in config.Replicas)
         {
-            if (Ask(directory, replica.Id, patience) is { } answer)
+            if (Ask(directory, replica.Id, timeout) is { } answer)
             {
                 answers.Add(replica.Id.Value, answer);
             }
@@ -24,11 +24,11 @@ internal static class LocalMonitors
     }
 
     /// <summary>Null when there is no monitor, or it does not answer.</summary>
-    public static MonitorLine? Ask(ClusterDirectory directory, ReplicaId id, TimeSpan patience)
+    public static MonitorLine? Ask(ClusterDirectory directory, ReplicaId id, TimeSpan timeout)
     {
         try
         {
-            using var ending = new CancellationTokenSource(patience);
+            using var ending = new CancellationTokenSource(timeout);
             return MonitorConnection.SendAsync(directory.MonitorSocket(id),
                 new MonitorCommand { Command = MonitorCommand.Status }, _ => { },
                 ending.Token).GetAwaiter().GetResult();

@@ -9,7 +9,7 @@ using BfsCore.Replication;
 namespace BfsClient.Admin.Status;
 
 /// <summary>
-/// The status of a cluster as one JSON object. What is not known, as of a replica that does not answer, is null.
+/// A cluster's status as one JSON object. Unknown values, such as an unreachable replica's, are null.
 /// </summary>
 internal static class StatusJson
 {
@@ -98,7 +98,7 @@ internal static class StatusJson
         }
     }
 
-    /// <summary>What it has sent to each replica over a network; null when it does not say.</summary>
+    /// <summary>The replica's link statistics; null if it sent no report.</summary>
     private static void WriteLinks(Utf8JsonWriter json, LinkReport[]? links)
     {
         if (links is null)
@@ -123,7 +123,7 @@ internal static class StatusJson
     }
 
     /// <summary>
-    /// The recovery that the replica was started for; null when it was not. Of the monitor only on its machine.
+    /// The recovery for which the replica was started, or null. The monitor's fields are known on its machine only.
     /// </summary>
     private static void WriteRecovery(Utf8JsonWriter json, ClusterStatus status, ReplicaId id)
     {
@@ -145,7 +145,7 @@ internal static class StatusJson
             ? next.ToString("O", System.Globalization.CultureInfo.InvariantCulture) : null);
     }
 
-    /// <summary>What checking the state against its digests brought since the replica's start (§5.3.3).</summary>
+    /// <summary>The results of scrubbing since the replica's start (§5.3.3).</summary>
     private static void WriteChecking(Utf8JsonWriter json, MonitorAnswer? answer)
     {
         if (answer is not { } known)

@@ -6,22 +6,20 @@ using BfsCore.Hosting.Recovery;
 
 namespace BfsClient.Admin.Status;
 
-/// <summary>Asks everybody for a <see cref="ClusterStatus"/>.</summary>
+/// <summary>Queries replicas and monitors for a <see cref="ClusterStatus"/>.</summary>
 internal static class StatusSample
 {
-    public static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(1000);
+    public static readonly TimeSpan Timeout = TimeSpan.FromMilliseconds(1000);
 
-    /// <summary>Enough for a rate.</summary>
+    /// <summary>Long enough to measure a rate.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(300);
 
-    /// <summary>
-    /// Two questions with some time between them, for the rates; the first may be an earlier sample's second.
-    /// </summary>
+    /// <summary>Queries twice, to compute rates; an earlier sample replaces the first query.</summary>
     public static ClusterStatus Take(ClusterDirectory directory, ClusterConfig config, ClusterStatus? earlier,
         TimeSpan interval)
     {
         IReadOnlyList<MonitorAnswer?> first = earlier?.Answers
-            ?? MonitorClient.AskAllAsync(config, Patience).GetAwaiter().GetResult();
+            ?? MonitorClient.AskAllAsync(config, Timeout).GetAwaiter().GetResult();
         Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, Interval);
         Task<BuildReport?[]> builds = MonitorClient.AskBuildsAsync(config, Interval);
         Task<ClockReport?[]> clocks = ClockProtocol.AskAllAsync(config, Interval);
@@ -30,9 +28,9 @@ internal static class StatusSample
             Task.WhenAll(config.Replicas.Select(AskAsync)).GetAwaiter().GetResult();
         return new ClusterStatus(config, first, [.. second.Select(s => s.Answer)])
         {
-            AnsweredAfter = [.. second.Select(s => s.After)],
+            ResponseTimes = [.. second.Select(s => s.After)],
             Monitors = OperatingSystem.IsLinux()
-                ? LocalMonitors.AskAll(directory, config, Patience) : new Dictionary<int, MonitorLine>(),
+                ? LocalMonitors.AskAll(directory, config, Timeout) : new Dictionary<int, MonitorLine>(),
             Links = links.GetAwaiter().GetResult(),
             Builds = builds.GetAwaiter().GetResult(),
             Clocks = new ClockSkew(config, clocks.GetAwaiter().GetResult()),
@@ -42,6 +40,6 @@ internal static class StatusSample
     private static async Task<(MonitorAnswer? Answer, TimeSpan After)> AskAsync(ReplicaInfo replica)
     {
         var watch = Stopwatch.StartNew();
-        return (await MonitorClient.AskAsync(replica, Patience).ConfigureAwait(false), watch.Elapsed);
+        return (await MonitorClient.AskAsync(replica, Timeout).ConfigureAwait(false), watch.Elapsed);
     }
 }

@@ -8,16 +8,16 @@ using Spectre.Console;
 
 namespace BfsClient.Admin.Status;
 
-/// <summary>The status of a cluster for people: a table, a sentence, and what else is worth a line.</summary>
+/// <summary>A cluster's status for the user: a table, a summary and notes.</summary>
 internal static class StatusText
 {
-    /// <summary>With less room than that for the drive a replica's disk is worth a line.</summary>
-    private const long FewBytes = 1 << 30;
+    /// <summary>A replica's disk gets a warning below this much free space.</summary>
+    private const long LowSpaceBytes = 1 << 30;
 
-    /// <summary>What is around the text of each column.</summary>
+    /// <summary>Border and padding of a column.</summary>
     private const int BorderWidth = 3;
 
-    /// <summary>In a narrow terminal these columns are left out, one after the other.</summary>
+    /// <summary>Columns to drop in a narrow terminal, in this order.</summary>
     private static readonly string[] s_lessImportant = ["pid", "build", "address", "req/s", "stable"];
 
     /// <param name="width">Of the terminal.</param>
@@ -90,7 +90,7 @@ internal static class StatusText
         }
         if (!status.HasQuorum)
         {
-            return $"[red]{counts}, but {status.Silent} of them may have forgotten votes and do not vote yet; "
+            return $"[red]{counts}, but {status.NonVoting} of them may have forgotten votes and do not vote yet; "
                 + $"{config.Quorum} votes are needed, and the drive waits. If this lasts longer than a minute after a "
                 + "power failure: bfs replica stop N, bfs replica start N --vote (docs/operating.md)[/]";
         }
@@ -116,7 +116,7 @@ internal static class StatusText
                 : $"[yellow]{counts}: the drive works; {busy} of them {(busy == 1 ? "is" : "are")} still "
                     + "catching up[/]";
         }
-        int spare = status.Reachable - status.Silent - config.Quorum;
+        int spare = status.Reachable - status.NonVoting - config.Quorum;
         return $"[yellow]{counts}: the drive works and tolerates {(spare == 0 ? "no" : Text(spare))} further "
             + $"failure{(spare == 1 ? "" : "s")}[/]";
     }
@@ -140,7 +140,7 @@ internal static class StatusText
         }
         foreach (MonitorAnswer? answer in status.Answers)
         {
-            if (answer is { Id: var id, SpaceLeftBytes: < FewBytes and var left })
+            if (answer is { Id: var id, SpaceLeftBytes: < LowSpaceBytes and var left })
             {
                 yield return $"[yellow]the disk of replica {id} has room for {Text(left >> 20)} MB more of the "
                     + "drive: make room there[/]";
@@ -148,7 +148,7 @@ internal static class StatusText
         }
     }
 
-    /// <summary>Why some speak a later version than all use.</summary>
+    /// <summary>Names the replicas that hold back an upgrade of the protocol version.</summary>
     private static IEnumerable<string> Versions(ClusterStatus status)
     {
         int latest = status.Builds.Max(b => b?.Speaks) ?? 0;
@@ -182,8 +182,8 @@ internal static class StatusText
     }
 
     /// <summary>
-    /// How the network between the replicas is, where packets are followed. Sums of whole numbers could overflow, if
-    /// one of them lies.
+    /// Round trips and retransmissions between replicas. The sums are doubles, since a faulty replica could make
+    /// integers overflow.
     /// </summary>
     private static IEnumerable<string> Network(ClusterStatus status)
     {

@@ -28,11 +28,11 @@ internal static partial class ByteSize
             : null;
     }
 
-    /// <summary>What to say when <see cref="Parse"/> refuses an option's value.</summary>
+    /// <summary>The error message for a value that <see cref="Parse"/> rejects.</summary>
     public static string Refusal(string option, string text) =>
         $"{option} '{text}' is no size; use for example 500M, 16GB or 1.5T";
 
-    /// <summary>Whether a word is a unit alone, as the second of "500 MB".</summary>
+    /// <summary>Whether a word is only a unit, like the second word of "500 MB".</summary>
     public static bool IsUnit(string word) => word is [>= 'A', ..] && Parse("1" + word) is not null;
 
     /// <summary>In the largest unit that fits, to two decimals.</summary>

@@ -2,14 +2,14 @@ using static System.FormattableString;
 
 namespace BfsClient.Admin.Terminal;
 
-/// <summary>How long something takes or is ago, for people: 4.3 s, 12 min, 30 h, 5 days.</summary>
+/// <summary>Formats a duration for the user: 4.3 s, 12 min, 30 h, 5 days.</summary>
 internal static class TimeText
 {
     private const double Minute = 60;
     private const double Hour = 60 * Minute;
     private const double Day = 24 * Hour;
 
-    /// <summary>Each unit goes on to twice the next one, so that a rounded number is never far off.</summary>
+    /// <summary>A unit is used up to twice the next one, which bounds the rounding error.</summary>
     public static string Of(long micros)
     {
         // Not a TimeSpan: replicas may lie, and not every number fits into one.

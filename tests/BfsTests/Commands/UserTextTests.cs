@@ -38,7 +38,7 @@ public sealed class UserTextTests
         File.WriteAllText(directory.ClusterFile, file.ToString());
         Directory.CreateDirectory(directory.Clients);
         using ProcessLock? relay = ProcessLock.TryTake(directory.ClientLock(client.Id));
-        RunningRelay.NoteMounted(directory, client.Id, "/mnt/" + Hostile, "");
+        RunningRelay.RecordMount(directory, client.Id, "/mnt/" + Hostile, "");
 
         Parallel.ForEach((string[][])[["client", "list"], ["status"], ["doctor"], ["cluster", "stop"]], command =>
         {

@@ -8,21 +8,21 @@ using BfsCore.Hosting;
 namespace BfsClient.Admin.Replicas;
 
 /// <summary>
-/// Keeps the replicas of this machine running: starts again what died, and leaves alone what an operator has stopped.
+/// Supervises this machine's replicas: restarts those that crash, but not those that an operator has stopped.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses processes)
+internal sealed class ReplicaSupervisor(ClusterDirectory directory, ReplicaProcesses processes)
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(2);
 
-    /// <summary>A replica that dies again and again is not to keep the machine busy.</summary>
+    /// <summary>Keeps a crash loop from loading the machine.</summary>
     private static readonly TimeSpan RestartInterval = TimeSpan.FromMinutes(1);
 
-    /// <summary>Those that have run.</summary>
+    /// <summary>The replicas that have been seen running.</summary>
     private readonly HashSet<ReplicaId> _seen = [];
 
-    /// <summary>Until a signal comes, which stops the replicas, or all of them have been stopped.</summary>
-    /// <param name="ready">Called when those that can have started.</param>
+    /// <summary>Runs until a signal, which stops the replicas, or until an operator has stopped all of them.</summary>
+    /// <param name="ready">Called once the replicas that can start have started.</param>
     /// <exception cref="CommandException">None can be started, or not everything was saved at the end.</exception>
     public void Run(Action ready)
     {
@@ -40,7 +40,7 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
         ReplicaId[] missing = Missing();
         while (!end.Wait(PollInterval))
         {
-            // One that is missing twice is not just being stopped or recovered.
+            // A replica that is missing at two polls is not merely being stopped or recovered.
             ReplicaId[] before = missing;
             missing = Missing();
             if (missing.Length == processes.Local.Count && !missing.Any(IsWanted))
@@ -68,8 +68,8 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
     }
 
     /// <summary>
-    /// Together, since after a power failure they may have to go on from the most advanced state. One that cannot start
-    /// does not keep the others from running.
+    /// Starts them together, since after a power failure they may need the most advanced state among them. One that
+    /// fails does not keep the others from running.
     /// </summary>
     private void StartAll()
     {
@@ -102,7 +102,7 @@ internal sealed class ReplicaKeeper(ClusterDirectory directory, ReplicaProcesses
         }
     }
 
-    /// <summary>A recovery monitor that was told to stop, with its replica, takes its socket away.</summary>
+    /// <summary>A monitor that is stopped removes its socket; one that crashes leaves it.</summary>
     private bool IsWanted(ReplicaId id) =>
         !_seen.Contains(id) || processes.MonitorOf(id) is not null || File.Exists(directory.MonitorSocket(id));
 }
