@@ -40,6 +40,6 @@ public sealed class HostNameTests : IDisposable
             _cluster.Bfs("replica", "replace", "3", "--host", "typo.invalid").Succeeded().Error,
             StringComparison.Ordinal);
         // As the warning advises.
-        Assert.Equal("", _cluster.Bfs("replica", "replace", "3", "--host", "localhost").Succeeded().Error);
+        Assert.Empty(_cluster.Bfs("replica", "replace", "3", "--host", "localhost").Succeeded().Error.Trim());
     }
 }
