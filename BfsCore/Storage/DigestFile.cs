@@ -21,8 +21,33 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
 
     public Digest Root => Read(0, 0);
 
-    /// <summary>Whether these are the digests of a checkpoint with that root.</summary>
-    public bool Has(in Digest root) => Exists && Root == root && Compute(0, 0) == root;
+    /// <summary>Whether these are the digests of a checkpoint with that root; false if they cannot be read.</summary>
+    public bool Has(in Digest root)
+    {
+        try
+        {
+            return Exists && Root == root && Compute(0, 0) == root;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Durably removes the root, so that the digests belong to no checkpoint.</summary>
+    public void Invalidate()
+    {
+        try
+        {
+            disk.Punch(StatePart.Digests, _layout.OffsetOf(0, 0), Digest.SizeBytes);
+        }
+        catch (IOException)
+        {
+            // Changing part of a bad sector would have to read it.
+            disk.Resize(StatePart.Digests, 0);
+        }
+        disk.Sync(StatePart.Digests);
+    }
 
     /// <summary>Replaces the digests of pages that lie one behind the other.</summary>
     public void Write(long firstPage, ReadOnlySpan<Digest> digests) => disk.Write(StatePart.Digests,
@@ -88,8 +113,7 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
     {
         if (Exists)
         {
-            disk.Punch(StatePart.Digests, _layout.OffsetOf(0, 0), Digest.SizeBytes);
-            disk.Sync(StatePart.Digests);
+            Invalidate();
         }
         disk.Resize(StatePart.Digests, 0);
         disk.Resize(StatePart.Digests, _layout.SizeBytes);

@@ -271,7 +271,16 @@ public sealed unsafe partial class StateFile : IDisposable
         disk.Sync(StatePart.Journal);
         // Digests without a root were rejected or are half built: an update could give them the right one.
         var digests = new DigestFile(disk, meta.Pages);
-        journal.Apply(disk, meta.Used, skipsDigests: digests.Exists && digests.Root.IsZero);
+        try
+        {
+            journal.Apply(disk, meta.Used, skipsDigests: digests.Exists && digests.Root.IsZero);
+        }
+        catch (IOException e) when (digests.Exists && !DurableFile.IsDiskFull(e))
+        {
+            // The digests may have a bad sector, and can be rebuilt. Any other failure repeats itself.
+            digests.Invalidate();
+            journal.Apply(disk, meta.Used, skipsDigests: true);
+        }
         bool alreadyApplied = journal.Target.Checkpoint == meta.Checkpoint && journal.Target.Root == meta.Root;
         return alreadyApplied ? meta : journal.Target with { Cluster = meta.Cluster };
     }
@@ -288,12 +297,25 @@ public sealed unsafe partial class StateFile : IDisposable
         {
             int length = (int)Math.Min(MostBytes, Math.Min(end, to) - start);
             piece = piece.Length < length ? new byte[length] : piece;
-            disk.Read(part, start, piece.AsSpan(0, length));
-            if (piece.AsSpan(0, length).ContainsAnyExcept((byte)0))
+            if (!ReadsAsZeros(disk, part, start, piece.AsSpan(0, length)))
             {
                 disk.Punch(part, start, length);
             }
             from = start + length;
+        }
+    }
+
+    /// <summary>False for a bad sector too: in unused space it must not keep the replica from starting.</summary>
+    private static bool ReadsAsZeros(IStateDisk disk, StatePart part, long offset, Span<byte> buffer)
+    {
+        try
+        {
+            disk.Read(part, offset, buffer);
+            return !buffer.ContainsAnyExcept((byte)0);
+        }
+        catch (IOException)
+        {
+            return false;
         }
     }
 
