@@ -29,12 +29,12 @@ public interface IKeyExchange
     bool Verify(int principal, ReadOnlySpan<byte> header, ReadOnlySpan<byte> signature);
 
     /// <summary>
-    /// The same by a key that the principal has in some state, whatever it has now: what is executed depends on that.
+    /// Checks a signature against a given key. Execution uses the key in the replicated state, not the current one.
     /// </summary>
     bool Verify(int principal, ReadOnlySpan<byte> publicKey, ReadOnlySpan<byte> header, ReadOnlySpan<byte> signature) =>
         Crypto.PublicKeys.Verify(publicKey, header, signature);
 
-    /// <summary>From now on this principal has another long-term key; its last one counts no more.</summary>
+    /// <summary>Replaces a principal's long-term key; the previous one becomes invalid.</summary>
     void Replace(int principal, ReadOnlyMemory<byte> publicKey) =>
         throw new NotSupportedException("the members of this cluster never change");
 }

@@ -13,7 +13,7 @@ public sealed class KeyExchange(ClusterConfig config, ISigner signer) : IKeyExch
 {
     private const int SecretBytes = 32;
 
-    // Preparing a key costs a good part of what a check does.
+    // Importing a key costs a large part of a verification.
     private readonly Dictionary<int, PublicKey> _verifiers = [];
 
     /// <summary>Keys of members that have changed since the start.</summary>
@@ -72,7 +72,7 @@ public sealed class KeyExchange(ClusterConfig config, ISigner signer) : IKeyExch
     {
         if (!_verifiers.TryGetValue(principal, out PublicKey? key))
         {
-            // Names that the cluster file does not know are not remembered: anybody can make up more of them.
+            // Unknown principals are not cached: anybody can invent more of them.
             ReadOnlySpan<byte> point = PublicKeyOf(principal);
             if (point.IsEmpty)
             {

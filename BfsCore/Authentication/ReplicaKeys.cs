@@ -15,8 +15,8 @@ public sealed class ReplicaKeys
     private const long AnswerIntervalMicros = 100_000;
 
     /// <summary>
-    /// Anybody's keys are taken no more often in the long run, as each is noted on disk, and what is on its way under
-    /// the last ones is lost; some may come at once.
+    /// Rate limit on each principal's key changes, with a burst allowance: each change is written to disk, and
+    /// invalidates messages in flight.
     /// </summary>
     private const long KeyIntervalMicros = 200_000;
     private const int KeysAtOnce = 5;
@@ -44,7 +44,7 @@ public sealed class ReplicaKeys
     /// <summary>Where the last request for each client's key went.</summary>
     private readonly SourceAddress[] _askedAt;
 
-    // When each principal's keys up to now were due, had they come evenly.
+    // For the rate limit: each principal's theoretical arrival time.
     private readonly long[] _keysMicros;
     private readonly ulong[] _lastCounter;
     private readonly long[] _lastAnswerMicros;
@@ -63,7 +63,7 @@ public sealed class ReplicaKeys
         int principals = config.N + config.Clients.Count;
         _toReplica = new MacKey?[config.N];
         _fromReplica = new MacKey?[config.N];
-        // Replicas may make requests too, which they sign: their places stay without keys.
+        // Replicas make requests too, but sign them, so their entries have no keys.
         _toClient = new MacKey?[config.RequesterCount];
         _fromClient = new MacKey?[config.RequesterCount];
         _clientSession = new ulong[config.RequesterCount];
@@ -86,16 +86,16 @@ public sealed class ReplicaKeys
         }
     }
 
-    /// <summary>An earlier process of this replica knew keys of clients.</summary>
+    /// <summary>An earlier incarnation of this replica had keys of clients.</summary>
     public bool HadClients { get; }
 
     /// <summary>
-    /// Whoever owned this replica knows the keys that it shared with clients: the NEW-KEY that brought one does not
-    /// bring it back (§4.3.2).
+    /// An intruder knows the keys that this replica shared with clients, so a replayed NEW-KEY must not reinstall one
+    /// (§4.3.2).
     /// </summary>
     public void DistrustClientKeys() => Array.Fill(_forgotten, true);
 
-    /// <summary>A client that has not changed its key for so long must do so (§4.3.1).</summary>
+    /// <summary>Expires the keys of clients that have not changed them since then (§4.3.1).</summary>
     public void ForgetClientKeysBefore(long micros)
     {
         for (int client = 0; client < _config.Clients.Count; client++)
@@ -245,9 +245,9 @@ public sealed class ReplicaKeys
         _fromClient[clientIndex] is { } key && key.Verify(message, tag);
 
     /// <summary>
-    /// An authentic message that the client has sent to this replica alone: the client is where it came from.
+    /// Binds the client's address to the source of an authentic message that it sent to this replica alone.
     /// </summary>
-    /// <param name="serial">Grows from message to message, so that a replayed one moves nothing.</param>
+    /// <param name="serial">Increases with each message, so that a replay changes nothing.</param>
     internal void ConfirmAddress(int clientIndex, ulong serial, SourceAddress source)
     {
         if (serial > _addressSerial[clientIndex])
@@ -262,8 +262,7 @@ public sealed class ReplicaKeys
         _exchange.Sign(_self.Value, header, signature);
 
     /// <summary>
-    /// A member has another long-term key: what it shared with this replica under the last one is worth nothing, nor
-    /// are the counters that it may have used up.
+    /// Replaces a member's long-term key, and discards the session keys and counters of the previous one.
     /// </summary>
     public void Replace(int principal, ReadOnlyMemory<byte> publicKey)
     {
@@ -303,14 +302,13 @@ public sealed class ReplicaKeys
         {
             if (index >= _config.N && !HasKey(index))
             {
-                // Its sender takes it for good, and repeats it. Where all else is encrypted, nothing else is understood
-                // until there is a new one.
+                // The sender believes the key valid and retransmits it. With encryption, none of its other messages can
+                // be read until it sends a new one.
                 OnKeyTrouble(message.Principal, source, nowMicros);
             }
             return false;
         }
-        // A session is named by the counter that it began with.
-        // Whose keys change too often is refused before that costs anything.
+        // A session is named by its first counter. Rate limits are checked before any public-key work.
         if (message.Session > message.Counter || !MayChangeKey(index, nowMicros)
             || !_budget.TrySpendKey(index, nowMicros))
         {
@@ -334,7 +332,7 @@ public sealed class ReplicaKeys
             (_fromClient[client], _toClient[client]) = KeyExchange.DeriveClientKeys(secret);
             _clientSession[client] = message.Session;
             (_clientKeyMicros[client], _forgotten[client]) = (nowMicros, false);
-            // Provisionally: whoever else got this message may have forwarded it.
+            // Provisional: another recipient of this message may have forwarded it.
             _addressSerial[client] = 0;
             _network.BindClient(_config.Clients[client].Id, source);
         }
@@ -358,7 +356,7 @@ public sealed class ReplicaKeys
         _hadReplicaTrouble |= index < _config.N;
         if (index >= _config.N)
         {
-            // Whoever forwards a client's message first must not use up the answer that the client needs.
+            // An attacker who forwards a client's message first must not use up the answer that the client needs.
             if (Due(_lastRequestMicros, index, nowMicros) || source != _askedAt[index - _config.N])
             {
                 _askedAt[index - _config.N] = source;

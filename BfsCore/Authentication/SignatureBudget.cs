@@ -1,9 +1,8 @@
 namespace BfsCore.Crypto;
 
 /// <summary>
-/// Bounds the public-key work that anybody can make this replica do (§5.5, pitfall 2): so many signature checks per
-/// tenth of a second. What a replica brings under its MAC is counted apart from what comes in somebody's name and may
-/// be forged.
+/// Bounds the signature checks per tenth of a second that peers can cause (§5.5, pitfall 2). Checks requested under a
+/// replica's MAC are counted apart from those in an unauthenticated name.
 /// </summary>
 public sealed class SignatureBudget(int replicas, int clients)
 {
@@ -15,9 +14,7 @@ public sealed class SignatureBudget(int replicas, int clients)
     /// <summary>Checks of signed requests that come in one client's name, and as many of its keys.</summary>
     public const int PerClient = 32;
 
-    /// <summary>
-    /// The same in the name of any client: a flood of forged ones takes a twentieth of a processor.
-    /// </summary>
+    /// <summary>The total for all clients: a flood of forgeries takes a twentieth of a processor.</summary>
     public const int AllClients = 48;
 
     /// <summary>Checks of keys that come in one replica's name.</summary>
@@ -26,7 +23,7 @@ public sealed class SignatureBudget(int replicas, int clients)
     private readonly int[] _replicas = new int[replicas];
     private readonly int[] _replicaKeys = new int[replicas];
 
-    // Apart, so that who floods replicas with requests keeps nobody from joining.
+    // Separate, so that a flood of requests keeps no client from joining.
     private readonly ClientChecks _requests = new(clients);
     private readonly ClientChecks _clientKeys = new(clients);
     private long _periodStartMicros;

@@ -1,13 +1,12 @@
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// Where things are in a cluster directory. On a machine that runs only some of the replicas or clients, only their
-/// parts are there.
+/// The layout of a cluster directory. A machine that runs only some replicas or clients has only their parts.
 /// </summary>
 /// <param name="path">The directory; made absolute.</param>
 public sealed class ClusterDirectory(string path)
 {
-    /// <summary>The directory that is used when none is named: $BFS_HOME or ~/.bfs.</summary>
+    /// <summary>The default directory: $BFS_HOME or ~/.bfs.</summary>
     public static string DefaultPath
     {
         get
@@ -29,20 +28,22 @@ public sealed class ClusterDirectory(string path)
     /// <summary>Private keys of the replicas and clients of this machine.</summary>
     public string Keys => In("keys");
 
-    /// <summary>Later changes of the members, a file each.</summary>
+    /// <summary>The membership changes, one file each.</summary>
     public string Members => In("members");
 
-    /// <summary>The private key of who may change the members; needed on no machine of the cluster.</summary>
+    /// <summary>
+    /// The administrator's private key, which signs membership changes. No machine of the cluster needs it.
+    /// </summary>
     public string AdministratorKey => In("keys", "administrator.key");
 
     public string ReplicaKey(ReplicaId id) => In("keys", $"replica-{id.Value}.key");
 
     public string ClientKey(ClientId id) => In("keys", $"client-{id.Value}.key");
 
-    /// <summary>Everything that one replica writes; its state files are directly in it.</summary>
+    /// <summary>The directory of one replica's files.</summary>
     public string Replica(ReplicaId id) => In($"replica-{id.Value}");
 
-    /// <summary>What the replica writes for people.</summary>
+    /// <summary>The replica's text log.</summary>
     public string LogFile(ReplicaId id) => In($"replica-{id.Value}", "replica.log");
 
     /// <summary>Locked by the running replica.</summary>
@@ -51,22 +52,22 @@ public sealed class ClusterDirectory(string path)
     /// <summary>Locked by the replica's recovery monitor.</summary>
     public string MonitorLock(ReplicaId id) => In($"replica-{id.Value}", "monitor.pid");
 
-    /// <summary>Where the recovery monitor takes commands.</summary>
+    /// <summary>The recovery monitor's command socket.</summary>
     public string MonitorSocket(ReplicaId id) => In($"replica-{id.Value}", "monitor.sock");
 
     /// <summary>Locked by the replica's key holder.</summary>
     public string KeyHolderLock(ReplicaId id) => In($"replica-{id.Value}", "keyholder.pid");
 
-    /// <summary>Where the key holder serves the replica.</summary>
+    /// <summary>The socket on which the key holder serves the replica.</summary>
     public string KeyHolderSocket(ReplicaId id) => In($"replica-{id.Value}", "keyholder.sock");
 
-    /// <summary>What recoveries found, one line of JSON each.</summary>
+    /// <summary>The records of recoveries, one line of JSON each.</summary>
     public string Recoveries(ReplicaId id) => In($"replica-{id.Value}", "recoveries.jsonl");
 
-    /// <summary>There while a recovery is under way: one that was cut short is taken up by the next start.</summary>
+    /// <summary>Exists while a recovery is in progress, so that the next start resumes an interrupted one.</summary>
     public string RecoveryMark(ReplicaId id) => In($"replica-{id.Value}", "recovery.pending");
 
-    /// <summary>There from the restore of an old state until the replica votes again.</summary>
+    /// <summary>Exists from the restore of an old state until the replica resumes voting.</summary>
     internal string RestoredMark(ReplicaId id) => In($"replica-{id.Value}", "restored");
 
     /// <summary>Damaged pages and program files, kept for analysis, and states that were set aside.</summary>
@@ -78,13 +79,13 @@ public sealed class ClusterDirectory(string path)
     /// <summary>Locked by the command that starts replicas of this machine.</summary>
     public string StartLock => In("run", "start.lock");
 
-    /// <summary>Its view, and the counters of the NEW-KEY messages that it accepted (pitfall 36).</summary>
+    /// <summary>The replica's view, and the counters of the NEW-KEY messages that it accepted (pitfall 36).</summary>
     public string StableStore(ReplicaId id) => In($"replica-{id.Value}", "stable.store");
 
     /// <summary>The counter of the replica's own signatures.</summary>
     public string SignerCounter(ReplicaId id) => In($"replica-{id.Value}", "signer.counter");
 
-    /// <summary>Everything that the clients of this machine write.</summary>
+    /// <summary>The directory of the files of this machine's clients.</summary>
     public string Clients => In("client");
 
     /// <summary>Locked by the relay that acts as this client.</summary>
@@ -93,10 +94,10 @@ public sealed class ClusterDirectory(string path)
     /// <summary>The counter of the client's own signatures.</summary>
     public string SignerCounter(ClientId id) => In("client", $"{id.Value}.counter");
 
-    /// <summary>What the relay of this client writes for people.</summary>
+    /// <summary>The text log of this client's relay.</summary>
     public string RelayLog(ClientId id) => In("client", $"{id.Value}.log");
 
-    /// <summary>What lasts as long as processes run.</summary>
+    /// <summary>Runtime files, which matter only while processes run.</summary>
     public string Run => In("run");
 
     private string In(params ReadOnlySpan<string> names) => System.IO.Path.Combine([Path, .. names]);

@@ -7,23 +7,24 @@ using BfsCore.Crypto;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// The cluster file: everything that all replicas and clients of a cluster must agree on, as JSON. The same file is
-/// copied to every machine. It holds no private key. Whoever can read it can read membership messages; whoever can
-/// change it can take over the machine's view of the cluster.
+/// The cluster file: the JSON configuration that all replicas and clients must agree on. Every machine has the same
+/// file. It holds no private key. Read access lets one decrypt membership messages; write access lets one take over the
+/// machine's view of the cluster.
 /// </summary>
 public static class ClusterFile
 {
     /// <summary>
-    /// The version of the file's layout, and of what the programs of the cluster say to each other and keep on disk,
-    /// which have no numbers of their own; another one is refused. 2: digests of operations and results are made of
-    /// those of pages.
+    /// The version of the file's layout, and of the message and disk formats that have no version of their own. Any
+    /// other value is refused. In 2, digests of operations and results are built from page digests.
     /// </summary>
     public const int Format = 2;
 
-    /// <summary>The drive has room for the open files of so many.</summary>
+    /// <summary>The drive has space for the open files of this many clients.</summary>
     internal const int MaxClients = 1024;
 
-    /// <summary>A STATUS has two bits for each batch of the log: with more, no replica can send one.</summary>
+    /// <summary>
+    /// A STATUS message has two bits for each batch of the log, and could not be sent for a larger one.
+    /// </summary>
     private const int MaxLogSize = 1 << 18;
 
     private const int MaxFileBytes = 1 << 20;
@@ -36,8 +37,10 @@ public static class ClusterFile
         MaxDepth = 8,
     };
 
-    /// <summary>Reads and checks a cluster file, and the listen addresses and changes of members beside it.</summary>
-    /// <exception cref="ClusterFileException">It is missing or damaged, or its values do not fit together.</exception>
+    /// <summary>
+    /// Reads and validates a cluster file, with the listen addresses and membership changes beside it.
+    /// </summary>
+    /// <exception cref="ClusterFileException">It is missing, damaged or inconsistent.</exception>
     public static ClusterConfig Read(string path)
     {
         byte[] bytes = ReadBytes(path);
@@ -50,13 +53,13 @@ public static class ClusterFile
         }
         catch (Exception e) when (e is FormatException or JsonException or InvalidOperationException)
         {
-            // InvalidOperationException: a string whose bytes or escapes are no Unicode.
+            // InvalidOperationException: a string that is not valid Unicode.
             throw new ClusterFileException(
                 $"{path}: {e.Message}; correct the file, or copy it again from another machine of the cluster", e);
         }
     }
 
-    /// <summary>Writes a cluster file; the values must be without a problem.</summary>
+    /// <summary>Writes a cluster file. The configuration must be valid.</summary>
     /// <exception cref="IOException">The file cannot be written.</exception>
     public static void Write(string path, ClusterConfig config)
     {
@@ -105,9 +108,7 @@ public static class ClusterFile
         }
     }
 
-    /// <summary>
-    /// Editors of Windows begin a file with a mark that says how it is encoded, and PowerShell writes UTF-16.
-    /// </summary>
+    /// <summary>Windows editors write a byte order mark, and PowerShell writes UTF-16.</summary>
     private static ReadOnlyMemory<byte> ToUtf8(byte[] text) => text switch
     {
         [0xEF, 0xBB, 0xBF, ..] => text.AsMemory(3),
@@ -207,7 +208,7 @@ public static class ClusterFile
             AllowedGids = fields.Numbers("allowedGids"),
         };
 
-    /// <summary>Places for clients that are to come.</summary>
+    /// <summary>Appends the placeholders for clients that are added later.</summary>
     private static IReadOnlyList<ClientInfo> WithSpares(IReadOnlyList<ClientInfo> clients, int spare) =>
         clients.Count + spare > MaxClients
             ? throw new FormatException($"clients and spareClients must be {MaxClients} at most together")
@@ -233,7 +234,7 @@ public static class ClusterFile
             $"must be a P-256 public key: an uncompressed point of {PublicKeys.PointBytes} bytes");
     }
 
-    /// <summary>What <see cref="ClusterConfig.FirstProblem"/> finds, and what only a file can have wrong.</summary>
+    /// <summary><see cref="ClusterConfig.FirstProblem"/>, and the checks that apply only to a file.</summary>
     private static string? FirstProblem(ClusterConfig config)
     {
         if (config.FirstProblem() is { } problem)

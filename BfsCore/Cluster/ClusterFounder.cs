@@ -4,7 +4,9 @@ using BfsCore.Replication;
 
 namespace BfsCore.Hosting;
 
-/// <summary>What a new cluster is to be like; everything else has its default in <see cref="ClusterConfig"/>.</summary>
+/// <summary>
+/// The parameters of a new cluster. Everything else has its default from <see cref="ClusterConfig"/>.
+/// </summary>
 public sealed record ClusterPlan
 {
     /// <summary>3f+1; 1 for <see cref="ClusterMode.NoRep"/>.</summary>
@@ -12,22 +14,22 @@ public sealed record ClusterPlan
 
     public ClusterMode Mode { get; init; } = ClusterMode.Bft;
 
-    /// <summary>Where the replicas run, in turn; one name for all, or one for each.</summary>
+    /// <summary>The replicas' hosts: one for all, or one for each.</summary>
     public IReadOnlyList<string> Hosts { get; init; } = ["127.0.0.1"];
 
-    /// <summary>The first replica's UDP port; replica i has this plus i, on whatever host.</summary>
+    /// <summary>The first replica's UDP port. Replica i uses this plus i, on whatever host.</summary>
     public int BasePort { get; init; } = 7000;
 
     /// <summary>IPv4 multicast group and port for messages between replicas; null for unicast.</summary>
     public string? MulticastGroup { get; init; }
 
-    /// <summary>How many drives can be mounted at once, each under a key of its own.</summary>
+    /// <summary>How many drives can be mounted at once, each with its own key.</summary>
     public int Clients { get; init; } = 8;
 
-    /// <summary>Places for clients that are added later; each takes some memory at every replica.</summary>
+    /// <summary>Placeholders for clients that are added later. Each takes some memory at every replica.</summary>
     public int SpareClients { get; init; }
 
-    /// <summary>Who owns the root directory of the drive.</summary>
+    /// <summary>The owner of the drive's root directory.</summary>
     public uint OwnerUid { get; init; }
 
     public uint OwnerGid { get; init; }
@@ -36,21 +38,20 @@ public sealed record ClusterPlan
     public long ServiceStateBytes { get; init; } = 16L << 30;
 }
 
-/// <summary>Makes a cluster: fresh keys for everybody and the cluster file, last of all.</summary>
+/// <summary>Creates a cluster: fresh keys for all principals, then the cluster file.</summary>
 public static class ClusterFounder
 {
     /// <summary>
-    /// Separate transmission (§5.1.5) saves time on the primary's link, and costs each backup one waking more. Where
-    /// all replicas are on one machine there is no link to save: an argument of two pages is inlined, as writes of
-    /// small files have it, and batches of them still fit into a datagram.
+    /// Separate transmission (§5.1.5) relieves the primary's link, but costs each backup another wakeup. On one machine
+    /// there is no link to relieve, so operations of two pages, such as small writes, are inlined. Their batches still
+    /// fit into a datagram.
     /// </summary>
     private const int LocalInlineThresholdBytes = 9 * 1024;
 
     private const int LocalBatchInlineBytes = 48 * 1024;
 
-    /// <summary>Makes the keys and the cluster file in an existing or new directory without a cluster file.</summary>
-    /// <exception cref="ClusterFileException">There is a cluster already, or the plan does not fit
-    /// together.</exception>
+    /// <summary>Creates the keys and the cluster file in a directory, which must not have a cluster file.</summary>
+    /// <exception cref="ClusterFileException">There is a cluster already, or the plan is inconsistent.</exception>
     /// <exception cref="IOException">A file cannot be written.</exception>
     public static ClusterConfig Create(ClusterDirectory directory, ClusterPlan plan)
     {
@@ -66,7 +67,7 @@ public static class ClusterFounder
                 + "whose keys a new one would overwrite; copy cluster.json from another machine or a backup, or "
                 + "choose another directory");
         }
-        // Everything that can be wrong is found before the first file is made.
+        // Validate before the first file is created.
         Check(plan);
         MakePrivate(directory.Path);
         MakePrivate(directory.Keys);
@@ -79,7 +80,7 @@ public static class ClusterFounder
         ClusterFile.Write(directory.ClusterFile, config);
         for (int i = 0; i < config.N && OperatingSystem.IsLinux() && config.Mode != ClusterMode.NoRep; i++)
         {
-            // A replica whose log has no record has lost it, and is blank; these have nothing to remember.
+            // An empty log means a lost log, and its replica is blank. So a new replica gets a first record.
             MakePrivate(directory.Replica(new ReplicaId(i)));
             using VoteLogFile log = VoteLogFile.Open(directory.Replica(new ReplicaId(i)));
             new VoteWriter(log).Mark(VoteRecordKind.Base, default, default, default);
@@ -90,14 +91,14 @@ public static class ClusterFounder
         return config;
     }
 
-    /// <summary>A file of an existing cluster. An interrupted founding leaves keys only, replica 0's first.</summary>
+    /// <summary>A file of an existing cluster. An interrupted creation leaves only keys, replica 0's first.</summary>
     private static string? FirstRemnant(ClusterDirectory directory) =>
         Enumerable.Range(0, Limits.MaxReplicas)
             .SelectMany(i => new StateFiles(directory.Replica(new ReplicaId(i))).Paths).FirstOrDefault()
         ?? (Directory.Exists(directory.Keys) && !File.Exists(directory.ReplicaKey(new ReplicaId(0)))
             ? Directory.EnumerateFiles(directory.Keys, "*.key").FirstOrDefault() : null);
 
-    /// <exception cref="ClusterFileException">The plan does not fit together.</exception>
+    /// <exception cref="ClusterFileException">The plan is inconsistent.</exception>
     public static void Check(ClusterPlan plan)
     {
         if (plan.Hosts.Select(HostSyntax.Problem).FirstOrDefault(found => found is not null) is { } badHost)
@@ -130,7 +131,7 @@ public static class ClusterFounder
             replicas[i] = new ReplicaInfo(id, plan.Hosts[i % plan.Hosts.Count], plan.BasePort + i, replicaKey(id));
         }
         int named = Math.Clamp(plan.Clients, 0, ClusterFile.MaxClients);
-        // Only replicas that recover make requests of their own, as changes of the members need.
+        // Membership changes are replicas' own requests, which only the mode with recovery has.
         int spare = plan.Mode == ClusterMode.Bft ? Math.Clamp(plan.SpareClients, 0, ClusterFile.MaxClients - named) : 0;
         var clients = new ClientInfo[named + spare];
         for (int i = 0; i < clients.Length; i++)
@@ -148,7 +149,7 @@ public static class ClusterFounder
             KeyRefreshMillis = plan.Mode == ClusterMode.BftPk ? 0 : defaults.KeyRefreshMillis,
             WatchdogSeconds = plan.Mode == ClusterMode.BftPk ? 0 : defaults.WatchdogSeconds,
             MulticastGroup = plan.MulticastGroup,
-            // Whoever belongs to a new cluster can; only for one that is older there may be others.
+            // All members of a new cluster can encrypt; only an older one may have members that cannot.
             Encryption = local ? Encryption.Auto : Encryption.Always,
             OwnerUid = plan.OwnerUid,
             OwnerGid = plan.OwnerGid,

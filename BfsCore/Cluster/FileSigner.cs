@@ -5,10 +5,9 @@ using BfsCore.Crypto;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// A counter on disk that never goes back (§4.2): values are reserved in blocks before the first of them is used, so
-/// that a crash skips some and repeats none. The file holds the end of the reserved block, then its complement as a
-/// check. Where there is no file the clock says where to begin: who lost its disk goes on above all that it has used
-/// before.
+/// A persistent monotonic counter (§4.2). Values are reserved in blocks before use, so a crash skips some and repeats
+/// none. The file holds the end of the reserved block, then its complement as a check. Without a file the counter
+/// starts from the clock, so that a principal that lost its disk continues above all its earlier values.
 /// </summary>
 public sealed class FileCounter
 {
@@ -16,7 +15,7 @@ public sealed class FileCounter
     private const int FileBytes = 16;
     private const int RandomStep = 4096;
 
-    /// <summary>Far fewer values are taken in a second than this many bits count.</summary>
+    /// <summary>The counter advances far less than 2^16 per second.</summary>
     private const int BitsPerSecond = 16;
 
     private readonly string _path;
@@ -30,8 +29,8 @@ public sealed class FileCounter
         _last = _reserved = Load(path);
     }
 
-    /// <summary>Greater than every value returned before, in this life and earlier ones.</summary>
-    /// <exception cref="IOException">A new block cannot be reserved: the disk fails, for example.</exception>
+    /// <summary>Returns a value greater than all earlier ones, across restarts.</summary>
+    /// <exception cref="IOException">A new block cannot be reserved.</exception>
     public ulong Next()
     {
         if (_last == _reserved)
@@ -47,14 +46,14 @@ public sealed class FileCounter
     }
 
     /// <summary>
-    /// For a new session of a client, whose key and counter may have been copied or restored: goes on from the clock,
-    /// so that the latest session wins. If the clock is behind, a random step keeps two copies from choosing the same
-    /// session, in which they would get each other's results.
+    /// Advances to the clock for a new client session, so that the latest session wins even if key and counter were
+    /// copied or restored. If the clock is behind, a random step keeps two copies from choosing the same session, in
+    /// which they would receive each other's results.
     /// </summary>
     internal void SkipToClock() => SkipTo(Math.Max(_last + (ulong)RandomNumberGenerator.GetInt32(RandomStep),
         (ulong)Math.Max(0, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()) * (1 << BitsPerSecond) / 1000));
 
-    /// <summary>Durably goes past a value used elsewhere, and past what its user takes in the next days.</summary>
+    /// <summary>Durably skips past a value used elsewhere, with a margin for several days of further use.</summary>
     internal void SkipPast(ulong used)
     {
         SkipTo(Math.Min(used, ulong.MaxValue / 2) + (1 << BitsPerSecond));
@@ -71,7 +70,8 @@ public sealed class FileCounter
         }
         catch (IOException e) when (DurableFile.IsDiskFull(e) && File.Exists(_path))
         {
-            // Keys go on changing. Disks write a sector whole; if one does not, the check shows it.
+            // Key changes must continue on a full disk. A sector write is atomic, and the check detects one that is
+            // not.
             using FileStream file = File.OpenWrite(_path);
             file.Write(content);
             DurableFile.Flush(file);
@@ -98,7 +98,7 @@ public sealed class FileCounter
     }
 }
 
-/// <summary>A signer whose key and counter are in files and whose work is done in this process.</summary>
+/// <summary>An in-process signer whose key and counter are in files.</summary>
 public sealed class FileSigner : ISigner, IDisposable
 {
     private readonly KeySigner _signer;
@@ -108,7 +108,7 @@ public sealed class FileSigner : ISigner, IDisposable
 
     internal FileCounter Counter { get; }
 
-    /// <summary>The signer of a replica; its directory is made if there is none.</summary>
+    /// <summary>A replica's signer. Creates the replica's directory if it is missing.</summary>
     /// <exception cref="ClusterFileException">The key or the counter cannot be used.</exception>
     public static FileSigner ForReplica(ClusterDirectory directory, ClusterConfig config, ReplicaId id)
     {
@@ -117,7 +117,7 @@ public sealed class FileSigner : ISigner, IDisposable
         return new FileSigner(key, new FileCounter(directory.SignerCounter(id)));
     }
 
-    /// <summary>The signer of a client; the directory of its files is made if there is none.</summary>
+    /// <summary>A client's signer. Creates the clients' directory if it is missing.</summary>
     /// <exception cref="ClusterFileException">The client is unknown, or its key or counter cannot be used.</exception>
     public static FileSigner ForClient(ClusterDirectory directory, ClusterConfig config, ClientId id)
     {

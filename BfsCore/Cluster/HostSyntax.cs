@@ -4,7 +4,7 @@ using System.Net.Sockets;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// What may become a replica's host. Cluster files and signed changes that exist are not held to it: earlier releases
+/// Validates a new replica host. Existing cluster files and signed changes are exempt, because earlier releases
 /// accepted any text.
 /// </summary>
 internal static class HostSyntax
@@ -12,7 +12,7 @@ internal static class HostSyntax
     private const int MaxNameLength = 253;
     private const int MaxLabelLength = 63;
 
-    /// <summary>Whether no other machine reaches it, whatever the resolver says.</summary>
+    /// <summary>Whether the host is loopback, without asking the resolver.</summary>
     public static bool IsLoopback(string host) => host.Equals("localhost", StringComparison.OrdinalIgnoreCase)
         || (IPAddress.TryParse(host, out IPAddress? address) && IPAddress.IsLoopback(address));
 

@@ -3,16 +3,15 @@ using System.Text.Json;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// The fields of one JSON object, taken by name; whatever is missing, of the wrong kind, out of range, twice or not
-/// taken at the end is an error that says where. The problems are <see cref="FormatException"/>s, for the file's reader
-/// to complete.
+/// Strict reader of one JSON object. A field that is missing, mistyped, out of range, duplicated or unknown throws a
+/// <see cref="FormatException"/> with its path, to which the caller adds the file's name.
 /// </summary>
 internal sealed class JsonFields
 {
     private readonly Dictionary<string, JsonElement> _fields = [];
     private readonly string _where;
 
-    /// <param name="where">How a person finds this object in the file: "replicas[2]", empty for the whole.</param>
+    /// <param name="where">The object's path for error messages, such as "replicas[2]"; empty for the root.</param>
     public JsonFields(JsonElement element, string where)
     {
         _where = where;
@@ -119,7 +118,7 @@ internal sealed class JsonFields
     public uint UnsignedNumber(string name, uint absent) =>
         _fields.ContainsKey(name) ? ToUnsigned(Name(name), Take(name)) : absent;
 
-    /// <summary>Nothing may be left.</summary>
+    /// <summary>Rejects fields that have not been read.</summary>
     public void End()
     {
         foreach (string name in _fields.Keys)

@@ -13,7 +13,7 @@ public static class KeyFiles
     private const int MaxFileBytes = 64 * 1024;
     private const string Curve = "1.2.840.10045.3.1.7";
 
-    /// <summary>Makes a key and writes it.</summary>
+    /// <summary>Generates a key and writes it.</summary>
     /// <returns>The public point, 65 bytes.</returns>
     /// <exception cref="IOException">The file cannot be written.</exception>
     public static byte[] Create(string path)
@@ -24,7 +24,7 @@ public static class KeyFiles
     }
 
     /// <summary>Reads a private key.</summary>
-    /// <param name="expectedPublicKey">What the cluster file says; a key that does not fit it is refused.</param>
+    /// <param name="expectedPublicKey">From the cluster file; a key that does not match is refused.</param>
     /// <exception cref="ClusterFileException">It is missing, readable by others, damaged or another
     /// principal's.</exception>
     public static ECParameters Read(string path, ReadOnlySpan<byte> expectedPublicKey)

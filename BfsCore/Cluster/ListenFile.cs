@@ -27,7 +27,7 @@ internal static class ListenFile
         return isValid ? new IPEndPoint(parsed.Address, parsed.Port == 0 ? defaultPort : parsed.Port) : null;
     }
 
-    /// <returns>Nothing if there is no such file.</returns>
+    /// <returns>Empty if there is no such file.</returns>
     /// <exception cref="ClusterFileException">It is damaged or cannot be read.</exception>
     public static IReadOnlyList<ListenAddress> Read(ClusterDirectory directory)
     {

@@ -8,13 +8,13 @@ using System.Text;
 
 namespace BfsCore.Hosting;
 
-/// <summary>A cluster whose replicas all run on this machine: to write, try and test services.</summary>
+/// <summary>A cluster whose replicas all run on this machine, for developing and testing services.</summary>
 public static class LocalCluster
 {
     private const int LowestPort = 7000;
     private const int PortStep = 100;
 
-    /// <summary>Up to port 26 999: above 32 767 the kernel gives ports to whoever asks for any.</summary>
+    /// <summary>Up to port 26 999, below the kernel's ephemeral ports.</summary>
     private const int PortRanges = 200;
 
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
@@ -23,16 +23,12 @@ public static class LocalCluster
     private static readonly Lock s_founding = new();
 
     /// <summary>
-    /// Makes a cluster unless there is one. Several processes may do so at the same time, as replicas that are started
-    /// together.
+    /// Creates a cluster unless one exists. Several processes may call it concurrently, such as replicas that are
+    /// started together.
     /// </summary>
-    /// <param name="directory">Where its keys, its cluster file and all that its replicas write are.</param>
-    /// <param name="plan">
-    /// What is to be different; the ports are chosen from the free ones. Null: four replicas, 1 GiB.
-    /// </param>
-    /// <exception cref="ClusterFileException">
-    /// The plan does not fit together, or the cluster file is damaged.
-    /// </exception>
+    /// <param name="directory">Holds its keys, its cluster file and its replicas' files.</param>
+    /// <param name="plan">Its parameters, except that free ports are chosen. Null: four replicas, 1 GiB.</param>
+    /// <exception cref="ClusterFileException">The plan is inconsistent, or the cluster file is damaged.</exception>
     /// <exception cref="IOException">A file cannot be written.</exception>
     public static ClusterConfig Ensure(string directory, ClusterPlan? plan = null)
     {
@@ -73,8 +69,8 @@ public static class LocalCluster
     }
 
     /// <summary>
-    /// Ports that are free now. Where the search starts depends on the directory: two clusters that are made while
-    /// neither runs are to run together later.
+    /// Finds ports that are free now. The search starts at a hash of the directory, so that two clusters created while
+    /// neither runs can later run together.
     /// </summary>
     private static int FindPort(ClusterDirectory cluster, int replicas)
     {

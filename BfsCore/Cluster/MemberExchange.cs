@@ -5,12 +5,12 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// Carries a command's membership messages: in a <see cref="MemberEnvelope"/>, and in plain only where the cluster does
-/// not encrypt or a replica turns out to be of an earlier release.
+/// Carries a command's membership messages: in a <see cref="MemberEnvelope"/>, and as plaintext only where the cluster
+/// does not encrypt or a replica turns out to be of an earlier release.
 /// </summary>
 internal sealed class MemberExchange(ClusterConfig config)
 {
-    /// <summary>How long an envelope goes unanswered before the replica is asked in plain too.</summary>
+    /// <summary>How long an envelope goes unanswered before the replica is also asked in plaintext.</summary>
     private static readonly TimeSpan PlainDelay = TimeSpan.FromMilliseconds(200);
 
     private static readonly TimeSpan NoWait = TimeSpan.FromMilliseconds(1);
@@ -21,7 +21,7 @@ internal sealed class MemberExchange(ClusterConfig config)
     /// <summary>The replicas that have answered, and whether ever in an envelope.</summary>
     private readonly ConcurrentDictionary<ReplicaId, bool> _opensEnvelopes = [];
 
-    /// <summary>Asks for a replica's last change. The query tells nothing, so it may go in plain as well.</summary>
+    /// <summary>Asks for a replica's last change. The query reveals nothing, so it may also go as plaintext.</summary>
     public async Task<T?> AskLastAsync<T>(ReplicaInfo replica, TimeSpan timeout, MonitorClient.ReadAnswer<T?> read)
         where T : class
     {

@@ -3,17 +3,17 @@ using System.Globalization;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// The changes of the members that this machine knows, each in a file of its own beside the cluster file. They are
-/// signed, and may be copied to other machines with it.
+/// The membership changes that this machine knows, one file each beside the cluster file. They are signed, and may be
+/// copied to other machines with it.
 /// </summary>
 public static class MemberFiles
 {
-    /// <summary>Where changes go that turned out not to be in force.</summary>
+    /// <summary>The directory for changes that turned out not to be in force.</summary>
     private const string SupersededName = "superseded";
 
     /// <summary>
-    /// What is there for this cluster, perhaps with gaps. Damaged files and those of other clusters are skipped, and so
-    /// is a change whose successor names another one.
+    /// The stored changes of this cluster, possibly with gaps. Skips damaged files, those of other clusters, and a
+    /// change whose successor names another predecessor.
     /// </summary>
     internal static List<MemberChange> Read(string clusterDirectory, ClusterConfig config)
     {
@@ -39,8 +39,8 @@ public static class MemberFiles
     }
 
     /// <summary>
-    /// Keeps a change that is in force, in place of any other with its number. If that cannot be, the next start learns
-    /// of it from the replicas.
+    /// Stores a change that is in force, replacing any other with its number. Best effort: after a failure, the next
+    /// start learns the change from the replicas.
     /// </summary>
     public static void Keep(ClusterDirectory directory, MemberChange change)
     {
@@ -57,7 +57,7 @@ public static class MemberFiles
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // Another process of this machine was faster, or this one may not write here.
+            // Another process of this machine was faster, or this one has no write permission.
         }
     }
 
@@ -74,7 +74,7 @@ public static class MemberFiles
             }
             stale.Push((PathOf(directory, number), digest));
         }
-        // The last one first: after a crash in between, what is left is still a chain.
+        // Last one first, so that a crash leaves a valid chain.
         foreach ((string path, Digest digest) in stale)
         {
             string aside = Directory.CreateDirectory(Path.Combine(directory.Members, SupersededName)).FullName;
@@ -85,7 +85,7 @@ public static class MemberFiles
     private static string PathOf(ClusterDirectory directory, long number) =>
         Path.Combine(directory.Members, number.ToString("D6", CultureInfo.InvariantCulture));
 
-    /// <returns>Null if there is no such file; nothing if it is too long for a change, or no regular file.</returns>
+    /// <returns>Null if there is no such file; empty if it is too long for a change or not a regular file.</returns>
     private static byte[]? TryRead(string path)
     {
         try

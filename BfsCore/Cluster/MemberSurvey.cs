@@ -4,13 +4,13 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// Follows the chain of members for a command, which has no session keys: replicas vouch for their last change with a
-/// signature. What is confirmed is kept in the cluster's directory.
+/// Follows the membership chain for a command, which has no session keys: each replica vouches for its last change with
+/// a signature. Confirmed changes are stored in the cluster directory.
 /// </summary>
 /// <param name="timeout">How long each round waits for a replica that does not answer.</param>
 internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig config, TimeSpan timeout)
 {
-    /// <summary>One round reaches all but the last change and the next one that; more only if members change.</summary>
+    /// <summary>Two rounds suffice unless the membership changes meanwhile.</summary>
     private const int MaxRounds = 8;
 
     private readonly MemberChain _chain = new(config);
@@ -29,7 +29,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     public int CountVouchers(MemberChange change) =>
         _vouched.Count(s => s.Number > change.Number || s.Last == change.Digest);
 
-    /// <summary>Asks the replicas, then their successors, until there are no others.</summary>
+    /// <summary>Asks the replicas, then their successors, until no replica is replaced.</summary>
     public async Task FollowAsync()
     {
         for (int round = 0; round < MaxRounds; round++)
@@ -43,13 +43,13 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
         }
     }
 
-    /// <summary>One round of questions to the members known so far.</summary>
+    /// <summary>One round of queries to the members known so far.</summary>
     public async Task AskAsync()
     {
         Statement[] statements = [.. (await Task.WhenAll(Members.Replicas.Select(AskLastAsync)).ConfigureAwait(false))
             .OfType<Statement>()];
         Answered = [.. statements.Select(s => s.Replica)];
-        // Earlier builds do not sign. Their word counts only as long as the others make no quorum.
+        // Earlier builds do not sign. Their statements count only while the signed ones are not a quorum.
         bool signedOnly = statements.Count(s => s.IsSigned) >= Members.Quorum;
         _vouched = Array.FindAll(statements, s => s.IsSigned || !signedOnly);
         Array.ForEach(_vouched, s => _chain.Vouch(s.Replica, s.Number, s.Last));
@@ -87,7 +87,7 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
 
     private async Task<Statement?> AskLastAsync(ReplicaInfo replica)
     {
-        // Anybody can send an unsigned answer, so a signed one is waited for.
+        // Anybody can send an unsigned answer, so wait for a signed one.
         Statement? unsigned = null;
         return await _exchange.AskLastAsync(replica, timeout,
             (ReadOnlySpan<byte> message, ulong nonce, out Statement? statement) =>

@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace BfsCore.Hosting;
 
-/// <summary>A change of the members did not come about; the message says why, and what to do.</summary>
+/// <summary>A membership change failed; the message says why, and what to do.</summary>
 public sealed class MembershipException : Exception
 {
     public MembershipException() { }
@@ -13,15 +13,15 @@ public sealed class MembershipException : Exception
     internal bool MayStillHappen { get; init; }
 }
 
-/// <summary>The administrator's way to the replicas: has them agree on a change of the members.</summary>
+/// <summary>The administrator's client: has the replicas agree on a membership change.</summary>
 public static class MembershipClient
 {
     private static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan FollowPatience = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan AskAgain = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Fetches the changes that this machine does not know yet, and keeps them.</summary>
-    /// <returns>The cluster with all of them.</returns>
+    /// <summary>Fetches and stores the changes that this machine does not know yet.</summary>
+    /// <returns>The configuration with all changes applied.</returns>
     /// <exception cref="MembershipException">Too few replicas answer.</exception>
     public static async Task<ClusterConfig> RefreshAsync(ClusterDirectory directory, ClusterConfig config)
     {
@@ -31,7 +31,7 @@ public static class MembershipClient
             $"only {survey.Answered.Count} replicas answer: bfs status says what is wrong");
     }
 
-    /// <summary>As <see cref="RefreshAsync"/>, as far as the replicas that answer lead; never fails.</summary>
+    /// <summary>Like <see cref="RefreshAsync"/>, but uses whichever replicas answer and never fails.</summary>
     internal static async Task<ClusterConfig> FollowAsync(ClusterDirectory directory, ClusterConfig config)
     {
         if (config.Administrator.IsEmpty || !config.CanRecover)
@@ -44,13 +44,14 @@ public static class MembershipClient
     }
 
     /// <summary>
-    /// Has a change made, and returns when 2f+1 replicas vouch that it is durable: every cold restart then includes a
-    /// correct one that knows.
+    /// Submits a change, and returns when 2f+1 replicas vouch that it is durable. Every cold restart then includes a
+    /// correct replica that knows it.
     /// </summary>
     /// <param name="config">As <see cref="RefreshAsync"/> returned it.</param>
     /// <param name="change">Signed.</param>
-    /// <exception cref="MembershipException">It does not fit, another one came first, or the replicas do not
-    /// agree in time.</exception>
+    /// <exception cref="MembershipException">
+    /// The change is invalid, another one came first, or the replicas did not agree in time.
+    /// </exception>
     public static async Task MakeAsync(ClusterDirectory directory, ClusterConfig config, MemberChange change,
         TimeSpan patience)
     {
@@ -89,8 +90,8 @@ public static class MembershipClient
     }
 
     /// <summary>
-    /// A replica that knows no changes of members would execute one as nothing at all, and diverge. A faulty replica
-    /// can pretend to be such a one, so up to f of them are taken for faulty.
+    /// A replica without support for membership changes would execute one as a no-op and diverge. A faulty replica can
+    /// pretend to lack support, so up to f such replicas count as faulty.
     /// </summary>
     private static async Task RequireSupportAsync(MemberSurvey survey)
     {

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace BfsCore.Collections;
 
 /// <summary>
-/// A B+ tree in the pages of a region. An operation looks at as many pages as the tree is high, whatever keys a faulty
-/// client chooses; no hash table without a secret can promise that. A page goes when it is empty.
+/// A B+ tree in the pages of a region. An operation reads as many pages as the tree is high, whatever keys a faulty
+/// client chooses; no hash table without a secret guarantees that. Pages are freed when they are empty.
 /// </summary>
 internal sealed class PageTree(RegionPages pages)
 {
@@ -17,7 +17,9 @@ internal sealed class PageTree(RegionPages pages)
     private readonly byte[] _value = new byte[Limits.MaxOperationBytes];
     private readonly byte[] _chained = new byte[Limits.MaxOperationBytes];
 
-    /// <summary>A page on the way from the root; and in it the child that was taken, or the record in a leaf.</summary>
+    /// <summary>
+    /// A page on the path from the root, with the index of the child taken, or in a leaf of the record.
+    /// </summary>
     private struct Step
     {
         public uint Page;
@@ -46,9 +48,7 @@ internal sealed class PageTree(RegionPages pages)
         return found;
     }
 
-    /// <summary>
-    /// The first record whose key is not before this one, or with <paramref name="after"/> is behind it.
-    /// </summary>
+    /// <summary>The first record whose key is not less than this one; with <paramref name="after"/>, greater.</summary>
     public Place Seek(uint root, ReadOnlySpan<byte> key, bool after)
     {
         // The next page at the lowest level that has one.
@@ -72,8 +72,8 @@ internal sealed class PageTree(RegionPages pages)
         return default;
     }
 
-    /// <summary>Puts a value under a key, in place of one that is there.</summary>
-    /// <returns>False: they are too long, or there is no room; nothing has changed.</returns>
+    /// <summary>Inserts or replaces a value.</summary>
+    /// <returns>False if key or value is too long, or there is no space; nothing has changed then.</returns>
     public bool TrySet(ref uint root, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, out bool added)
     {
         added = false;
@@ -142,8 +142,8 @@ internal sealed class PageTree(RegionPages pages)
         return true;
     }
 
-    /// <param name="last">The way was that to the last leaf.</param>
-    /// <returns>How many pages were on the way.</returns>
+    /// <param name="last">The path leads to the last leaf.</param>
+    /// <returns>The length of the path.</returns>
     private int Descend(uint root, ReadOnlySpan<byte> key, Span<Step> path, out bool found, out bool last)
     {
         (found, last) = (false, true);
@@ -183,12 +183,12 @@ internal sealed class PageTree(RegionPages pages)
                 needed -= ChainPages(TreePage.ValueBytes(page, leaf.Index));
             }
         }
-        // At worst every page on the way is parted, and there is a new root.
+        // At worst every page on the path splits, and there is a new root.
         needed += room >= TreePage.RecordBytes(key.Length, content) ? 0 : depth + 1;
         return needed <= pages.Available;
     }
 
-    /// <summary>Inserts a record into the last page of the path, and parts those that have no room.</summary>
+    /// <summary>Inserts a record into the last page of the path, splitting full pages.</summary>
     private void Insert(ref uint root, ReadOnlySpan<Step> path, int index, ReadOnlySpan<byte> key, int valueBytes,
         ReadOnlySpan<byte> content, bool last)
     {
@@ -202,12 +202,12 @@ internal sealed class PageTree(RegionPages pages)
         Span<byte> right = pages.Modify(rightPage);
         Span<byte> separator = stackalloc byte[TreePage.MaxKeyBytes];
         bool isInner = TreePage.IsInner(page);
-        // What only ever grows at its end fills its pages.
+        // An append splits at the end, so that sequential keys fill their pages.
         int middle = last && !isInner && index == TreePage.Count(page) ? index : TreePage.Middle(page);
         int first = middle;
         if (isInner)
         {
-            // The record in the middle goes up.
+            // The middle record moves up to the parent.
             TreePage.Key(page, middle).CopyTo(separator);
             separator = separator[..TreePage.Key(page, middle).Length];
             TreePage.MakeInner(right, TreePage.Child(page, middle));
@@ -268,7 +268,7 @@ internal sealed class PageTree(RegionPages pages)
     private static int ChainPages(int valueBytes) =>
         valueBytes <= TreePage.MaxInlineBytes ? 0 : (valueBytes + ChainedBytes - 1) / ChainedBytes;
 
-    /// <summary>Long values: pages that begin with the number of the next.</summary>
+    /// <summary>Writes a long value to overflow pages, each of which begins with the number of the next.</summary>
     private uint WriteChain(ReadOnlySpan<byte> value)
     {
         uint next = 0;

@@ -4,12 +4,12 @@ using BfsCore.State;
 namespace BfsCore.Collections;
 
 /// <summary>
-/// The pages of a region, given out and taken back. Page 0 says which are in use and where each collection begins; a
-/// free page is zeros but for the number of the next free one.
+/// The page allocator of a region. Page 0 holds the free list and the directory of collections. A free page is zero
+/// except for the number of the next free one.
 ///
-///     0 magic u64   8 pages ever used u32   12 first free page u32   16 free pages u32   64 collections, 64 bytes
-/// each:
-///     0 bytes of its name u8   1 name   44 root u32   48 count i64   56 next number i64
+///    0 magic u64   8 pages ever used u32   12 first free page u32   16 free pages u32
+///   64 collections of 64 bytes each:
+///      0 bytes of its name u8   1 name   44 root u32   48 count i64   56 next number i64
 /// </summary>
 internal sealed class RegionPages
 {
@@ -41,14 +41,14 @@ internal sealed class RegionPages
         }
     }
 
-    /// <summary>How many more pages can be given out.</summary>
+    /// <summary>The number of pages that can still be allocated.</summary>
     public long Available => _pages - Math.Max(1, _region.Get<uint>(UsedAt)) + _region.Get<uint>(FreeCountAt);
 
     public ReadOnlySpan<byte> Read(uint page) => _region.Read((long)page * PageBytes, PageBytes);
 
     public Span<byte> Modify(uint page) => _region.Modify((long)page * PageBytes, PageBytes);
 
-    /// <summary>A page of zeros; there must be one.</summary>
+    /// <summary>Allocates a zeroed page; one must be available.</summary>
     public uint Allocate()
     {
         BfsAssert.That(Available > 0);
@@ -76,7 +76,7 @@ internal sealed class RegionPages
         _region.Modify<uint>(FreeCountAt)++;
     }
 
-    /// <summary>What is known of a collection; nothing is, as long as nothing was put into it.</summary>
+    /// <summary>A collection's entry; the default until something has been stored in it.</summary>
     public CollectionEntry Find(ReadOnlySpan<byte> name)
     {
         int at = EntryOf(name);
@@ -103,7 +103,7 @@ internal sealed class RegionPages
         _region.Modify<long>(at + NextAt) = entry.Next;
     }
 
-    /// <param name="name">Empty: the first place that nobody has.</param>
+    /// <param name="name">Empty: the first unused entry.</param>
     private int EntryOf(ReadOnlySpan<byte> name)
     {
         for (int at = FirstEntryAt; at < PageBytes; at += EntryBytes)
@@ -122,7 +122,5 @@ internal sealed class RegionPages
     }
 }
 
-/// <summary>
-/// Where a collection begins, how much it has, and the number that its next entry gets if it is a log.
-/// </summary>
+/// <summary>A collection's root page, its count, and for a log the number of its next entry.</summary>
 internal readonly record struct CollectionEntry(uint Root, long Count, long Next);

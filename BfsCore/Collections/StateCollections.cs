@@ -4,13 +4,13 @@ using BfsCore.State;
 namespace BfsCore.Collections;
 
 /// <summary>
-/// Dictionaries and logs in a region of replicated state, for services that do not want to place bytes themselves. They
-/// take pages as they grow and give them back, and are the same on every replica. Nothing is kept outside the region,
-/// so there is nothing to do after a rollback.
+/// Dictionaries and logs in a region of replicated state, for services that do not want to lay out bytes themselves.
+/// They allocate and free pages as needed, identically on every replica. They cache nothing outside the region, so a
+/// rollback needs no action.
 /// </summary>
 public sealed class StateCollections
 {
-    /// <summary>Collections in one region.</summary>
+    /// <summary>The most collections in one region.</summary>
     public const int Most = RegionPages.MaxCollections;
 
     private readonly RegionPages _pages;
@@ -24,7 +24,7 @@ public sealed class StateCollections
         _tree = new PageTree(_pages);
     }
 
-    /// <summary>Room for more, bytes; in pages of 4096.</summary>
+    /// <summary>The free space in bytes, a multiple of 4096.</summary>
     public long FreeBytes => _pages.Available * RegionPages.PageBytes;
 
     /// <summary>The dictionary of that name; an empty one if nothing was put there yet.</summary>

@@ -1,8 +1,8 @@
 namespace BfsCore.Collections;
 
 /// <summary>
-/// Values under keys, both any bytes, in the replicated state; in the order of the keys' bytes. Spans that it returns
-/// are valid until something is changed, or the next value is read.
+/// A sorted map of byte strings in the replicated state. Returned spans are valid until the next change or the next
+/// read of a value.
 /// </summary>
 public sealed class StateDictionary
 {
@@ -28,10 +28,10 @@ public sealed class StateDictionary
         return found;
     }
 
-    /// <summary>Puts a value under a key, in place of one that is there.</summary>
+    /// <summary>Inserts or replaces a value.</summary>
     /// <returns>
-    /// False, and nothing has changed: the key is longer than <see cref="MaxKeyBytes"/>, the value than
-    /// <see cref="MaxValueBytes"/>, or there is no room. Clients choose both, so this is a result for them and no
+    /// False, with nothing changed, if the key is longer than <see cref="MaxKeyBytes"/>, the value longer than
+    /// <see cref="MaxValueBytes"/>, or there is no space. Clients choose key and value, so this is a result and not an
     /// exception.
     /// </returns>
     public bool TrySet(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
@@ -62,12 +62,12 @@ public sealed class StateDictionary
         return removed;
     }
 
-    /// <summary>The first entry whose key is not before this one; an empty key: the first of all.</summary>
+    /// <summary>The first entry whose key is not less than this one; with an empty key, the first of all.</summary>
     public bool TryGetFrom(scoped ReadOnlySpan<byte> key, out ReadOnlySpan<byte> foundKey,
         out ReadOnlySpan<byte> value) =>
         TrySeek(key, after: false, out foundKey, out value);
 
-    /// <summary>The first entry whose key is behind this one: the next, when going through all.</summary>
+    /// <summary>The first entry whose key is greater than this one, for iteration.</summary>
     public bool TryGetAfter(scoped ReadOnlySpan<byte> key, out ReadOnlySpan<byte> foundKey,
         out ReadOnlySpan<byte> value) =>
         TrySeek(key, after: true, out foundKey, out value);

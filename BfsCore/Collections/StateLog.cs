@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace BfsCore.Collections;
 
 /// <summary>
-/// Entries of any bytes in the replicated state, numbered from 0 as they come; old ones can be dropped. Spans that it
-/// returns are valid until something is changed, or the next entry is read.
+/// An append-only sequence of byte strings in the replicated state, numbered from 0. The oldest can be dropped.
+/// Returned spans are valid until the next change or the next read of an entry.
 /// </summary>
 public sealed class StateLog
 {
@@ -30,7 +30,7 @@ public sealed class StateLog
     public long Next => _pages.Find(_name).Next;
 
     /// <summary>Adds an entry at the end.</summary>
-    /// <param name="number">What it is to be read by.</param>
+    /// <param name="number">The entry's number.</param>
     /// <returns>
     /// False, and nothing has changed: it is longer than <see cref="MaxEntryBytes"/>, or there is no room.
     /// </returns>
@@ -74,7 +74,7 @@ public sealed class StateLog
         return true;
     }
 
-    /// <summary>In the order of its bytes as in that of numbers.</summary>
+    /// <summary>Big-endian, so that byte order is numeric order.</summary>
     private static Span<byte> Key(long number, Span<byte> key)
     {
         BinaryPrimitives.WriteInt64BigEndian(key, number);

@@ -76,7 +76,7 @@ internal static class TreePage
 
     public static int ContentBytes(int valueBytes) => valueBytes > MaxInlineBytes ? PointerBytes : valueBytes;
 
-    /// <summary>What a record takes.</summary>
+    /// <summary>A record's size, with its slot.</summary>
     public static int RecordBytes(int keyBytes, int contentBytes) => SlotBytes + HeadBytes + keyBytes + contentBytes;
 
     public static int Room(ReadOnlySpan<byte> page) =>
@@ -99,7 +99,7 @@ internal static class TreePage
         content.CopyTo(page[(at + HeadBytes + key.Length)..]);
     }
 
-    /// <summary>What lies behind the record moves up, so that the room stays in one piece, and is zeros.</summary>
+    /// <summary>Compacts the page, so that the free space stays contiguous and zeroed.</summary>
     public static void Remove(Span<byte> page, int index)
     {
         int count = Count(page), used = U16(page, UsedAt), at = Offset(page, index);
@@ -120,10 +120,7 @@ internal static class TreePage
         }
     }
 
-    /// <summary>
-    /// The record before which half of the page is, or as near to that as possible: both halves have room for any
-    /// record.
-    /// </summary>
+    /// <summary>The split point nearest to half of the page: both halves have space for any record.</summary>
     public static int Middle(ReadOnlySpan<byte> page)
     {
         int half = U16(page, UsedAt) / 2, before = 0, index = 0;

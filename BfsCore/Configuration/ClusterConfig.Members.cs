@@ -1,11 +1,9 @@
 namespace BfsCore;
 
-// Who belongs to a cluster changes while it is in use, by the administrator's word (docs/protocol.md, "Members").
+// The administrator changes a cluster's membership while it runs (docs/protocol.md, "Members").
 public sealed partial record ClusterConfig
 {
-    /// <summary>
-    /// The public key of who may change the members, 65 bytes; empty where they never change.
-    /// </summary>
+    /// <summary>The administrator's public key, 65 bytes; empty where the membership never changes.</summary>
     public ReadOnlyMemory<byte> Administrator { get; init; }
 
     /// <summary>The members as the cluster file names them, without later changes.</summary>
@@ -16,7 +14,7 @@ public sealed partial record ClusterConfig
     /// <summary>The changes that <see cref="Replicas"/> and <see cref="Clients"/> include.</summary>
     public IReadOnlyList<MemberChange> Changes { get; private init; } = [];
 
-    /// <summary>This machine's own: no other one agrees on them, and they never affect execution.</summary>
+    /// <summary>Local to this machine; they never affect execution.</summary>
     private IReadOnlyList<ListenAddress> ListenAddresses { get; init; } = [];
 
     /// <summary>Before any change is applied; the addresses hold for successors too.</summary>

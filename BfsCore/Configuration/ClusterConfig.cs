@@ -48,38 +48,38 @@ public sealed record ClientInfo(ClientId Id, string Name, ReadOnlyMemory<byte> P
     public bool MayUseGroup(uint gid) => !IsLimited
         || (AllowedGids.Count > 0 ? AllowedGids.Contains(gid) : MayActAs(gid));
 
-    /// <summary>It was a client and may do nothing any more.</summary>
+    /// <summary>The client has been revoked, and may do nothing any more.</summary>
     public bool IsRevoked { get; init; }
 
-    /// <summary>It is no place for a client that is still to come, nor one that was revoked.</summary>
+    /// <summary>Neither a placeholder for a future client, nor revoked.</summary>
     public bool Exists => !IsRevoked && !PublicKey.IsEmpty;
 }
 
-/// <summary>What replicas wait for before they call something durable.</summary>
+/// <summary>What replicas wait for before they acknowledge something as durable.</summary>
 public enum Durability
 {
-    /// <summary>The disks of 2f+1 replicas.</summary>
+    /// <summary>Quorum-durable: on the disks of 2f+1 replicas.</summary>
     Disk,
 
-    /// <summary>Their memory: their machines have batteries, or the last seconds may be lost.</summary>
+    /// <summary>In their memory: the machines have batteries, or the last seconds may be lost.</summary>
     Memory,
 }
 
-/// <summary>Whether others can read what goes over the network.</summary>
+/// <summary>Whether network traffic is encrypted.</summary>
 public enum Encryption
 {
     /// <summary>
-    /// It is encrypted unless all replicas are on loopback; those who are heard to speak in plain, as earlier versions
-    /// do, are answered so.
+    /// Encrypted unless all replicas are on loopback. Peers that send plaintext, as earlier versions do, are answered
+    /// in plaintext.
     /// </summary>
     Auto,
 
-    /// <summary>It is encrypted, with everybody and everywhere.</summary>
+    /// <summary>Always encrypted, with every peer.</summary>
     Always,
 
     /// <summary>
-    /// Others can read it, but not change it. With a multicast group there are no channels between machines, and lost
-    /// datagrams are sent again by the protocol only.
+    /// Authenticated, but not encrypted. With a multicast group there are no channels between machines, and only the
+    /// protocol retransmits lost datagrams.
     /// </summary>
     Never,
 }
@@ -90,7 +90,7 @@ public enum Encryption
 /// </summary>
 public sealed partial record ClusterConfig
 {
-    /// <summary>Longer names of hosts there are not (RFC 1035).</summary>
+    /// <summary>RFC 1035.</summary>
     private const int MaxHostLength = 253;
 
     public required IReadOnlyList<ReplicaInfo> Replicas { get; init; }
@@ -98,7 +98,7 @@ public sealed partial record ClusterConfig
 
     public ClusterMode Mode { get; init; } = ClusterMode.Bft;
 
-    /// <summary>What of the network's traffic others can read.</summary>
+    /// <summary>Whether network traffic is encrypted.</summary>
     public Encryption Encryption { get; init; } = Encryption.Auto;
 
     /// <summary>
@@ -149,10 +149,10 @@ public sealed partial record ClusterConfig
     /// <summary>Whether replicas execute prepared batches before they commit (§5.1.2).</summary>
     public bool TentativeExecution { get; init; } = true;
 
-    /// <summary>What has to outlast a power failure of all replicas.</summary>
+    /// <summary>What must survive a power failure of all replicas.</summary>
     public Durability Durability { get; init; } = Durability.Disk;
 
-    /// <summary>Whether commits wait for the next pre-prepare or prepare to travel with (§5.1.2).</summary>
+    /// <summary>Whether commits are piggybacked on the next pre-prepare or prepare (§5.1.2).</summary>
     public bool PiggybackCommits { get; init; } = true;
 
     /// <summary>
@@ -166,21 +166,18 @@ public sealed partial record ClusterConfig
     /// <summary>Replicated bytes of the service (the drive's size with its tables); sparse on disk.</summary>
     public long ServiceStateBytes { get; init; } = 16L << 30;
 
-    /// <summary>
-    /// Who owns the root directory of a new drive; nobody else but root can make files on it at first.
-    /// </summary>
+    /// <summary>The owner of a new drive's root directory. At first only this user and root can create files.</summary>
     public uint OwnerUid { get; init; }
 
     /// <summary>The group of the root directory of a new drive.</summary>
     public uint OwnerGid { get; init; }
 
     /// <summary>
-    /// Longest first wait of the view-change timer (§2.3.5), milliseconds; from measured response times down to a
-    /// quarter.
+    /// The initial view-change timeout (§2.3.5), milliseconds. Measured response times shorten it, down to a quarter.
     /// </summary>
     public int ViewChangeTimeoutMillis { get; init; } = 1_000;
 
-    /// <summary>Every so many checkpoints the view changes though nothing is wrong (pitfall 9); 0: never.</summary>
+    /// <summary>The view changes after this many checkpoints even without a fault (pitfall 9); 0: never.</summary>
     public int ViewRotationCheckpoints { get; init; } = 4_096;
 
     /// <summary>
@@ -189,12 +186,13 @@ public sealed partial record ClusterConfig
     public int ScrubPagesPerSecond { get; init; } = 800;
 
     /// <summary>
-    /// T_k: replicas and clients choose new session keys so often (§4.3.1), milliseconds; 0: only when they start.
+    /// T_k: the interval at which replicas and clients choose new session keys (§4.3.1), milliseconds; 0: only at
+    /// startup.
     /// </summary>
     public int KeyRefreshMillis { get; init; } = 15_000;
 
     /// <summary>
-    /// T_w: so often the watchdog of each replica starts a recovery (§4.3.3), staggered, seconds; 0: never.
+    /// T_w: the interval of each replica's proactive recovery (§4.3.3), staggered, seconds; 0: never.
     /// </summary>
     public int WatchdogSeconds { get; init; } = 3_600;
 
@@ -219,8 +217,7 @@ public sealed partial record ClusterConfig
     public int WeakQuorum => F + 1;
 
     /// <summary>
-    /// What tells this cluster from every other: a digest of the public keys that its replicas had at first, and
-    /// whether it signs (§2.3).
+    /// Identifies the cluster: a digest of its replicas' initial public keys, and of whether it signs (§2.3).
     /// </summary>
     public Digest Identity()
     {
@@ -262,14 +259,14 @@ public sealed partial record ClusterConfig
     public int RequesterCount => Clients.Count + N;
 
     /// <summary>
-    /// The place of who made a request, among clients and then replicas, which have one slot each; negative when there
-    /// is no such principal or slot. Where replicas do not recover they make no requests.
+    /// A requester's index: clients first, then replicas, which have one slot each. Negative if there is no such
+    /// principal or slot. Replicas make requests only in the mode with recovery.
     /// </summary>
     public int RequesterIndex(ClientId id, int slot) =>
         id.Value >= 0 && id.Value < N ? (slot == 0 && CanRecover ? Clients.Count + id.Value : -1)
         : slot < SlotsPerClient ? ClientIndex(id) : -1;
 
-    /// <summary>Whose requests have that place.</summary>
+    /// <summary>The requester with that index.</summary>
     public ClientId RequesterAt(int index) =>
         index < Clients.Count ? Clients[index].Id : new ClientId(index - Clients.Count);
 

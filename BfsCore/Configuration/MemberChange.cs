@@ -6,8 +6,8 @@ using BfsCore.Crypto;
 namespace BfsCore;
 
 /// <summary>
-/// A change of a cluster's members, signed by its administrator: another machine and key for a replica, a new client,
-/// or a client that may do nothing any more. Each names the one before it, so that all replicas know the same ones.
+/// A membership change, signed by the administrator: a new machine and key for a replica, a new client, or a
+/// revocation. Each names its predecessor's digest, so that the changes form one chain.
 ///
 ///      0 number i64   8 digest of the change before (32)   40 principal i32   44 port i32
 ///     48 flags u8 (1 revoked, 2 root squash), bytes of host u8, bytes of name u8, count of users u8
@@ -53,10 +53,10 @@ public sealed record MemberChange
 
     public bool Revokes => PublicKey.IsEmpty;
 
-    /// <summary>What tells it from others: of all but the signature, of which there may be several.</summary>
+    /// <summary>Identifies the change. It excludes the signature, which is not unique.</summary>
     public Digest Digest => Digest.Read(SHA256.HashData(Content()));
 
-    /// <summary>All of it with the signature; empty before <see cref="SignedBy"/>.</summary>
+    /// <summary>The encoded change with its signature; empty before <see cref="SignedBy"/>.</summary>
     public ReadOnlyMemory<byte> Bytes { get; private init; }
 
     public MemberChange SignedBy(ISigner administrator)
@@ -104,7 +104,7 @@ public sealed record MemberChange
             AllowedGids = ReadIds(content[^(4 * groups)..], groups),
             Bytes = bytes.ToArray(),
         };
-        // What an administrator signs is what it wrote: nothing else can be read from it.
+        // Only the canonical encoding is accepted.
         return change.Content().AsSpan().SequenceEqual(content);
     }
 
@@ -140,7 +140,7 @@ public sealed record MemberChange
                 ? "a replica has a key, a host and a port from 1 to 65535" : null;
         }
         ClientInfo client = config.Clients[config.ClientIndex(new ClientId(Principal))];
-        // What one client has asked for may still be executed, and must not count against the next one.
+        // An identifier is never reused: a revoked client's requests may still execute.
         return client.IsRevoked ? $"client {Principal} has been revoked, and is not used again"
             : Revokes == client.PublicKey.IsEmpty ? $"client {Principal} {(Revokes ? "does not exist" : "has a key")}"
             : null;

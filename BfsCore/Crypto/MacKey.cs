@@ -36,9 +36,7 @@ public sealed class MacKey
     public void Sign(ReadOnlySpan<byte> header, Span<byte> tag) =>
         BinaryPrimitives.WriteUInt64LittleEndian(tag, Compute(header));
 
-    /// <summary>
-    /// Compares without a branch that depends on where tags differ (pitfall 38): one word against one word.
-    /// </summary>
+    /// <summary>Compares in constant time, as one word (pitfall 38).</summary>
     public bool Verify(ReadOnlySpan<byte> header, ReadOnlySpan<byte> tag) =>
         tag.Length == TagBytes && (Compute(header) ^ BinaryPrimitives.ReadUInt64LittleEndian(tag)) == 0;
 }

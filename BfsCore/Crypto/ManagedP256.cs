@@ -9,7 +9,7 @@ using Point = Org.BouncyCastle.Math.EC.ECPoint;
 
 namespace BfsCore.Crypto;
 
-/// <summary>A key of P-256 by BouncyCastle's arithmetic.</summary>
+/// <summary>A P-256 key on BouncyCastle's arithmetic.</summary>
 internal sealed class ManagedKey
 {
     private const string Identifier = "1.2.840.10045.3.1.7";
@@ -43,7 +43,7 @@ internal sealed class ManagedKey
         return new ManagedKey(s_curve.G.Multiply(secret), secret);
     }
 
-    /// <exception cref="CryptographicException">They are no point of the curve.</exception>
+    /// <exception cref="CryptographicException">The point is not on the curve.</exception>
     public static ManagedKey From(in ECParameters key)
     {
         try

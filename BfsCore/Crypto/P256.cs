@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 namespace BfsCore.Crypto;
 
 /// <summary>
-/// Keys of the curve P-256: the system's, or where it has none, as under Wine, <see cref="ManagedEcdsa"/> and
+/// Creates P-256 keys: the system's, or where it lacks the curve, as under Wine, <see cref="ManagedEcdsa"/> and
 /// <see cref="ManagedEcdh"/>.
 /// </summary>
 internal static class P256
@@ -12,13 +12,13 @@ internal static class P256
 
     public static ECDsa NewSigner() => s_systemHasIt ? ECDsa.Create(ECCurve.NamedCurves.nistP256) : new ManagedEcdsa();
 
-    /// <exception cref="CryptographicException">They are no point of the curve.</exception>
+    /// <exception cref="CryptographicException">The point is not on the curve.</exception>
     public static ECDsa Signer(in ECParameters key) => With(s_systemHasIt ? ECDsa.Create() : new ManagedEcdsa(), key);
 
     public static ECDiffieHellman NewAgreement() =>
         s_systemHasIt ? ECDiffieHellman.Create(ECCurve.NamedCurves.nistP256) : new ManagedEcdh();
 
-    /// <exception cref="CryptographicException">They are no point of the curve.</exception>
+    /// <exception cref="CryptographicException">The point is not on the curve.</exception>
     public static ECDiffieHellman Agreement(in ECParameters key)
     {
         ECDiffieHellman agreement = s_systemHasIt ? ECDiffieHellman.Create() : new ManagedEcdh();

@@ -7,11 +7,11 @@ public static class PublicKeys
 {
     public const int PointBytes = 65;
 
-    /// <summary>Importing a key costs several times as much as a check, and it is mostly the administrator's.</summary>
+    /// <summary>Caches the last key, mostly the administrator's: importing one costs several verifications.</summary>
     [ThreadStatic]
     private static (byte[] Point, PublicKey? Key) s_last;
 
-    /// <summary>A public key from its uncompressed point; null when the bytes are no point of the curve.</summary>
+    /// <summary>A public key from its uncompressed point; null if the encoding is invalid.</summary>
     public static ECParameters? ParsePoint(ReadOnlySpan<byte> point)
     {
         if (point.Length != PointBytes || point[0] != 4)
@@ -48,7 +48,7 @@ public static class PublicKeys
     }
 }
 
-/// <summary>A public key that is used again and again; like its owner, of one thread.</summary>
+/// <summary>An imported public key, for repeated use on one thread.</summary>
 public sealed class PublicKey(ReadOnlySpan<byte> point)
 {
     private readonly ECDsa? _key = TryImport(point);
@@ -87,7 +87,7 @@ public sealed class KeySigner : ISigner, IDisposable
     private readonly Func<ulong> _nextCounter;
 
     /// <param name="key">A P-256 private key.</param>
-    /// <param name="nextCounter">Gives values that only grow, over restarts too.</param>
+    /// <param name="nextCounter">Returns increasing values, across restarts.</param>
     public KeySigner(ECParameters key, Func<ulong> nextCounter)
     {
         _signing = P256.Signer(key);

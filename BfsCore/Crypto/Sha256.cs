@@ -5,11 +5,10 @@ using System.Security.Cryptography;
 namespace BfsCore.Crypto;
 
 /// <summary>
-/// SHA-256 of one message (FIPS 180-4). .NET has OpenSSL look up the algorithm and make a context for every digest,
-/// which takes 0.33 us, seven times as long as a digest of less than 56 bytes, and an operation needs three of those at
-/// each replica. Where OpenSSL 3 is there and has its plain functions (deprecated, which is why they may be missing),
-/// they are called directly; everywhere else .NET's. Both are the same function: that of three bytes is compared when
-/// the program starts.
+/// One-shot SHA-256 (FIPS 180-4). .NET has OpenSSL look up the algorithm and allocate a context for every digest. That
+/// takes 0.33 us, seven times as long as hashing one block, and an operation needs three such digests at each replica.
+/// So OpenSSL 3's low-level functions are called directly where they exist (they are deprecated), after a self-test at
+/// startup; elsewhere .NET's are used.
 /// </summary>
 internal static unsafe class Sha256
 {
@@ -18,7 +17,7 @@ internal static unsafe class Sha256
 
     private static readonly Plain? Functions = Plain.TryLoad();
 
-    /// <summary>Whether OpenSSL's plain functions are used.</summary>
+    /// <summary>Whether OpenSSL's low-level functions are used.</summary>
     public static bool IsPlain => Functions is not null;
 
     /// <param name="digest">At least 32 bytes.</param>
@@ -52,7 +51,7 @@ internal static unsafe class Sha256
 
         public static Plain? TryLoad()
         {
-            // .NET itself has the library loaded for good; so it is not freed here.
+            // .NET keeps the library loaded anyway, so it is not freed here.
             if (!OperatingSystem.IsLinux() || !NativeLibrary.TryLoad(Library, out nint library)
                 || !NativeLibrary.TryGetExport(library, "SHA256_Init", out nint init)
                 || !NativeLibrary.TryGetExport(library, "SHA256_Update", out nint update)

@@ -7,10 +7,9 @@ using Words = System.Runtime.Intrinsics.Vector512<uint>;
 namespace BfsCore.Crypto;
 
 /// <summary>
-/// SHA-256 (FIPS 180-4) of up to 16 messages of one length at once: every 32-bit lane of a vector of 512 bits belongs
-/// to a message of its own. A round waits for the one before it, so that one message at a time leaves most of the
-/// processor idle, even with its instructions for SHA-256. What comes out is what
-/// <see cref="System.Security.Cryptography.SHA256"/> says.
+/// Multi-buffer SHA-256 (FIPS 180-4) of up to 16 messages of equal length: each 32-bit lane of a 512-bit vector hashes
+/// one message. Each round depends on the previous one, so a single message leaves most of the processor idle, even
+/// with the SHA extensions. The results equal those of <see cref="System.Security.Cryptography.SHA256"/>.
 /// </summary>
 /// <remarks>
 /// Measured with pages of 4 KB on a processor that has instructions for SHA-256 too (Zen 5): 2.3 us each one by one; in
@@ -69,7 +68,7 @@ internal static class Sha256Lanes
     {
         BfsAssert.That(offsets.Length is > 0 and <= Lanes && digests.Length == offsets.Length);
         BfsAssert.That(messageBytes is >= 0 and <= MaxMessageBytes && messageBytes % BlockBytes == 0);
-        // Vectors that lie across two cache lines would cost a tenth.
+        // Vectors that straddle cache lines would cost a tenth.
         byte* memory = stackalloc byte[(BlockWords + Rounds + StateWords + 1) * BlockBytes];
         var aligned = (Words*)(((nint)memory + BlockBytes - 1) & -BlockBytes);
         var schedule = new Span<Words>(aligned, BlockWords);
@@ -81,7 +80,7 @@ internal static class Sha256Lanes
             for (int lane = 0; lane < Lanes; lane++)
             {
                 nint offset = offsets[Math.Min(lane, offsets.Length - 1)] + position;
-                // The processor does not see as many streams coming as there are lanes.
+                // The hardware prefetcher tracks fewer streams than there are lanes.
                 Sse.Prefetch0(
                     Unsafe.AsPointer(ref Unsafe.AddByteOffset(ref Unsafe.AsRef(in origin), offset + BlockBytes)));
                 mixed[lane] = position >= messageBytes ? padding
@@ -90,7 +89,7 @@ internal static class Sha256Lanes
             Compress(state, schedule, mixed);
             if (position == 0)
             {
-                // So far there was no block: the first ones were made ready.
+                // The first pass only transposed the first blocks.
                 SetInitial(state);
             }
         }

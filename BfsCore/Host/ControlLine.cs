@@ -1,36 +1,35 @@
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// What a recovery monitor and its replica tell each other, one line of JSON each, over the replica's standard input
-/// and output.
+/// A message between a recovery monitor and its replica: one line of JSON on the replica's standard input or output.
 /// </summary>
 public sealed record ControlLine
 {
-    /// <summary>To the replica: give way if primary, check the memory, save, and end.</summary>
+    /// <summary>To the replica: hand over if primary, check the memory, save, and exit.</summary>
     public const string Save = "save";
 
     /// <summary>To the replica: what do these pages belong to?</summary>
     public const string Describe = "describe";
 
-    /// <summary>From the replica: the process is there.</summary>
+    /// <summary>From the replica: the process has started.</summary>
     public const string Booted = "booted";
 
-    /// <summary>From the replica: its state is restored, and it takes part.</summary>
+    /// <summary>From the replica: it has restored its state and participates.</summary>
     public const string Running = "running";
 
-    /// <summary>From the replica: it has given way to another primary.</summary>
+    /// <summary>From the replica: it has handed over to another primary.</summary>
     public const string HandedOver = "handedOver";
 
-    /// <summary>From the replica: its state is saved; it ends.</summary>
+    /// <summary>From the replica: it has saved its state and exits.</summary>
     public const string Saved = "saved";
 
-    /// <summary>From the replica: pages were damaged, and are replaced.</summary>
+    /// <summary>From the replica: damaged pages were replaced.</summary>
     public const string Damaged = "damaged";
 
     /// <summary>From the replica: the answer to <see cref="Describe"/>.</summary>
     public const string Described = "described";
 
-    /// <summary>From the replica: it cannot start, or has to end.</summary>
+    /// <summary>From the replica: it cannot start, or must exit.</summary>
     public const string Failed = "failed";
 
     /// <summary>The <see cref="Cause"/> of a start that failed on the content of the state's files.</summary>
@@ -38,19 +37,21 @@ public sealed record ControlLine
 
     public string Kind { get; init; } = "";
 
-    /// <summary>Of <see cref="Failed"/>: why, and what to do.</summary>
+    /// <summary>For <see cref="Failed"/>: why, and what to do.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>Of <see cref="Damaged"/>: how it was found. Of <see cref="Failed"/>: "state", or null.</summary>
+    /// <summary>
+    /// For <see cref="Damaged"/>: how the damage was found. For <see cref="Failed"/>: "state", or null.
+    /// </summary>
     public string? Cause { get; init; }
     public IReadOnlyList<long>? Pages { get; init; }
 
-    /// <summary>For each page in turn.</summary>
+    /// <summary>A description of each page.</summary>
     public IReadOnlyList<string?>? Texts { get; init; }
     public long PagesChecked { get; init; }
     public long PagesCorrupt { get; init; }
 
-    /// <summary>The file with the pages as they were.</summary>
+    /// <summary>The file that holds the damaged pages.</summary>
     public string? SavedPages { get; init; }
     public long View { get; init; }
 }

@@ -1,16 +1,16 @@
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// What is free on the disk that a replica writes to. Replicas of one cluster on one disk write the same at the same
-/// time, so that each may count on its share only.
+/// The free space of a replica's disk. Replicas of one cluster that share a disk write the same data at the same time,
+/// so each can count only on its share.
 /// </summary>
 internal sealed class HostSpace(ClusterDirectory directory, ClusterConfig config, ReplicaId id)
 {
-    /// <summary>With less than that a replica that ended for want of room is not started again.</summary>
+    /// <summary>A replica that exited on a full disk is not restarted with less free space.</summary>
     public const long LeastBytes = 16 << 20;
 
-    /// <summary>This replica's share; very much if the file system does not say what is free.</summary>
-    /// <exception cref="IOException">The disk cannot be asked.</exception>
+    /// <summary>This replica's share; practically unlimited if the file system does not report its size.</summary>
+    /// <exception cref="IOException">The file system cannot be queried.</exception>
     public long FreeBytes
     {
         get

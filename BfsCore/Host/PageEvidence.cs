@@ -6,13 +6,13 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// Keeps damaged pages for analysis: a file in which each has its number (8 bytes, little-endian) and its bytes.
-/// Bounded; a disk that is full must not stop a replica.
+/// Preserves damaged pages for analysis, in a file that holds each page's number (8 bytes, little-endian) and content.
+/// Bounded and best effort: a full disk must not stop a replica.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class PageEvidence(string directory, string cause, ILogger logger)
 {
-    /// <summary>Of one finding.</summary>
+    /// <summary>For each incident.</summary>
     public const int MaxPages = 4096;
 
     private readonly List<long> _pages = [];
@@ -20,19 +20,19 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
     private FileStream? _file;
     private bool _failed;
 
-    /// <summary>The first of them, in the order in which they were found.</summary>
+    /// <summary>The first <see cref="MaxPages"/> pages, in the order in which they were found.</summary>
     public IReadOnlyList<long> Pages => _pages;
 
-    /// <summary>How many there were.</summary>
+    /// <summary>The number of all damaged pages.</summary>
     public long Count { get; private set; }
 
     /// <summary>How they were found, in a word.</summary>
     public string Cause => cause;
 
-    /// <summary>Where they are; null when there are none.</summary>
+    /// <summary>The file; null if there are no pages.</summary>
     public string? Path { get; private set; }
 
-    /// <summary>Adds a page unless it is there.</summary>
+    /// <summary>Adds a page, once.</summary>
     public void Add(long page, ReadOnlySpan<byte> content)
     {
         if (!_seen.Add(page))
@@ -64,7 +64,7 @@ internal sealed class PageEvidence(string directory, string cause, ILogger logge
         }
     }
 
-    /// <summary>Ends the file.</summary>
+    /// <summary>Closes the file.</summary>
     public void Close()
     {
         try

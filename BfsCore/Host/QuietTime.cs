@@ -1,6 +1,8 @@
 namespace BfsCore.Hosting.Replicas;
 
-/// <summary>Tells, once a second, whether it is time to save: something was executed, and nothing lately.</summary>
+/// <summary>
+/// Detects idleness, polled once a second: it is time to save when something was executed, but nothing recently.
+/// </summary>
 internal sealed class QuietTime
 {
     private const int QuietSeconds = 2;
@@ -12,10 +14,10 @@ internal sealed class QuietTime
 
     public void Saved(long executed) => _saved = _executed = executed;
 
-    /// <summary>Nothing was executed for a second, but something before that.</summary>
+    /// <summary>The replica has been idle for one second and has unsaved work.</summary>
     public bool HasBegun => _seconds == 1 && _executed != _saved;
 
-    /// <summary>A full disk is not to be tried every second.</summary>
+    /// <summary>Backs off, so that a full disk is not retried every second.</summary>
     public void Failed() => _seconds = QuietSeconds - SecondsAfterFailure;
 
     public bool IsTimeToSave(long executed)

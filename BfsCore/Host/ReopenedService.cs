@@ -3,7 +3,8 @@ using BfsCore.State;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// One instance for all lives of a replica in a process: what it kept of an earlier one, it is told to forget.
+/// Reuses one service instance for all incarnations of a replica in a process, and has it invalidate its caches at each
+/// restart.
 /// </summary>
 internal sealed class ReopenedService(IService inner) : IService
 {

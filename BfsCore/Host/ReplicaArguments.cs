@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace BfsCore.Hosting.Replicas;
 
-/// <summary>What a process of this program is.</summary>
+/// <summary>The role of one of a replica's processes.</summary>
 internal enum Role
 {
     /// <summary>The replica itself.</summary>
@@ -15,30 +15,30 @@ internal enum Role
     Monitor,
 }
 
-/// <summary>The arguments of the replica's processes. People use "bfs replica start"; this is what it runs.</summary>
+/// <summary>The arguments of the replica's processes, as "bfs replica start" passes them.</summary>
 /// <param name="Cluster">The cluster directory.</param>
 internal sealed record ReplicaArguments(Role Role, string Cluster, ReplicaId Id)
 {
-    /// <summary>Exit code of a replica whose key holder has gone: its recovery monitor starts both again.</summary>
+    /// <summary>Exit code: the key holder has exited. The recovery monitor restarts both.</summary>
     public const int KeyHolderGone = 75;
 
     /// <summary>
-    /// Exit code of a replica whose disk refuses: its recovery monitor starts it again when it may go on.
+    /// Exit code: the disk is full or failing. The recovery monitor restarts the replica when it can continue.
     /// </summary>
     public const int DiskFailed = 74;
 
     /// <summary>
-    /// Exit code of a replica whose build does not speak the version that the others use: only a later one can go on.
+    /// Exit code: this build does not support the protocol version in force, so the replica needs an upgrade.
     /// </summary>
     public const int Outdated = 76;
 
     /// <summary>
-    /// What a process ends with when it touches a mapped page that the disk cannot give: the runtime tells where.
+    /// Exit code after an access to a mapped page that the disk cannot read; the runtime prints the location.
     /// </summary>
     public const int KilledByAbort = 128 + 6;
     public const int KilledByBus = 128 + 7;
 
-    /// <summary>Exit code of a process that has met a bug.</summary>
+    /// <summary>Exit code: a bug.</summary>
     public const int Failed = 70;
 
     /// <param name="program">The program's name.</param>
@@ -64,16 +64,16 @@ internal sealed record ReplicaArguments(Role Role, string Cluster, ReplicaId Id)
         76 the other replicas use a later version.
         """;
 
-    /// <summary>The digest of the manifest that the monitor is to find; null when not named.</summary>
+    /// <summary>The expected digest of the manifest; null if none was given.</summary>
     public string? Manifest { get; init; }
 
-    /// <summary>The replica is to recover.</summary>
+    /// <summary>The replica starts with a recovery.</summary>
     public bool Recover { get; init; }
 
-    /// <summary>It votes again, though it may have forgotten votes.</summary>
+    /// <summary>The replica resumes voting, although it may have forgotten votes.</summary>
     public bool Vote { get; init; }
 
-    /// <summary>Standard input and output are the recovery monitor's.</summary>
+    /// <summary>Standard input and output are connected to the recovery monitor.</summary>
     public bool Monitored { get; init; }
 
     /// <param name="error">What is wrong with the arguments; empty when nothing is.</param>

@@ -1,6 +1,6 @@
 namespace BfsCore.Hosting;
 
-/// <summary>The replica cannot start or stop as it should; the message is for people.</summary>
+/// <summary>The replica cannot start or stop properly; the message is for the operator.</summary>
 public sealed class ReplicaStartException : Exception
 {
     public ReplicaStartException() { }

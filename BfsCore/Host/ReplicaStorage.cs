@@ -6,37 +6,32 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// A replica's memory on disk: the image of a stable checkpoint, and the vote log with everything since. The image is
-/// saved, and the log begun anew, when either has grown; when the replica has had nothing to do for a while; and at a
-/// clean stop. So the end of the process, however it comes, loses nothing (pitfall 33); a power failure may take what
-/// was not yet on the disk. The disk is waited for on another thread, while the replica goes on.
+/// A replica's persistent state: the image of a stable checkpoint, and the write-ahead log of everything since. The
+/// image is saved and the log rotated when either has grown, when the replica is idle, and at a clean stop. So a
+/// process crash loses nothing (pitfall 33); a power failure may lose what was not yet synced. Syncs run on other
+/// threads while the replica continues.
 /// </summary>
 internal sealed class ReplicaStorage : IDisposable
 {
-    /// <summary>
-    /// A save that failed is not tried again at each checkpoint, and ever more seldom while it fails.
-    /// </summary>
+    /// <summary>A failed save is retried with exponential backoff, not at each checkpoint.</summary>
     private const long FirstRetryMillis = 1_000;
     private const long LastRetryMillis = 30_000;
 
     /// <summary>
-    /// Memory that is given back at a time after a save, in pages: a millisecond's work, between which others are
-    /// served.
+    /// The pages released in one step after a save: a millisecond's work, between which messages are served.
     /// </summary>
     private const int PagesAtOnce = 512;
 
-    /// <summary>The same of what is written when a save begins.</summary>
+    /// <summary>The pages written in one step at the start of a save.</summary>
     private const int WrittenAtOnce = 128;
 
-    /// <summary>What cannot be saved may take one part in so many of the memory.</summary>
+    /// <summary>Unsaved state may take at most this fraction (1/n) of the memory.</summary>
     private const int MemoryPart = 4;
 
-    /// <summary>
-    /// The vote log is brought to the disk so often at most: once a second cost PostMark a fifth of its speed.
-    /// </summary>
+    /// <summary>The minimum interval of periodic log syncs: one second cost PostMark a fifth of its speed.</summary>
     private const long SyncMillis = 5_000;
 
-    /// <summary>More than a start takes up in a tenth of a second.</summary>
+    /// <summary>A longer log takes more than 0.1 s to replay.</summary>
     private const long LongLogBytes = 4 << 20;
 
     private readonly IStorageSystem _system;
@@ -49,22 +44,22 @@ internal sealed class ReplicaStorage : IDisposable
     private readonly SpaceWatch _space;
     private readonly Action<Action> _post;
 
-    // The second step of the save under way, whether a log was begun for it, and what was executed when a quiet time
-    // began it.
+    // The sync step of the save in progress, whether the log rotates with it, and for an idle save what had been
+    // executed at its start.
     private IBackgroundJob? _saving;
     private bool _logWasBegun;
     private long? _quietSince;
 
-    // A save has failed: when the next is tried, and how long after that another.
+    // After a failed save: the time of the retry, and the next backoff.
     private long _retryMillis;
     private long _patienceMillis = FirstRetryMillis;
     private bool _isInMemory;
 
-    // How much of the vote log was brought to the disk for its own sake, and when that may be done again.
+    // The log's size at the last periodic sync, and the earliest time of the next one.
     private long _syncedBytes;
     private long _nextSyncMillis;
 
-    /// <param name="recovers">All that is on disk is read and compared (§5.3.3), not what is used alone.</param>
+    /// <param name="recovers">Verifies the whole image at once (§5.3.3), not each page at its first use.</param>
     /// <param name="post">Runs an action on the replica's thread, from any thread.</param>
     public ReplicaStorage(ClusterDirectory directory, ClusterConfig config, ReplicaId id, bool recovers, ILogger logger,
         Action<Action> post)
@@ -126,35 +121,32 @@ internal sealed class ReplicaStorage : IDisposable
         }
         else if (config.Durability == Durability.Memory && _votes is { IsEmpty: true, WasRotating: true })
         {
-            // A long generation is not synced before the other file is overwritten, so the power may take both. The
-            // image remains: with a first record the replica does not count as blank.
+            // A long generation is not synced before the other file is overwritten, so a power failure may lose both.
+            // The image remains, and with a first record the replica does not count as blank.
             new VoteWriter(_votes).Mark(VoteRecordKind.Silent, default, default, default);
         }
     }
 
     public PagedState Pages => _file.State;
 
-    /// <summary>How much more the service may take of the disk, as was found out last.</summary>
+    /// <summary>How much more disk space the service may use, as of the last check.</summary>
     public long? SpaceLeftBytes { get; private set; }
 
-    /// <summary>Told what the disk can take.</summary>
+    /// <summary>Receives the space limit.</summary>
     public IServerEngine? Engine { get; set; }
 
-    /// <summary>
-    /// Where the replica remembers its votes, and the unreplicated server what it has executed, unless its memory is
-    /// enough.
-    /// </summary>
+    /// <summary>The write-ahead log. Null for an unreplicated server whose durability is memory.</summary>
     public IVoteLog? Votes => _votes;
 
     /// <summary>
-    /// The start found no vote log, or one whose end may be lost. A boot between the clean stop for a recovery and this
-    /// start counts as that too: the power has failed, and the others may need this replica for a cold restart.
+    /// The log is missing, or its tail may be lost. A reboot between the clean stop for a recovery and this start
+    /// counts as that too: the power has failed, and the others may need this replica for a cold restart.
     /// </summary>
     public bool MayHaveLostVotes =>
         _votes!.IsEmpty || _votes.MayHaveLostItsEnd || (_recovers && _votes.IsOfEarlierBoot);
 
-    /// <summary>Lets the replica take up its log.</summary>
-    /// <returns>What is wrong with the log, or null; it was logged.</returns>
+    /// <summary>Replays the log into the replica.</summary>
+    /// <returns>What is wrong with the log, already logged; or null.</returns>
     public string? RestoreLog(Replica replica)
     {
         _replica = replica;
@@ -174,22 +166,22 @@ internal sealed class ReplicaStorage : IDisposable
             replica.View.Value, replica.LastExecuted.Value);
         _votes.Adopt();
         RestartLog();
-        // Before the first vote: a clean stop of before must not seem to be the last that happened.
+        // Before the first vote: the previous clean stop must not appear to be the latest event.
         _votes.Sync();
         _quiet.Saved(replica.LastExecuted.Value);
         return problem;
     }
 
-    /// <summary>What the start found, in words.</summary>
+    /// <summary>What startup found, in words.</summary>
     public string StatusText => _file.StatusText;
 
-    /// <summary>How many pages a start found in use and checked.</summary>
+    /// <summary>The number of used pages that startup verified.</summary>
     public long PagesChecked => _file.PagesChecked;
 
     /// <summary>The files were damaged when the replica started.</summary>
     public bool WasDamaged => _file.Status == StateFileStatus.Damaged;
 
-    /// <summary>A checkpoint became stable: save it if much has changed, or if it was fetched.</summary>
+    /// <summary>Saves a checkpoint that has become stable, if much has changed or it was fetched.</summary>
     public void OnStable(SeqNum stable)
     {
         if (!_file.IsSaving && (_replica!.ImageNeeded || _space.HasGathered) && (!IsLogToBegin || _votes!.MayBegin))
@@ -206,8 +198,8 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>
-    /// What was fetched or has gathered while a save was under way, or could not be saved: until what was fetched is,
-    /// no checkpoint becomes stable here.
+    /// Saves what was fetched or modified during the last save, or could not be saved. No checkpoint becomes stable
+    /// here until a fetched one is saved.
     /// </summary>
     private void TrySaving(Replica replica)
     {
@@ -218,17 +210,17 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>
-    /// Whether so much has gathered that the save under way is waited for: so the replicas agree on no more than disks
-    /// take.
+    /// Backpressure: so much is unsaved that checkpoints wait for the save in progress. The replicas thus order no more
+    /// than their disks can absorb.
     /// </summary>
     public bool MustWaitForSave() => _file.IsSaving && _space.HasGatheredTooMuch;
 
     private bool IsTimeToTry => _system.NowMillis >= _retryMillis;
 
     /// <summary>
-    /// The disk is full, and the others' are not, which therefore go on writing: what cannot be saved stays in memory.
+    /// This disk is full and the other replicas' are not, so they continue writing: unsaved state stays in memory.
     /// </summary>
-    /// <exception cref="IOException">It is too much for that.</exception>
+    /// <exception cref="IOException">The unsaved state is too large for that.</exception>
     private void GoOnInMemory()
     {
         if (_file.UnsavedBytes > GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryPart)
@@ -245,7 +237,7 @@ internal sealed class ReplicaStorage : IDisposable
         Try(_replica!.GoOnWithoutImage);
     }
 
-    /// <summary>A state transfer has ended, and the image was saved.</summary>
+    /// <summary>A state transfer has completed, and the image was saved.</summary>
     public void OnTransferred(StateTransferReport report) =>
         _logger.LogInformation(
             "state transfer: checkpoint {Checkpoint} is here; {Fetched} pages differed and were fetched, "
@@ -254,8 +246,7 @@ internal sealed class ReplicaStorage : IDisposable
             report.Repaired ? "the state is repaired" : "the state is up to date");
 
     /// <summary>
-    /// The replica has found that its state is of no checkpoint: what is saved must not keep it from saving a right
-    /// one.
+    /// The replica has found that its state matches no checkpoint. The saved one must not prevent saving a correct one.
     /// </summary>
     public void OnDistrusted()
     {
@@ -265,7 +256,7 @@ internal sealed class ReplicaStorage : IDisposable
             + "others' and repaired");
     }
 
-    /// <summary>To be called every second: saves once nothing has been executed for a while.</summary>
+    /// <summary>Call every second: saves when the replica is idle.</summary>
     public void OnSecond(Replica replica)
     {
         SyncLog();
@@ -304,8 +295,8 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>
-    /// So that a power failure everywhere takes no more than the last seconds where nothing asks for more. While an
-    /// image is being saved, that brings there most of what the log has.
+    /// Syncs periodically, so that a power failure of all replicas loses only the last seconds even if no client asks
+    /// for durability. Skipped during a save, which makes most of the log's content durable.
     /// </summary>
     private void SyncLog()
     {
@@ -317,7 +308,7 @@ internal sealed class ReplicaStorage : IDisposable
         }
     }
 
-    /// <summary>The same for the unreplicated server, which has no checkpoints of its own.</summary>
+    /// <summary>Call every second for the unreplicated server, which takes no checkpoints itself.</summary>
     /// <param name="executed">Requests executed since the start.</param>
     public void OnSecond(long executed)
     {
@@ -333,8 +324,10 @@ internal sealed class ReplicaStorage : IDisposable
         }
     }
 
-    /// <summary>Brings everything that a replica knows to the disk; it must not run after that.</summary>
-    /// <exception cref="IOException">The disk is full, for example: the next start has more to read.</exception>
+    /// <summary>Makes the replica's whole state durable. The replica must not run afterwards.</summary>
+    /// <exception cref="IOException">
+    /// The save failed, for example on a full disk. The next start replays a longer log.
+    /// </exception>
     public void SaveForStop(Replica replica)
     {
         AwaitSave();
@@ -348,8 +341,8 @@ internal sealed class ReplicaStorage : IDisposable
         _votes!.Sync(clean: true);
     }
 
-    /// <summary>Saves the state of the unreplicated server, which is all that it has.</summary>
-    /// <exception cref="IOException">As above.</exception>
+    /// <summary>Saves the unreplicated server's state.</summary>
+    /// <exception cref="IOException">The save failed.</exception>
     public void SaveForStop()
     {
         AwaitSave();
@@ -363,13 +356,13 @@ internal sealed class ReplicaStorage : IDisposable
 
     public void Dispose()
     {
-        // Only after a failure is there one: what it saves then is as good as nothing.
+        // A save is still running only after a failure, and its outcome does not matter.
         _saving?.Wait();
         _votes?.Dispose();
         _file.Dispose();
     }
 
-    /// <summary>Somebody may wait for a large drive.</summary>
+    /// <summary>Logs progress: an operator may be waiting for a large drive.</summary>
     private Action<long> TellProgress()
     {
         const long IntervalMillis = 5_000;
@@ -400,7 +393,7 @@ internal sealed class ReplicaStorage : IDisposable
             SpaceLeftBytes = Math.Max(0, _space.LimitBytes - used);
             if (_space.FreeBytes > _file.UnsavedBytes)
             {
-                // What failed for want of room need not wait.
+                // There is space again, so a failed save can be retried at once.
                 _retryMillis = 0;
             }
             engine.TellSpace(_space.LimitBytes);
@@ -408,8 +401,8 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>
-    /// The log begins with the saved image. If the image is missing, old or wrong, the log stays as it is: with the
-    /// right one it may be the last copy.
+    /// Rotates the log to start at the saved image. If the image is missing, old or wrong, the log stays: together with
+    /// the right image it may be the last copy.
     /// </summary>
     private void RestartLog()
     {
@@ -428,8 +421,8 @@ internal sealed class ReplicaStorage : IDisposable
         return next;
     }
 
-    /// <summary>Saves the image of the last stable checkpoint while the replica goes on.</summary>
-    /// <param name="quietSince">What was executed, if it is saved because there is nothing to do.</param>
+    /// <summary>Saves the last stable checkpoint in the background.</summary>
+    /// <param name="quietSince">For an idle save, what has been executed.</param>
     private void BeginSave(SeqNum stable, long? quietSince = null)
     {
         _space.BeginSave(Engine?.SpaceUsed);
@@ -446,7 +439,7 @@ internal sealed class ReplicaStorage : IDisposable
         }
         else if (_votes is not null)
         {
-            // What the image has need not be executed again.
+            // What the image holds need not be replayed.
             _votes.Begin();
             _votes.KeepBoth();
         }
@@ -454,14 +447,14 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>
-    /// A new log has the batches of the whole window again, and during the save all is written to both. So one is begun
-    /// less often than the image is saved, unless the old one does not lead to the image.
+    /// A rotation logs the whole window's batches again, and appends go to both generations during the save. So the log
+    /// rotates less often than the image is saved, unless the old log does not lead to the image.
     /// </summary>
     private bool IsLogToBegin => _replica!.ImageNeeded || _space.IsLogLong;
 
     private void WriteByAndBy()
     {
-        // A save that was waited for has ended before.
+        // AwaitSave may have completed the save already.
         if (!_file.IsSaving || _saving is not null)
         {
             return;
@@ -496,7 +489,7 @@ internal sealed class ReplicaStorage : IDisposable
 
     private void EndSaveByAndBy(IBackgroundJob saving)
     {
-        // A save that was waited for has been ended before it is told to have ended.
+        // AwaitSave may have completed the save before this notification arrives.
         if (saving == _saving && !TryEndSave(saving, PagesAtOnce))
         {
             _post(() => EndSaveByAndBy(saving));
@@ -565,7 +558,7 @@ internal sealed class ReplicaStorage : IDisposable
         }
     }
 
-    /// <summary>A save that fails is tried again later; what was to be saved stays in memory.</summary>
+    /// <summary>A failed save is retried later; the unsaved state stays in memory.</summary>
     private void Try(Action save)
     {
         try

@@ -7,12 +7,12 @@ using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Replicas;
 
-// What the recovery monitor has the replica do, and what it tells the monitor of damage.
+// Commands from the recovery monitor, and damage reports to it.
 internal sealed partial class RunningReplica
 {
     private const int PiecePages = 256;
 
-    /// <summary>An attack damages many pages, which scrubbing finds one by one: they are to be one record.</summary>
+    /// <summary>Scrubbing finds an attack's damaged pages one by one, and they should become one record.</summary>
     private const int DamageQuietSeconds = 5;
 
     private static readonly TimeSpan HandOverPoll = TimeSpan.FromMilliseconds(2);
@@ -39,7 +39,7 @@ internal sealed partial class RunningReplica
         }
     }
 
-    /// <summary>What pages belong to, in words; to be asked while the state is right.</summary>
+    /// <summary>Describes what pages belong to. Requires an intact state.</summary>
     private IReadOnlyList<string?> Describe(IReadOnlyList<long> pages)
     {
         long regionStart = Replica.StateBytes(_config) - _config.ServiceStateBytes;
@@ -47,10 +47,7 @@ internal sealed partial class RunningReplica
         return _service.DescribePages?.Invoke(region, regionStart, [.. pages.Take(PageEvidence.MaxPages)]) ?? [];
     }
 
-    /// <summary>
-    /// A primary leaves its view before it is stopped (§4.3.2), and stays until the next view is there or does not
-    /// come.
-    /// </summary>
+    /// <summary>A primary leaves its view before it is stopped (§4.3.2), and waits briefly for the next view.</summary>
     private void GiveWay()
     {
         _found = new ControlLine { View = _replica?.View.Value ?? 0 };
@@ -77,8 +74,8 @@ internal sealed partial class RunningReplica
     }
 
     /// <summary>
-    /// Compares every page in use with its digest, on all processors: a restart takes what is damaged in memory only
-    /// away, and with it the trace of who did it.
+    /// Verifies every used page against its digest, in parallel. A restart would erase damage that is only in memory,
+    /// and with it the evidence.
     /// </summary>
     private void CheckMemory()
     {
@@ -123,7 +120,7 @@ internal sealed partial class RunningReplica
         };
     }
 
-    /// <summary>Scrubbing, or whoever needed it first, has found a page damaged.</summary>
+    /// <summary>Scrubbing or a first access has found a damaged page.</summary>
     private void OnDamagedPage(long page)
     {
         _logger.LogError("page {Page} of the state is damaged, on disk or in memory; it is fetched from the others",
@@ -132,9 +129,7 @@ internal sealed partial class RunningReplica
         _damage.Add(page, _storage.Pages.PageAt(_storage.Pages.LastCheckpoint, page));
     }
 
-    /// <summary>
-    /// Of a state that is not known to be any checkpoint's, what the others have otherwise is damaged.
-    /// </summary>
+    /// <summary>In an untrusted state, a page that differs from the other replicas' is damaged.</summary>
     private void OnPageReplaced(long page)
     {
         if (!_storage.Pages.IsTrusted)
@@ -150,9 +145,7 @@ internal sealed partial class RunningReplica
         _damageIsRepaired = _damage is not null;
     }
 
-    /// <summary>
-    /// To be called every second: damage that was repaired is reported once no more of it was found for a while.
-    /// </summary>
+    /// <summary>Call every second: reports repaired damage once no more has been found for a while.</summary>
     private void ReportDamage()
     {
         _quietSeconds = _damage is null || _damage.Count != _damageCount ? 0 : _quietSeconds + 1;

@@ -12,24 +12,24 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>How a replica is started.</summary>
-/// <param name="Recovers">Its recovery monitor has restarted it, to recover (§4.3.2).</param>
+/// <param name="Recovers">The recovery monitor has restarted it for a recovery (§4.3.2).</param>
 /// <param name="VotesAnyway">
-/// It votes again, though it may have forgotten votes (<see cref="Replica.VoteAnyway"/>).
+/// It resumes voting, although it may have forgotten votes (<see cref="Replica.VoteAnyway"/>).
 /// </param>
-/// <param name="HoldsKey">It has its private key itself, and no key holder.</param>
+/// <param name="HoldsKey">It holds its private key itself, without a key holder.</param>
 internal readonly record struct ReplicaStart(bool Recovers, bool VotesAnyway, bool HoldsKey);
 
 /// <summary>
-/// The engine of a replica with its service, its files and its socket around one event loop. Also answers monitors,
-/// which the engine never sees.
+/// Hosts a replica's engine, service, storage and transport on one event loop. Also answers status queries, which the
+/// engine never sees.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDisposable
 {
-    /// <summary>"1": links between replicas can be cut by whoever reaches the port. For tests only.</summary>
+    /// <summary>"1" lets anybody who reaches the port cut links between replicas. For tests only.</summary>
     public const string TestFaultsVariable = "BFS_TEST_FAULTS";
 
-    /// <summary>The version that the replica says it speaks, as if it were a later build. For tests only.</summary>
+    /// <summary>The protocol version that the replica announces, to pose as a later build. For tests only.</summary>
     public const string TestVersionVariable = "BFS_TEST_VERSION";
 
     private const long PeerSilenceMicros = 3_500_000;
@@ -63,11 +63,11 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
     private (ulong From, ulong To) _cut;
     private long _nowMicros;
 
-    /// <summary>The file that says that the state was restored, while it is there.</summary>
+    /// <summary>The marker file of a restored state, while it exists.</summary>
     private string? _restoredMark;
     private volatile StrongBox<MonitorAnswer>? _status;
 
-    /// <summary>Opens everything: afterwards the replica can run.</summary>
+    /// <summary>Opens the replica's files and sockets, and replays its log.</summary>
     /// <param name="channel">To the recovery monitor; null when none started this replica.</param>
     /// <exception cref="ClusterFileException">The cluster file or a key cannot be used.</exception>
     /// <exception cref="ReplicaStartException">
@@ -75,7 +75,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
     /// </exception>
     /// <exception cref="TransportException">The port is in use, or a host is unknown.</exception>
     /// <exception cref="KeyHolderException">There is no key holder for this process.</exception>
-    /// <exception cref="IOException">Files cannot be made or read.</exception>
+    /// <exception cref="IOException">Files cannot be created or read.</exception>
     /// <exception cref="UnknownVersionException">The state is of a later version.</exception>
     public RunningReplica(ClusterDirectory directory, ReplicaId id, ServiceDefinition service, ILogger logger,
         IControlChannel? channel = null, ReplicaStart start = default)
@@ -93,7 +93,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         {
             ServiceMark.Check(directory.Replica(id), service.Name);
             bool neverRan = !File.Exists(Path.Combine(directory.Replica(id), "state.meta"));
-            // Multicast goes to all: links cannot be cut.
+            // Multicast reaches all replicas, so links could not be cut.
             _transport = UdpTransport.ForReplica(_testFaults ? _config with { MulticastGroup = null } : _config, id);
             _storage = ReadState(() => new ReplicaStorage(directory, _config, id, start.Recovers, logger, _loop.Post));
             if (_config.Mode == ClusterMode.NoRep)
@@ -104,7 +104,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             }
             else
             {
-                // BFT-PK signs every message and does not recover: a key holder would cost time and keep nothing.
+                // BFT-PK signs every message and has no recovery: a key holder would cost time and protect nothing.
                 ISigner signer = _config.CanRecover && !start.HoldsKey
                     ? _signer = KeyHolderClient.Connect(directory.KeyHolderSocket(id),
                         _config.Replicas[id.Value].PublicKey.Span,
@@ -144,7 +144,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 }
                 else if (neverRan && _storage.MayHaveLostVotes)
                 {
-                    // The log of the founding, from another boot or machine: it may be a copy put on a new disk.
+                    // The initial log, from another boot or machine: it may be a copy on a new disk.
                     _replica.RejoinAsBlank();
                 }
                 readsState = true;
@@ -179,7 +179,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
 
     /// <summary>Runs until <see cref="Stop"/>, then saves.</summary>
     /// <exception cref="IOException">The state or the log could not be saved.</exception>
-    /// <exception cref="UnknownVersionException">The others have gone over to a later version.</exception>
+    /// <exception cref="UnknownVersionException">The other replicas have switched to a later version.</exception>
     public void Run()
     {
         if (_transport.ReplicaDescriptor >= 0)
@@ -242,10 +242,10 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         }
     }
 
-    /// <summary>What it said of itself within the last second; null at first. From any thread.</summary>
+    /// <summary>The status as of the last second; null at first. Thread-safe.</summary>
     public MonitorAnswer? Status => _status?.Value;
 
-    /// <summary>Ends <see cref="Run"/>; from any thread.</summary>
+    /// <summary>Ends <see cref="Run"/>. Thread-safe.</summary>
     public void Stop() => _loop.Stop();
 
     public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
@@ -280,7 +280,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
 
     public void Dispose()
     {
-        // Some are missing when the constructor failed half way.
+        // Some are null if the constructor failed half way.
         _transport?.Dispose();
         _storage?.Dispose();
         _signer?.Dispose();
@@ -301,7 +301,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         _ => false,
     };
 
-    /// <summary>A new cluster is about to be used, and lacks much until all have said what they speak.</summary>
+    /// <summary>A new cluster lacks most features until all replicas have announced their versions.</summary>
     private void TellFirstVersion(int times)
     {
         if (times > 0 && _replica is { VersionInForce: 0 })
@@ -333,7 +333,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         _loop.AddTimer(Second, OnSecond);
     }
 
-    /// <summary>Once it votes, its log is no longer an old one.</summary>
+    /// <summary>Once the replica votes, its log is current.</summary>
     private void RemoveRestoredMark()
     {
         if (_restoredMark is { } mark && !_replica!.IsSilent)
@@ -391,7 +391,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
 
     private void CutLinks(ulong from, ulong to)
     {
-        // A command that was sent again changes nothing.
+        // A retransmitted command changes nothing.
         if (_cut != (from, to))
         {
             _cut = (from, to);

@@ -3,8 +3,8 @@ using System.Text;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// Says in a replica's directory whose state it is, so that no other service takes it for its own. The state of a
-/// drive, which was there before there were others, has no such file.
+/// Records in a replica's directory which service owns the state, so that no other service opens it. A drive's state
+/// has no such file.
 /// </summary>
 internal static class ServiceMark
 {
@@ -13,7 +13,7 @@ internal static class ServiceMark
     private const int MaxFileBytes = 4096;
 
     /// <param name="name">The service that is about to use the state; null for the drive's.</param>
-    /// <exception cref="ReplicaStartException">It is another one's.</exception>
+    /// <exception cref="ReplicaStartException">The state belongs to another service.</exception>
     /// <exception cref="IOException">The file cannot be read or written.</exception>
     public static void Check(string directory, string? name)
     {

@@ -3,33 +3,32 @@ using BfsCore.Hosting.Storage;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// How full a replica's disk is, and what follows from that: what the service may have in use, and how much may gather
-/// before it is saved. Log and journal shrink with what is free, so that they never keep the image from growing.
+/// Derives two limits from a disk's free space: how much the service may use, and how much may be unsaved. Log and
+/// journal shrink with the free space, so they never keep the image from growing.
 /// </summary>
-/// <param name="votes">Null where there is none.</param>
+/// <param name="votes">Null if there is no log.</param>
 internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? votes)
 {
-    /// <summary>Left to what else the replica writes, as its log for people.</summary>
+    /// <summary>Left for the replica's other files, such as replica.log.</summary>
     private const long MarginBytes = 4 << 20;
 
     private const long LeastBytes = 2 << 20;
 
-    /// <summary>One part in so many of what is free may gather before it is saved; half of it at most.</summary>
+    /// <summary>A save starts when 1/n of the free space is unsaved; backpressure starts at half of it.</summary>
     private const int GatheredPart = 16;
     private const int MostGathered = 8;
     private const int LongLogTimes = 4;
 
     /// <summary>
-    /// Removed files take no memory, and make the fewer holes the more of them is saved at once: so much more of them
-    /// may gather.
+    /// Removed files take no memory, and larger saves punch fewer holes, so their bytes count only 1/n.
     /// </summary>
     private const int ClearedPart = 4;
 
-    // What the service had in use when the image was saved that is on disk, and when the save under way began.
+    // The service's usage as of the image on disk, and as of the save in progress.
     private long? _usedOnDisk;
     private long? _usedBySave;
 
-    /// <summary>This replica's share of what is free on the disk.</summary>
+    /// <summary>This replica's share of the free disk space.</summary>
     public long FreeBytes { get; private set; } = host.FreeBytes();
 
     private long UsualBytes => Math.Min(Math.Max(FreeBytes / GatheredPart, LeastBytes), host.SaveAfterBytes);
@@ -37,24 +36,24 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     /// <summary>It is time to save.</summary>
     public bool HasGathered => file.UnsavedBytes + (file.ClearedBytes / ClearedPart) > UsualBytes || IsLogLong;
 
-    /// <summary>It is time to begin the log anew.</summary>
+    /// <summary>It is time to rotate the log.</summary>
     public bool IsLogLong => votes?.Bytes > LongLogTimes * UsualBytes;
 
-    /// <summary>So much has gathered that the save under way is waited for.</summary>
+    /// <summary>So much is unsaved that checkpoints must wait for the save in progress.</summary>
     public bool HasGatheredTooMuch =>
         file.UnsavedBytes > MostGathered * UsualBytes || votes?.Bytes > MostGathered * UsualBytes;
 
-    /// <summary>What the service may have in use as far as this disk is concerned.</summary>
+    /// <summary>How much the service may use, as far as this disk is concerned.</summary>
     public long LimitBytes => (_usedOnDisk ?? 0) + Math.Max(0, FreeBytes - MarginBytes) + (votes?.ExcessBytes ?? 0)
         + file.JournalExcessBytes;
 
-    /// <param name="used">What the service has in use now.</param>
+    /// <param name="used">The service's current usage.</param>
     public void BeginSave(long? used) => _usedBySave = used;
 
     public void EndSave() => _usedOnDisk = _usedBySave;
 
-    /// <summary>To be called every second, and when a save has ended; not while one is under way.</summary>
-    /// <param name="used">What the service has in use now.</param>
+    /// <summary>Call every second and after each save, but not during one.</summary>
+    /// <param name="used">The service's current usage.</param>
     public void Look(long used)
     {
         file.KeepReserve();
@@ -64,14 +63,14 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
         }
         catch (IOException)
         {
-            // Its disk is away; whoever writes to it finds out.
+            // The disk is unavailable; the next write reports it.
         }
         file.JournalBytes = Math.Clamp(FreeBytes / 4, StateFile.ReserveBytes, StateFile.BusyJournalBytes);
         if (votes is not null)
         {
             votes.KeptBytes = Math.Clamp(FreeBytes / 4, VoteLogFile.ReserveBytes, VoteLogFile.BusyBytes);
         }
-        // At first nothing was saved by this process: what it took up from the log may need room.
+        // This process has not saved yet, and what it replayed from the log may need space.
         _usedOnDisk ??= used - file.UnsavedBytes;
     }
 }

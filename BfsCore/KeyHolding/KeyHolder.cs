@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting.KeyHolding;
 
 /// <summary>
-/// Serves the private key of one replica to one process at a time: the one that the recovery monitor has named.
-/// Everybody else is turned away, and so is a process whose bytes make no sense.
+/// Serves one replica's private key to one process at a time: the one that the recovery monitor has named. Other
+/// processes are rejected, and so is one that sends a malformed call.
 /// </summary>
 /// <param name="publicKey">65 bytes.</param>
 [SupportedOSPlatform("linux")]
@@ -25,7 +25,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
     private bool _closing;
     private ulong _lastCounter;
 
-    /// <summary>From now on this process is the replica; an earlier one is cut off.</summary>
+    /// <summary>Makes this process the replica, and disconnects the previous one.</summary>
     public void Allow(int pid)
     {
         lock (_lock)
@@ -35,7 +35,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
         }
     }
 
-    /// <summary>No process will be named any more: ends <see cref="Run"/> when the replica has gone.</summary>
+    /// <summary>No more processes will be named: <see cref="Run"/> ends when the replica has disconnected.</summary>
     public void Close()
     {
         lock (_lock)
@@ -48,9 +48,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
         }
     }
 
-    /// <summary>
-    /// Serves one connection after the other until <see cref="Close"/>; others are turned away meanwhile.
-    /// </summary>
+    /// <summary>Serves one connection at a time until <see cref="Close"/>, and rejects others meanwhile.</summary>
     public void Run()
     {
         while (Accept() is { } socket)
@@ -113,7 +111,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
         }
         catch (SocketException)
         {
-            // It has gone.
+            // The replica has disconnected.
         }
         lock (_lock)
         {
@@ -169,7 +167,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
         }
         catch (IOException e)
         {
-            // A value that may be given out again after a crash is none.
+            // A value that could be issued again after a crash must not be issued.
             logger.LogError("key holder: the counter cannot be kept: {Message}", e.Message);
             return 0;
         }

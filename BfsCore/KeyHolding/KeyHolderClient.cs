@@ -5,7 +5,7 @@ using System.Runtime.Versioning;
 
 namespace BfsCore.Hosting.KeyHolding;
 
-/// <summary>The key holder cannot be reached, or has gone: without it the replica must end.</summary>
+/// <summary>The key holder is unreachable or has exited. The replica cannot run without it.</summary>
 public sealed class KeyHolderException : IOException
 {
     public KeyHolderException() { }
@@ -14,8 +14,8 @@ public sealed class KeyHolderException : IOException
 }
 
 /// <summary>
-/// The replica's end of the connection to its key holder (§4.2): the private key never enters this process. Calls wait
-/// for the answer, which is as far away as another local process.
+/// The replica's connection to its key holder (§4.2): the private key never enters this process. Each call blocks for
+/// one local round trip.
 /// </summary>
 [SupportedOSPlatform("linux")]
 public sealed class KeyHolderClient : ISigner, IDisposable
@@ -29,13 +29,13 @@ public sealed class KeyHolderClient : ISigner, IDisposable
 
     private KeyHolderClient(Socket socket) => _socket = socket;
 
-    /// <summary>Readable when the key holder has gone: between calls it sends nothing.</summary>
+    /// <summary>Becomes readable when the key holder exits, since it sends nothing between calls.</summary>
     public int Descriptor => (int)_socket.Handle;
 
     /// <summary>
-    /// Connects. The holder refuses a process that the recovery monitor has not named yet, so it is asked again.
+    /// Connects, with retries: the holder rejects a process that the recovery monitor has not named yet.
     /// </summary>
-    /// <param name="publicKey">The replica's in the cluster file; a holder of another key is refused.</param>
+    /// <param name="publicKey">The replica's key in the cluster file; a holder of another key is refused.</param>
     /// <exception cref="KeyHolderException">There is no holder for this process within
     /// <paramref name="patience"/>.</exception>
     public static KeyHolderClient Connect(string path, ReadOnlySpan<byte> publicKey, TimeSpan patience)
@@ -65,7 +65,7 @@ public sealed class KeyHolderClient : ISigner, IDisposable
         }
     }
 
-    /// <exception cref="KeyHolderException">The key holder has gone.</exception>
+    /// <exception cref="KeyHolderException">The key holder has exited.</exception>
     public ulong NextCounter()
     {
         Span<byte> value = stackalloc byte[sizeof(ulong)];
@@ -73,11 +73,11 @@ public sealed class KeyHolderClient : ISigner, IDisposable
         return BinaryPrimitives.ReadUInt64LittleEndian(value);
     }
 
-    /// <exception cref="KeyHolderException">The key holder has gone, or refuses to sign this.</exception>
+    /// <exception cref="KeyHolderException">The key holder has exited, or refuses to sign this.</exception>
     public void Sign(ReadOnlySpan<byte> message, Span<byte> signature) =>
         Require(Call(KeyHolderCall.Sign, message, signature[..KeyHolderProtocol.SignatureBytes]), "sign");
 
-    /// <exception cref="KeyHolderException">The key holder has gone.</exception>
+    /// <exception cref="KeyHolderException">The key holder has exited.</exception>
     public bool TryAgree(ReadOnlySpan<byte> ephemeralPublicKey, Span<byte> sharedSecret) =>
         ephemeralPublicKey.Length == Messages.NewKey.PublicKeyBytes
         && Call(KeyHolderCall.Agree, ephemeralPublicKey, sharedSecret[..KeyHolderProtocol.SecretBytes]);

@@ -3,7 +3,7 @@ using BfsCore.Messages;
 
 namespace BfsCore.Hosting.KeyHolding;
 
-/// <summary>What a replica can ask its key holder for: the calls of <see cref="ISigner"/>.</summary>
+/// <summary>The calls of <see cref="ISigner"/>, as a replica sends them to its key holder.</summary>
 public enum KeyHolderCall : byte
 {
     /// <summary>No argument; the result is a u64.</summary>
@@ -17,9 +17,9 @@ public enum KeyHolderCall : byte
 }
 
 /// <summary>
-/// The bytes between a replica and its key holder, on a local stream socket. The holder greets with
-/// <see cref="Greeting"/> and its public key (65 bytes). Then, in turn: a call, as call u8, zero u8, argument size u16,
-/// argument; and its result, as status u8 (0 done, 1 refused), zero u8, result size u16, result.
+/// The protocol between a replica and its key holder, on a Unix stream socket. The holder sends <see cref="Greeting"/>
+/// and its public key (65 bytes). Then calls and results alternate. Call: call u8, zero u8, argument size u16,
+/// argument. Result: status u8 (0 done, 1 refused), zero u8, result size u16, result.
 /// </summary>
 public static class KeyHolderProtocol
 {
@@ -28,7 +28,7 @@ public static class KeyHolderProtocol
     public const int SecretBytes = 32;
     public const int GreetingBytes = 8 + NewKey.PublicKeyBytes;
 
-    /// <summary>Nothing that a replica has signed is larger.</summary>
+    /// <summary>Larger than anything that a replica signs.</summary>
     public const int MaxArgumentBytes = 16 * 1024;
 
     public const byte Done = 0;
@@ -36,7 +36,7 @@ public static class KeyHolderProtocol
 
     public static ReadOnlySpan<byte> Greeting => "BFS-KEY1"u8;
 
-    /// <summary>Writes the head of a call or a result.</summary>
+    /// <summary>Writes the header of a call or a result.</summary>
     public static void WriteHeader(Span<byte> bytes, byte kind, int size)
     {
         bytes[0] = kind;
@@ -44,9 +44,7 @@ public static class KeyHolderProtocol
         BinaryPrimitives.WriteUInt16LittleEndian(bytes[2..], checked((ushort)size));
     }
 
-    /// <summary>
-    /// Reads the head of a call; false for bytes that are none, after which the connection is of no more use.
-    /// </summary>
+    /// <summary>Parses a call's header; false if it is malformed, after which the connection is unusable.</summary>
     public static bool TryReadCall(ReadOnlySpan<byte> header, out KeyHolderCall call, out int size)
     {
         (call, size) = (default, 0);
@@ -64,7 +62,7 @@ public static class KeyHolderProtocol
         };
     }
 
-    /// <summary>Reads the head of a result; false for bytes that are none, or a result of another size.</summary>
+    /// <summary>Parses a result's header; false if it is malformed or has another size.</summary>
     public static bool TryReadResult(ReadOnlySpan<byte> header, int expectedSize, out bool done)
     {
         done = header.Length == HeaderBytes && header[0] == Done;

@@ -4,10 +4,10 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Hosting.KeyHolding;
 
 /// <summary>
-/// What a key holder signs: NEW-KEY messages and requests of its own replica, with a counter value that it has given
-/// out (§4.2: it appends the counter to what it signs). So whoever takes over the replica cannot have messages signed
-/// now that count as fresh after its recovery. It also signs its replica's statements of the last change of the members
-/// and of a client's counter, which do not claim to be fresh.
+/// What a key holder signs: NEW-KEY messages and requests of its own replica, with a counter value that it has issued
+/// (§4.2). So an intruder cannot obtain signatures now that would count as fresh after the replica's recovery. It also
+/// signs the replica's statements of the last membership change and of a client's counter, which do not claim
+/// freshness.
 /// </summary>
 public static class SigningRule
 {
@@ -15,7 +15,7 @@ public static class SigningRule
     private const int RequestTimestampAt = 64;
 
     /// <param name="message">What is to be signed: a NEW-KEY without its signature, or a header.</param>
-    /// <param name="lastCounter">The last counter value given out by this holder; 0 when none was.</param>
+    /// <param name="lastCounter">The last counter value that this holder issued; 0 if none.</param>
     public static bool Allows(ReadOnlySpan<byte> message, ReplicaId self, int n, ulong lastCounter)
     {
         if (message.Length == NewKey.SizeFor(n) - NewKey.SignatureBytes && HasTag(message, MessageTag.NewKey))

@@ -3,12 +3,12 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 /// <summary>
-/// LEASE: a client asks a replica to tell it what changes, for a while, and says what it was told. Under one MAC of the
-/// client's.
+/// LEASE: a client requests or renews a lease, during which the replica sends it invalidations, and acknowledges those
+/// it has received. Carries one MAC of the client's.
 ///
-/// 0 tag, flags, size 8 asked i64: when, which the answer names; ever later 16 life u64: of the lease that it has; 0:
-/// none
-///     24 told i64: all up to this number has reached it            32 client u32, zero u32   40 one tag
+///    0 tag, flags, size   8 request time i64: increasing, echoed by the GRANT
+///   16 incarnation u64 of the lease that it holds; 0: none
+///   24 number i64 of the last acknowledged invalidation   32 client u32, zero u32   40 one tag
 /// </summary>
 public readonly ref struct Lease
 {
@@ -55,12 +55,13 @@ public readonly ref struct Lease
 }
 
 /// <summary>
-/// GRANT: the answer to LEASE; and whenever something changes that the client may have kept, until it says that it
-/// knows.
+/// GRANT: the answer to LEASE. Also carries invalidations of what the client may have cached, until they are
+/// acknowledged.
 ///
-/// 0 tag, flags (1: everything may have changed, 2: the last LEASE is granted), size 8 asked i64: of the last LEASE
-///     16 life u64   24 number i64: of the last change named   32 client u32, replica u16, count u16
-///     40 count part numbers u16, zeros up to a multiple of 8; then one tag, over all that comes before it
+///    0 tag, flags (1: invalidate everything, 2: the last LEASE is granted), size
+///    8 request time i64 of the last LEASE   16 incarnation u64   24 number i64 of the last invalidation
+///   32 client u32, replica u16, count u16
+///   40 count part numbers u16, zeros up to a multiple of 8; then one tag, over all that precedes it
 /// </summary>
 public readonly ref struct Grant
 {

@@ -39,13 +39,13 @@ public enum MessageTag : ushort
     /// <summary>A backup passes a client's request on to the primary.</summary>
     Relay = 21,
 
-    /// <summary>A client wants to be told of changes, and says what it was told.</summary>
+    /// <summary>A client requests a lease, and acknowledges invalidations.</summary>
     Lease = 22,
 
-    /// <summary>A replica will tell a client of changes, or does.</summary>
+    /// <summary>A replica grants a lease, or sends invalidations.</summary>
     Grant = 23,
 
-    /// <summary>All that committed up to a number is on the sender's disk.</summary>
+    /// <summary>All batches committed up to a number are durable at the sender.</summary>
     OnDisk = 24,
 
     /// <summary>A change of the members, signed by the administrator.</summary>

@@ -6,24 +6,24 @@ namespace BfsCore.Hosting;
 /// <summary>What a replica is doing, in one word.</summary>
 public enum ReplicaActivity : byte
 {
-    /// <summary>Takes part in the protocol.</summary>
+    /// <summary>Participates in the protocol.</summary>
     Active = 1,
 
-    /// <summary>Fetches state from others before it can go on (§5.3.2).</summary>
+    /// <summary>Fetches state from other replicas before it can continue (§5.3.2).</summary>
     Fetching = 2,
 
     /// <summary>
-    /// Its state is damaged, or a quorum has another one at the same number: it waits for a checkpoint to repair it by.
+    /// Its state is damaged or differs from a quorum's, and it waits for a checkpoint to repair it from.
     /// </summary>
     Diverged = 3,
 
     /// <summary>
-    /// It may have forgotten votes, and votes for nothing until that can contradict none of them (pitfall 33).
+    /// Non-voting: it may have forgotten votes, and casts none until it cannot contradict them (pitfall 33).
     /// </summary>
     Silent = 4,
 }
 
-/// <summary>What a replica says about itself. Nobody vouches for it: it is for people, not for the protocol.</summary>
+/// <summary>A replica's status. It is unauthenticated: for operators, not for the protocol.</summary>
 public readonly record struct MonitorAnswer
 {
     public int Id { get; init; }
@@ -53,7 +53,7 @@ public readonly record struct MonitorAnswer
     public long TransferMissing { get; init; }
 
     /// <summary>
-    /// Parts of the state not looked into yet; only when there are none, <see cref="TransferMissing"/> is all.
+    /// Partitions that have not been examined yet. <see cref="TransferMissing"/> is complete only when there are none.
     /// </summary>
     public int TransferUnknown { get; init; }
 
@@ -63,9 +63,7 @@ public readonly record struct MonitorAnswer
     /// <summary>How often it left a view since its start.</summary>
     public long ViewChanges { get; init; }
 
-    /// <summary>
-    /// Of the view change under way or the last one; meaningless when <see cref="ViewChanges"/> is zero.
-    /// </summary>
+    /// <summary>Of the current or the last view change; meaningless when <see cref="ViewChanges"/> is zero.</summary>
     public ViewChangeReason ViewChangeReason { get; init; }
     public long ViewChangeFrom { get; init; }
     public long ViewChangeTo { get; init; }
@@ -79,7 +77,7 @@ public readonly record struct MonitorAnswer
     /// <summary>Replicas that it sends nothing to for a test, one bit each.</summary>
     public ulong CutTo { get; init; }
 
-    /// <summary>How long it took part in no view then; while the change is under way, so far.</summary>
+    /// <summary>How long that view change took, or has taken so far.</summary>
     public long ViewChangeTookMicros { get; init; }
 
     /// <summary>
@@ -108,9 +106,7 @@ public readonly record struct MonitorAnswer
     /// </summary>
     public ulong SlowRecoveries { get; init; }
 
-    /// <summary>
-    /// How much more the drive may take of its disk, to the next lower megabyte; null if it does not know.
-    /// </summary>
+    /// <summary>How much more disk space the drive may use, rounded down to megabytes; null if unknown.</summary>
     public long? SpaceLeftBytes { get; init; }
 
     /// <summary>
@@ -123,9 +119,8 @@ public readonly record struct MonitorAnswer
 }
 
 /// <summary>
-/// Questions to a replica by whoever can reach its port, without authentication: answered by the process around the
-/// engine. A query is padded so that the answer is never the larger one, and the answer repeats its nonce, so that an
-/// attacker who cannot see the query cannot answer it.
+/// Unauthenticated status queries, which the replica's host answers instead of the engine. A query is padded to prevent
+/// amplification, and the answer echoes its nonce to prevent off-path spoofing.
 ///
 /// All start like every message: tag u16, kind u16 (1 query, 2 answer, 3 cut; others in <see cref="LinksProtocol"/>),
 /// total size u32; then nonce u64. A cut, which only a replica that was started for tests obeys, goes on: from u64, to

@@ -9,7 +9,7 @@ public enum PrePrepareFlags : ushort
     None = 0,
 
     /// <summary>
-    /// Proposed anew in the same view, without requests that too many backups could not authenticate (§3.2.2).
+    /// A re-proposal in the same view, without requests that too many backups could not authenticate (§3.2.2).
     /// </summary>
     Anew = 1,
 }
@@ -54,7 +54,7 @@ public readonly ref struct PrePrepare
     public static bool TryParse(ReadOnlySpan<byte> message, MessageFormat format, out PrePrepare prePrepare)
     {
         prePrepare = default;
-        // With signatures every correct backup can authenticate what the primary can: nothing is proposed anew.
+        // With signatures every correct backup can authenticate what the primary can, so there are no re-proposals.
         PrePrepareFlags known = format.Signed ? PrePrepareFlags.None : PrePrepareFlags.Anew;
         if (!Is(message, MessageTag.PrePrepare, HeaderBytes, (ushort)known))
         {

@@ -29,8 +29,7 @@ public enum ReplyFlags : ushort
     MustSign = 8,
 
     /// <summary>
-    /// To a durable request: it is on the disk of this replica. A power failure cannot take it if all of them say so in
-    /// one view.
+    /// The durable request is on this replica's disk. It survives a power failure once a quorum says so in one view.
     /// </summary>
     OwnDisk = 16,
 }

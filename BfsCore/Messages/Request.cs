@@ -11,9 +11,7 @@ public enum RequestKind : ushort
     /// <summary>Answered from the present state, if the service takes it as such (§5.1.3).</summary>
     ReadOnly = 1,
 
-    /// <summary>
-    /// Ordered, and answered when no power failure can take it any more, nor anything before it.
-    /// </summary>
+    /// <summary>Ordered, and answered once it and everything before it are quorum-durable.</summary>
     Durable = 2,
 }
 
@@ -22,7 +20,7 @@ public enum RequestFlags : ushort
 {
     None = 0,
 
-    /// <summary>Sent again: no reply came in time, and every replica is to answer in full (§5.1.1).</summary>
+    /// <summary>A retransmission after a timeout: every replica replies in full (§5.1.1).</summary>
     Retransmission = 1,
 
     /// <summary>
@@ -146,7 +144,7 @@ public readonly ref struct Request
     }
 
     /// <summary>
-    /// Changes flags and replier of a written request for its retransmission; the authenticator must be made anew.
+    /// Changes flags and replier of a written request for its retransmission. The authenticator must be recomputed.
     /// </summary>
     public static void MarkRetransmission(Span<byte> message)
     {
@@ -154,13 +152,13 @@ public readonly ref struct Request
         U16(message, 8, AllReplicas);
     }
 
-    /// <summary>Asks for an execution in committed state; the authenticator must be made anew.</summary>
+    /// <summary>Asks for an execution in committed state. The authenticator must be recomputed.</summary>
     public static void MarkCommitted(Span<byte> message) =>
         U16(message, 2, U16(message, 2) | (ushort)RequestFlags.Committed);
 
     /// <summary>
-    /// Makes a written, unsigned request one with room for a signature; authenticator and signature must be made anew.
-    /// Returns the new total size.
+    /// Extends an unsigned request with space for a signature, and returns the new total size. Authenticator and
+    /// signature must be recomputed.
     /// </summary>
     public static int MarkSigned(Span<byte> buffer, int sizeBytes)
     {
@@ -173,8 +171,8 @@ public readonly ref struct Request
     /// <summary>Whether the digest in the header is that of the contents.</summary>
     public bool DigestIsRight() => ComputeDigest(Message, OperationBytes) == Digest;
 
-    /// <summary>The same, and if it is, the request as one of which <see cref="Blocks"/> are known.</summary>
-    /// <param name="room">Where they are kept, as long as the request is used.</param>
+    /// <summary>Verifies the digest, and returns the request with its <see cref="Blocks"/>.</summary>
+    /// <param name="room">Holds the block digests for as long as the request is used.</param>
     public bool DigestIsRight(Span<Digest> room, out Request known)
     {
         Span<Digest> blocks = room[..ContentDigest.BlocksIn(OperationBytes)];

@@ -3,7 +3,7 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 /// <summary>
-/// The operation with which a replica says what its host's disk can take, in a REQUEST like that of a
+/// The operation with which a replica reports its disk's space limit, in a REQUEST like that of a
 /// <see cref="RecoveryRequest"/>.
 ///
 ///      0 "HOSTDISK" u64   8 bytes of the service's state that may be in use i64

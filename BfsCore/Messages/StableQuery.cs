@@ -15,11 +15,11 @@ public readonly ref struct QueryStable
 
     private QueryStable(ReadOnlySpan<byte> message) => Message = message;
 
-    /// <summary>Of the sender's present life: an answer to an earlier one says nothing.</summary>
+    /// <summary>Identifies the sender's incarnation: a reply to an earlier one is meaningless.</summary>
     public ulong Nonce => U64(Message, 8);
     public ReplicaId Replica => new(U16(Message, 16));
 
-    /// <summary>The sender votes for nothing until a checkpoint is stable above what it may have voted for.</summary>
+    /// <summary>The sender is non-voting until a checkpoint is stable above all that it may have voted for.</summary>
     public bool Silent => U16(Message, 18) == 1;
     public ReadOnlySpan<byte> Header => Message[..HeaderBytes];
     public ReadOnlySpan<byte> Authenticator => Message[HeaderBytes..];
@@ -70,7 +70,7 @@ public readonly ref struct ReplyStable
     public View View => new(I64(Message, 32));
     public ReplicaId Replica => new(U16(Message, 40));
 
-    /// <summary>The sender may have forgotten its votes too, and waits as the asker does.</summary>
+    /// <summary>The sender may have forgotten its votes too, and is non-voting as well.</summary>
     public bool Silent => U16(Message, 42) > 0;
 
     /// <summary>It started without a log. Earlier builds drop such a reply, and so do not count on it.</summary>

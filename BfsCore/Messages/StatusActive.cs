@@ -4,7 +4,7 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 /// <summary>
-/// STATUS-ACTIVE (§5.2): what the sender has, so that others send again what it lacks.
+/// STATUS-ACTIVE (§5.2): what the sender has, so that others retransmit what it lacks.
 ///
 ///      0 tag, flags, size   8 view i64   16 h i64 (stable checkpoint)   24 le i64 (last executed)
 ///     32 replica u16, missingCount u16, zero u32

@@ -93,8 +93,8 @@ public readonly ref struct StatusPending
 /// BATCH: a whole batch, for a replica that needs it in a new view. Not authenticated: its digest is known to the
 /// receiver.
 ///
-/// 0 tag, flags, size 8 seq i64 16 length u32 and the PRE-PREPARE, then for each request that travelled separately
-///        its length u32 and the REQUEST
+///    0 tag, flags, size   8 seq i64   16 length u32 and the PRE-PREPARE
+///      then, for each request that travelled separately, its length u32 and the REQUEST
 /// </summary>
 public readonly ref struct BatchMessage
 {

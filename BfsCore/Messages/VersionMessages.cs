@@ -3,8 +3,8 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 /// <summary>
-/// The operation with which a replica says which version it speaks (docs/protocol.md, "Versions"), in a REQUEST like
-/// that of a <see cref="RecoveryRequest"/>. It goes to the other replicas and is not ordered by itself.
+/// The operation with which a replica announces the latest version that it supports (docs/protocol.md, "Versions"), in
+/// a REQUEST like that of a <see cref="RecoveryRequest"/>. It goes to the other replicas and is not ordered by itself.
 ///
 ///      0 "SPEAKING" u64   8 version i64   16 time i64 (the sender's clock, nanoseconds since 1970)
 /// </summary>
@@ -31,8 +31,8 @@ public static class VersionStatement
 }
 
 /// <summary>
-/// The operation with which the replicas go over to a later version: "VERSIONS" u64, then the REQUEST of each replica
-/// that has its <see cref="VersionStatement"/>, in the order of their numbers.
+/// The operation with which the replicas switch to a later version: "VERSIONS" u64, then each replica's REQUEST with
+/// its <see cref="VersionStatement"/>, in the order of their numbers.
 /// </summary>
 public static class VersionRequest
 {

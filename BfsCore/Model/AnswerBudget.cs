@@ -1,19 +1,18 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// What each replica may have from this one in a while. Questions are small and answers large, and nobody can tell
-/// whether who asks again has lost the answer or lies.
+/// A token bucket for each replica, which limits the answers sent to it. Queries are small and answers large, and a
+/// retransmitted query cannot be told from an attack.
 /// </summary>
-/// <param name="most">What one replica may have at once, in whatever the answers are counted in.</param>
-/// <param name="perPeriod">What it is given back in each period.</param>
+/// <param name="most">The bucket's capacity, in the unit of the answers' cost.</param>
+/// <param name="perPeriod">The refill in each period.</param>
 internal sealed class AnswerBudget(int n, long most, long perPeriod, long periodMicros)
 {
     private readonly long[] _left = [.. Enumerable.Repeat(most, n)];
     private long _periodStartMicros;
 
     /// <summary>
-    /// Whether enough is left for the answer, which is then charged. One that is larger than all there is goes out when
-    /// nothing was spent, and is missing afterwards.
+    /// Charges an answer if enough is left. One that exceeds the capacity needs a full bucket, and overdraws it.
     /// </summary>
     public bool TrySpend(ReplicaId replica, long amount, long nowMicros)
     {
@@ -31,7 +30,7 @@ internal sealed class AnswerBudget(int n, long most, long perPeriod, long period
         return true;
     }
 
-    /// <summary>All may have so much more.</summary>
+    /// <summary>Refills all buckets by an amount.</summary>
     public void Give(long amount)
     {
         foreach (ref long left in _left.AsSpan())

@@ -4,7 +4,7 @@ using System.Runtime.CompilerServices;
 namespace BfsCore;
 
 /// <summary>
-/// Our own bug, never a peer's doing: hostile input gives a reason to drop, a broken invariant gives this.
+/// A broken invariant: a bug in this program. Hostile input is dropped with a reason, and never causes it.
 /// </summary>
 public sealed class BfsAssertException : Exception
 {

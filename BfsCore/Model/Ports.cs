@@ -17,30 +17,30 @@ public interface INetwork
     /// <summary>Back to where a datagram came from, authenticated or not; never larger than what it answers.</summary>
     void Answer(SourceAddress to, ReadOnlySpan<byte> message);
 
-    /// <summary>
-    /// From now on the client is reached at this address (called for authentic NEW-KEY messages only).
-    /// </summary>
+    /// <summary>Sets the client's address. Called only for authentic messages.</summary>
     void BindClient(ClientId client, SourceAddress address);
 
     /// <summary>
-    /// A NEW-KEY message has brought a session key (§4.3.1). Messages carry MACs of their own: a network may use the
-    /// key to keep secret what it carries, or not.
+    /// A NEW-KEY message has established a session key (§4.3.1). Messages carry their own MACs; a network may use the
+    /// key for encryption.
     /// </summary>
-    /// <param name="self">Who has this network: a replica's index or a client's identifier.</param>
-    /// <param name="peer">The other one.</param>
-    /// <param name="chosenHere">Whether it was chosen here, so that the other one need not have it yet.</param>
-    /// <param name="counter">Of the NEW-KEY message.</param>
-    /// <param name="secret">Of replicas the key for messages to who chose it; of a client its secret for both
-    /// directions. Valid during the call.</param>
+    /// <param name="self">The local principal: a replica's index or a client's identifier.</param>
+    /// <param name="peer">The remote principal.</param>
+    /// <param name="chosenHere">Whether the key was chosen locally, so that the peer may not have it yet.</param>
+    /// <param name="counter">The NEW-KEY message's counter.</param>
+    /// <param name="secret">
+    /// Between replicas, the key for messages to the one that chose it; for a client, its secret for both directions.
+    /// Valid during the call.
+    /// </param>
     void UseSecret(int self, int peer, bool chosenHere, ulong counter, ReadOnlySpan<byte> secret)
     {
-        // In the simulator, and where all is on one machine, nobody listens.
+        // The simulator and loopback need no encryption.
     }
 
-    /// <summary>How long a message to a replica and back takes; 0 if that is not known, or next to nothing.</summary>
+    /// <summary>The round-trip time to a replica; 0 if it is unknown or negligible.</summary>
     long RoundTripMicros(ReplicaId replica) => 0;
 
-    /// <summary>A replica has been replaced, and the new one is there.</summary>
+    /// <summary>Sets the address of a replica that has been replaced.</summary>
     void Move(ReplicaId replica, string host, int port)
     {
         // Where replicas have no addresses there is nothing to change.
@@ -56,14 +56,12 @@ public interface IEntropy
 }
 
 /// <summary>
-/// The secure co-processor of §4.2: holds the private key, signs with a counter that never goes back, unwraps session
-/// keys. In this process, or in the key holder's.
+/// The secure co-processor of §4.2: holds the private key, signs with a monotonic counter, and unwraps session keys. It
+/// runs in this process or in the key holder's.
 /// </summary>
 public interface ISigner
 {
-    /// <summary>
-    /// The next counter value: greater than every one returned before, in this life and earlier ones.
-    /// </summary>
+    /// <summary>The next counter value: greater than all earlier ones, across restarts.</summary>
     ulong NextCounter();
 
     /// <summary>Signs (ECDSA P-256 with SHA-256, 64 bytes, IEEE P1363).</summary>
@@ -76,8 +74,8 @@ public interface ISigner
 }
 
 /// <summary>
-/// Small facts that must not be forgotten over a restart or a power failure: the counters of NEW-KEY messages accepted
-/// (pitfall 36), and the view.
+/// Small facts that must survive a restart or a power failure: the counters of accepted NEW-KEY messages (pitfall 36),
+/// and the view.
 /// </summary>
 public interface IStableStore
 {
@@ -86,65 +84,62 @@ public interface IStableStore
 
     void SaveCounter(int principal, ulong counter);
 
-    /// <summary>The highest view that this replica left for; zero at first.</summary>
+    /// <summary>The highest view that this replica has moved to; initially zero.</summary>
     View LoadView();
 
-    /// <summary>
-    /// Must be on the disk when it returns: a replica that forgets what it sent in it must not vote below it.
-    /// </summary>
+    /// <summary>Durable on return: a replica must not vote in a lower view, even if it loses its log.</summary>
     void SaveView(View view);
 }
 
-/// <summary>Takes the records of a log one after the other, in the order they were appended.</summary>
+/// <summary>Receives a log's records in the order in which they were appended.</summary>
 public delegate void LogRecordHandler(ReadOnlySpan<byte> record);
 
 /// <summary>
-/// Where a replica writes what it must not forget: batches, its votes for them, its view (pitfall 33). A record that
-/// was appended survives the end of the process, however it ends; a power failure may take the last ones.
+/// A replica's write-ahead log: batches, its votes for them, and its view (pitfall 33). An appended record survives a
+/// process crash; a power failure may lose the unsynced tail.
 ///
-/// The log has generations: <see cref="Begin"/> starts an empty one, and until <see cref="Switch"/> makes it the valid
-/// one a stop leaves the generation before.
+/// The log rotates between generations: <see cref="Begin"/> starts an empty one, and the previous one stays valid until
+/// <see cref="Switch"/>.
 /// </summary>
 public interface IVoteLog
 {
-    /// <summary>Bytes appended to the present generation.</summary>
+    /// <summary>The bytes appended to the current generation.</summary>
     long Bytes { get; }
 
-    /// <summary>Room for the next record; it counts once <see cref="Append"/> was called.</summary>
-    /// <exception cref="IOException">The disk is full. Nothing may be sent that the record was to remember.</exception>
+    /// <summary>Returns space for the next record, which <see cref="Append"/> then writes.</summary>
+    /// <exception cref="IOException">The disk is full. No message that depends on the record may be sent.</exception>
     Span<byte> Reserve(int bytes);
 
-    /// <summary>The reserved record is written.</summary>
+    /// <summary>Writes the reserved record.</summary>
     /// <exception cref="IOException">As for <see cref="Reserve"/>.</exception>
     void Append();
 
-    /// <summary>Appends go to a new, empty generation.</summary>
+    /// <summary>Starts a rotation: appends go to a new, empty generation.</summary>
     void Begin();
 
-    /// <summary>Appends go to the valid generation again, and to the one that was begun beside it.</summary>
+    /// <summary>From now on, appends go to both the valid generation and the new one.</summary>
     void KeepBoth();
 
-    /// <summary>The generation that was begun is the valid one.</summary>
-    /// <exception cref="IOException">It has not taken all that was appended; the one before stays the valid
-    /// one.</exception>
+    /// <summary>Completes the rotation: the new generation becomes the valid one.</summary>
+    /// <exception cref="IOException">An append to the new generation failed; the previous one stays valid.</exception>
     void Switch();
 
-    /// <summary>The generation that was begun is given up: appends go on where they went before.</summary>
+    /// <summary>Aborts the rotation: appends continue in the valid generation.</summary>
     void Abandon();
 
-    /// <summary>Reads the valid generation as it was found at the start.</summary>
+    /// <summary>Reads the valid generation as startup found it, for replay.</summary>
     void Read(LogRecordHandler handler);
 
     /// <summary>
-    /// Has everything that was appended so far brought to the disk, while the replica goes on. Its host lets time pass
-    /// (<see cref="Replication.Replica.Tick"/>) when <see cref="Synced"/> has changed.
+    /// Starts syncing everything appended so far, in the background. The host calls
+    /// <see cref="Replication.Replica.Tick"/> when <see cref="Synced"/> has changed.
     /// </summary>
-    /// <returns>The number of this request, higher than any before.</returns>
+    /// <returns>This request's number, higher than all earlier ones.</returns>
     long RequestSync() => 0;
 
     /// <summary>
-    /// The last request that was fulfilled. What was in the log at the start is on the disk. A log that does not
-    /// outlast a power failure has nothing to wait for.
+    /// The number of the last completed sync request. What the log held at startup is durable. A volatile log never has
+    /// to be waited for.
     /// </summary>
     long Synced => long.MaxValue;
 }

@@ -1,6 +1,6 @@
 namespace BfsCore.Replication;
 
-/// <summary>How far a recovery is (§4.3.2, Table 8.11).</summary>
+/// <summary>The progress of a recovery (§4.3.2, Table 8.11).</summary>
 public enum RecoveryPhase
 {
     /// <summary>This replica was not started to recover.</summary>
@@ -19,8 +19,8 @@ public enum RecoveryPhase
     Recovered,
 }
 
-/// <summary>A recovery, running or ended.</summary>
-/// <param name="Bound">H_M: nothing above it was taken over from before; 0 until it is known.</param>
+/// <summary>A recovery, in progress or finished.</summary>
+/// <param name="Bound">H_M: nothing above it was retained from before the restart; 0 until it is known.</param>
 /// <param name="RequestSeq">n_R: where the recovery request was executed; 0 until it is known.</param>
 /// <param name="Point">H: recovered when a checkpoint with this number is stable; 0 until it is known.</param>
 /// <param name="ViewBefore">The view that the replica believed in when it started.</param>

@@ -1,32 +1,34 @@
 namespace BfsCore;
 
 /// <summary>
-/// Which parts of the state an execution read and changed, as the service names them: so that clients may keep results,
-/// and are told when a part changes that they rest on (docs/protocol.md, "Leases"). A part is whatever the service
-/// likes, an inode or a key; its number's last 16 bits count, so that two parts may be taken for one. To name too many
-/// costs time and nothing else; to name too few gives clients old results.
+/// The parts of the state that an execution read and changed, as the service names them. Clients cache results, and
+/// receive an invalidation when a part that a result depends on changes (docs/protocol.md, "Leases"). A part is
+/// whatever the service chooses, such as an inode or a key. Only the low 16 bits of its number count, so parts may
+/// collide. Naming too many costs only time; naming too few gives clients stale results.
 /// </summary>
 public sealed class TouchedParts
 {
-    /// <summary>Parts that can be told apart.</summary>
+    /// <summary>The number of distinct parts.</summary>
     public const int Count = 1 << 16;
 
     /// <summary>An execution that touches more has touched everything.</summary>
     public const int Most = 1024;
 
-    /// <summary>Services name the same few parts again and again: so far back is looked.</summary>
+    /// <summary>
+    /// Services name the same few parts repeatedly, so this many recent entries are searched for duplicates.
+    /// </summary>
     private const int Remembered = 4;
 
     private readonly uint[] _parts = new uint[Most];
     private int _count;
 
-    /// <summary>More parts than are kept were touched.</summary>
+    /// <summary>More than <see cref="Most"/> parts were touched.</summary>
     internal bool IsAll { get; private set; }
 
     /// <summary>With <see cref="IsAll"/>, whether any was changed.</summary>
     internal bool AnyChanged { get; private set; }
 
-    /// <summary>Of each part its number times two, and one if it was changed.</summary>
+    /// <summary>Each part's number times two, plus one if it was changed.</summary>
     internal ReadOnlySpan<uint> Touched => _parts.AsSpan(0, _count);
 
     /// <summary>The result depends on this part.</summary>
@@ -39,7 +41,7 @@ public sealed class TouchedParts
         Add(((part & (Count - 1)) << 1) | 1);
     }
 
-    /// <summary>Whatever anybody knows counts no longer.</summary>
+    /// <summary>Invalidates everything that clients have cached.</summary>
     public void ChangeAll() => (IsAll, AnyChanged) = (true, true);
 
     internal void Clear() => (_count, IsAll, AnyChanged) = (0, false, false);

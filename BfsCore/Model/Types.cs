@@ -51,14 +51,12 @@ public readonly record struct ClientId(int Value)
     public override string ToString() => $"client {Value}";
 }
 
-/// <summary>
-/// Where a datagram came from, as the transport encodes it; the engine only hands it back. Zero is nowhere.
-/// </summary>
+/// <summary>A datagram's source, as the transport encodes it; opaque to the engine. Zero means none.</summary>
 public readonly record struct SourceAddress(ulong Value);
 
 /// <summary>
-/// What the event loop knows of time when it calls <c>Tick</c>: a clock for timers that never goes back, in
-/// microseconds since an arbitrary start, and the wall clock in nanoseconds since 1970 (for agreed time, §5.4).
+/// The time that the event loop passes to <c>Tick</c>: a monotonic clock for timers, in microseconds since an arbitrary
+/// origin, and the wall clock in nanoseconds since 1970 (for agreed time, §5.4).
 /// </summary>
 public readonly record struct Instant(long MonotonicMicros, long WallNanos);
 
@@ -104,12 +102,12 @@ public static class Limits
     /// <summary>Client identifiers start here; replica identifiers stay below.</summary>
     public const int FirstClientId = 1024;
 
-    /// <summary>Most replicas in a cluster (bit sets of replicas fit one word).</summary>
+    /// <summary>The most replicas in a cluster, so that a set of replicas fits one word.</summary>
     public const int MaxReplicas = 64;
 
     /// <summary>
-    /// Highest view and sequence number in a message. Nobody gets there by counting; a liar who names one near the end
-    /// of the integers must not make sums with it run over.
+    /// The highest view or sequence number in a message. Counting never reaches it, and arithmetic on a faulty
+    /// replica's numbers cannot overflow.
     /// </summary>
     public const long MaxNumber = 1L << 62;
 

@@ -8,7 +8,7 @@ public enum ViewChangeReason
     /// <summary>A request waited too long.</summary>
     Timeout,
 
-    /// <summary>f+1 others had left.</summary>
+    /// <summary>f+1 other replicas had left the view.</summary>
     OthersLeft,
 
     /// <summary>The new primary's decision was not supported by its view-changes, or it made none in time.</summary>
@@ -26,9 +26,9 @@ public enum ViewChangeReason
     /// <summary>This replica recovered, and the view it believed in was not that of the others (§4.3.2).</summary>
     Recovery,
 
-    /// <summary>Another had left alone and would have stayed out of agreement.</summary>
+    /// <summary>Another replica had left the view alone, and would have been excluded from agreement.</summary>
     AnotherLeft,
 
-    /// <summary>More than f had forgotten votes of that view, and it could not be gone on with.</summary>
+    /// <summary>More than f replicas had forgotten their votes, so the view could not continue.</summary>
     Forgotten,
 }

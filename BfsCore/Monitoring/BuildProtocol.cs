@@ -4,29 +4,30 @@ using System.Text;
 
 namespace BfsCore.Hosting;
 
-/// <summary>What a replica says of the program that it runs.</summary>
+/// <summary>A replica's report of the build that it runs.</summary>
 /// <param name="Build">Version and commit.</param>
-/// <param name="Speaks">The latest <see cref="ProtocolVersion"/> that it speaks.</param>
-/// <param name="InForce">The one that the replicas use as far as it knows; null while it has no whole state.</param>
+/// <param name="Speaks">The latest <see cref="ProtocolVersion"/> that it supports.</param>
+/// <param name="InForce">The version in force, as far as it knows; null while its state is incomplete.</param>
 public readonly record struct BuildReport(string Build, int Speaks, int? InForce)
 {
-    /// <summary>Of this program: as "bfs --version" says it.</summary>
+    /// <summary>This program's build, as "bfs --version" prints it.</summary>
     public static string Own { get; } = typeof(BuildReport).Assembly
         .GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion ?? "unknown";
 
-    /// <summary>The build in a few letters: its commit, if it knows that.</summary>
+    /// <summary>The abbreviated commit, if the build names one.</summary>
     public string ShortBuild => Build.IndexOf('+', StringComparison.Ordinal) is >= 0 and var plus
         ? Build[(plus + 1)..Math.Min(Build.Length, plus + 8)] : Build;
 }
 
 /// <summary>
-/// Which build a replica runs, for whoever can reach its port, like <see cref="MonitorProtocol"/>: query and answer are
-/// of one size and start as its messages do, with kind 6 and 7. The answer goes on: id i32, speaks i32, in force i32
-/// (-1: not known), zero u32, the build's name in ASCII, then zeros. Replicas of earlier versions do not answer.
+/// The unauthenticated query for a replica's build. Query and answer have the same size and the header of
+/// <see cref="MonitorProtocol"/>, with kinds 6 and 7. The answer continues: id i32, latest supported version i32,
+/// version in force i32 (-1: unknown), zero u32, the build's name in ASCII, zeros. Replicas of earlier builds do not
+/// answer.
 /// </summary>
 public static class BuildProtocol
 {
-    /// <summary>Of a query and of its answer.</summary>
+    /// <summary>The size of a query and of its answer.</summary>
     public const int SizeBytes = 128;
 
     private const int NameAt = 32;
@@ -55,7 +56,7 @@ public static class BuildProtocol
             message[NameAt..]);
     }
 
-    /// <summary>Reads the answer to the query with that nonce, by replica. Any bytes are allowed.</summary>
+    /// <summary>Parses a replica's answer to the query with that nonce. Accepts any bytes.</summary>
     public static bool TryReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce, ReplicaId expectedId,
         out BuildReport report)
     {
@@ -66,7 +67,7 @@ public static class BuildProtocol
             return false;
         }
         int inForce = BinaryPrimitives.ReadInt32LittleEndian(message[24..]);
-        // It is shown to people: nothing in it may steer their terminals.
+        // The name is printed, so strip terminal control characters.
         string build = string.Concat(Encoding.ASCII.GetString(message[NameAt..]).Where(c => c is > ' ' and <= '~'));
         report = new BuildReport(build,
             BinaryPrimitives.ReadInt32LittleEndian(message[20..]), inForce < 0 ? null : inForce);

@@ -4,7 +4,7 @@ namespace BfsCore.Hosting;
 
 /// <summary>A replica's clocks, compared with the asking machine's. A faulty replica may report anything.</summary>
 /// <param name="OffsetSeconds">
-/// How far its wall clock is ahead of this machine's at least, given the round trip; negative if behind.
+/// A lower bound, given the round trip, on how far its wall clock is ahead of this machine's; negative if behind.
 /// </param>
 /// <param name="AgreedAheadSeconds">
 /// How far the agreed time of its last batch is ahead of its wall clock; zero if it is not.
@@ -12,9 +12,9 @@ namespace BfsCore.Hosting;
 internal readonly record struct ClockReport(double OffsetSeconds, double AgreedAheadSeconds);
 
 /// <summary>
-/// What time a replica has, for whoever can reach its port, like <see cref="MonitorProtocol"/>: query and answer are of
-/// one size and start as its messages do, with kind 16 and 17. The answer goes on: id i32, zero u32, wall clock i64,
-/// agreed time i64 (0: unknown), both in nanoseconds since 1970. Replicas of earlier builds do not answer.
+/// The unauthenticated query for a replica's clocks. Query and answer have the same size and the header of
+/// <see cref="MonitorProtocol"/>, with kinds 16 and 17. The answer continues: id i32, zero u32, wall clock i64, agreed
+/// time i64 (0: unknown), both in nanoseconds since 1970. Replicas of earlier builds do not answer.
 /// </summary>
 internal static class ClockProtocol
 {
@@ -51,9 +51,9 @@ internal static class ClockProtocol
         BinaryPrimitives.WriteInt64LittleEndian(message[32..], agreedNanos);
     }
 
-    /// <summary>Any bytes are allowed; null unless they answer the query with that nonce.</summary>
+    /// <summary>Accepts any bytes; null unless they answer the query with that nonce.</summary>
     /// <param name="askedNanos">This machine's clock before the query was sent.</param>
-    /// <param name="answeredNanos">The same when the answer arrived.</param>
+    /// <param name="answeredNanos">This machine's clock when the answer arrived.</param>
     public static ClockReport? ReadAnswer(ReadOnlySpan<byte> message, ulong expectedNonce, ReplicaId expectedId,
         long askedNanos, long answeredNanos)
     {

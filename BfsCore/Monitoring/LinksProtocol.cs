@@ -4,9 +4,9 @@ using BfsCore.Hosting.Net;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// What a replica knows of its ways to the others, for whoever can reach its port, like <see cref="MonitorProtocol"/>:
-/// query and answer are of one size and start as its messages do, with kind 4 and 5. The answer goes on: id i32, zero
-/// u32, then for each replica packets sent i64, packets sent again i64, round trip i64 (microseconds).
+/// The unauthenticated query for the statistics of a replica's links. Query and answer have the same size and the
+/// header of <see cref="MonitorProtocol"/>, with kinds 4 and 5. The answer continues: id i32, zero u32, then for each
+/// replica packets sent i64, retransmissions i64, round-trip time i64 (microseconds).
 /// </summary>
 public static class LinksProtocol
 {
@@ -15,7 +15,7 @@ public static class LinksProtocol
     private const ushort Query = 4;
     private const ushort Answer = 5;
 
-    /// <summary>Of a query and of its answer.</summary>
+    /// <summary>The size of a query and of its answer.</summary>
     public static int SizeFor(int n) => HeaderBytes + (n * LinkBytes);
 
     /// <param name="message">Of <see cref="SizeFor"/> bytes.</param>
@@ -43,7 +43,7 @@ public static class LinksProtocol
         }
     }
 
-    /// <summary>Reads the answer to the query with that nonce, by replica. Any bytes are allowed.</summary>
+    /// <summary>Parses a replica's answer to the query with that nonce. Accepts any bytes.</summary>
     public static bool TryReadAnswer(ReadOnlySpan<byte> message, int n, ulong expectedNonce, ReplicaId expectedId,
         out LinkReport[] links)
     {

@@ -6,7 +6,7 @@ using BfsCore.Hosting.Net;
 
 namespace BfsCore.Hosting;
 
-/// <summary>Asks all replicas of a cluster how they are.</summary>
+/// <summary>Queries the status of a cluster's replicas.</summary>
 public static class MonitorClient
 {
     private const int ResendMillis = 100;
@@ -21,22 +21,21 @@ public static class MonitorClient
     public static async Task<MonitorAnswer?[]> AskAllAsync(ClusterConfig config, TimeSpan timeout) =>
         await Task.WhenAll(config.Replicas.Select(replica => AskAsync(replica, timeout))).ConfigureAwait(false);
 
-    /// <summary>Asks one replica; null when there is no answer in time, or nobody listens there.</summary>
+    /// <summary>Asks one replica; null after a timeout, or if its port is closed.</summary>
     public static Task<MonitorAnswer?> AskAsync(ReplicaInfo replica, TimeSpan timeout) =>
         SendAsync(replica, timeout, MonitorProtocol.WriteQuery);
 
     /// <summary>
-    /// Has a replica that was started for tests cut links; null when there is no answer in time, as from one that was
-    /// not.
+    /// Tells a replica that was started for tests to cut links; null after a timeout, as with any other replica.
     /// </summary>
-    /// <param name="from">One bit for each replica that it is not to hear.</param>
-    /// <param name="to">One bit for each replica that it is not to send to.</param>
+    /// <param name="from">One bit for each replica whose messages it drops.</param>
+    /// <param name="to">One bit for each replica that it stops sending to.</param>
     public static Task<MonitorAnswer?> CutAsync(ReplicaInfo replica, ulong from, ulong to, TimeSpan timeout) =>
         SendAsync(replica, timeout, (message, nonce) => MonitorProtocol.WriteCut(message, nonce, from, to));
 
     /// <summary>
-    /// Asks all replicas at once for what they know of the ways between them; null for one that does not answer in
-    /// time, as those of earlier versions.
+    /// Asks all replicas at once for their link statistics; null for one that does not answer in time, such as an
+    /// earlier build.
     /// </summary>
     public static async Task<LinkReport[]?[]> AskLinksAsync(ClusterConfig config, TimeSpan timeout) =>
         await Task.WhenAll(config.Replicas.Select(replica => ExchangeAsync(replica, LinksProtocol.SizeFor(config.N),
@@ -44,8 +43,7 @@ public static class MonitorClient
                 LinksProtocol.TryReadAnswer(message, config.N, nonce, replica.Id, out links)))).ConfigureAwait(false);
 
     /// <summary>
-    /// Asks all replicas at once which builds they run; null for one that does not answer in time, as those of earlier
-    /// versions.
+    /// Asks all replicas at once for their builds; null for one that does not answer in time, such as an earlier build.
     /// </summary>
     public static async Task<BuildReport?[]> AskBuildsAsync(ClusterConfig config, TimeSpan timeout) =>
         await Task.WhenAll(config.Replicas.Select(replica => ExchangeAsync(replica, BuildProtocol.SizeBytes, timeout,
@@ -63,7 +61,7 @@ public static class MonitorClient
                 return answer?.Id == replica.Id.Value;
             });
 
-    /// <summary>Asks a replica at all its addresses at once, so that a silent one costs no time.</summary>
+    /// <summary>Asks a replica at all its addresses at once, so that an unreachable address costs no time.</summary>
     /// <param name="read">Called for one datagram at a time, and not after the exchange has ended.</param>
     /// <returns>The first answer, or default if there is none in time.</returns>
     internal static async Task<T?> ExchangeAsync<T>(ReplicaInfo replica, int queryBytes, TimeSpan timeout,
@@ -94,7 +92,7 @@ public static class MonitorClient
         }
     }
 
-    /// <summary>Sends a query again and again; returns whether an answer was accepted in time.</summary>
+    /// <summary>Retransmits a query until the timeout; returns whether an answer was accepted.</summary>
     private static async Task<bool> RepeatAsync(IPEndPoint endPoint, byte[] query, TimeSpan timeout,
         Func<ReadOnlySpan<byte>, bool> accept, CancellationToken answered)
     {
@@ -123,13 +121,13 @@ public static class MonitorClient
                 }
                 catch (OperationCanceledException)
                 {
-                    // Nothing yet: ask again.
+                    // No answer yet: retransmit.
                 }
             }
         }
         catch (SocketException)
         {
-            // Connected: a machine that says that nobody listens there is heard at once.
+            // The socket is connected, so ICMP port unreachable ends the wait at once.
         }
         return false;
     }

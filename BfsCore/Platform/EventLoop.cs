@@ -1,40 +1,40 @@
 namespace BfsCore.Hosting;
 
-/// <summary>What is driven by the loop's time: an engine and its transport.</summary>
+/// <summary>A component that the loop's clock drives, such as an engine or its transport.</summary>
 public interface ILoopClient
 {
     /// <summary>Called before the inputs of a wake-up are read, and again after them.</summary>
     void Tick(Instant now);
 
-    /// <summary>When <see cref="Tick"/> is wanted at the latest, monotonic microseconds.</summary>
+    /// <summary>The latest time for the next <see cref="Tick"/>, in monotonic microseconds.</summary>
     long NextDeadlineMicros { get; }
 
-    /// <summary>Whether input is due at any moment, because something is under way that others take part in.</summary>
+    /// <summary>Whether input is imminent, because an exchange with peers is in flight.</summary>
     bool ExpectsInput { get; }
 
-    /// <summary>The last thing in a wake-up: whatever was gathered goes out.</summary>
+    /// <summary>Called last in a wake-up, to send coalesced output.</summary>
     void Flush();
 }
 
 /// <summary>
-/// One thread that waits for descriptors, timers and posted work, and runs everything to completion in turn. In each
-/// wake-up: time, all inputs that are there, time again (which ends the batch of inputs, §5.1.4), output. While it
-/// waits, other threads may take its place for an input of theirs (<see cref="Visit"/>).
+/// A single thread that waits for descriptors, timers and posted work, and runs each to completion. A wake-up ticks,
+/// reads all available input, ticks again (which ends the batch of inputs, §5.1.4) and flushes. While the loop waits,
+/// another thread may take its place to handle one input (<see cref="Visit"/>).
 /// </summary>
 public sealed class EventLoop : IDisposable
 {
     private const long LongestWaitMicros = 1_000_000;
 
     /// <summary>
-    /// So long after the last input a loop that expects more gives the processor to others instead of sleeping. To
-    /// sleep and to be woken costs both sides more than most messages do, above all where processors are virtual.
+    /// How long a loop that expects more input spins, with sched_yield, before it sleeps. Sleeping and waking cost both
+    /// sides more than most messages do, above all on virtual processors.
     /// </summary>
     private const long PatienceMicros = 100;
 
     /// <summary>
-    /// A loop that slept so long has patience only when it has gone on for <see cref="WarmUpMicros"/> since. An
-    /// operation that comes alone is done sooner without: the patient keep processors from processes that were woken to
-    /// do their part, as sched_yield gives way only to those to which the scheduler owes time.
+    /// After sleeping this long, the loop spins only once it has been busy for <see cref="WarmUpMicros"/>. A lone
+    /// operation completes sooner without spinning: spinners keep processors from newly woken processes, because
+    /// sched_yield yields only to those to which the scheduler owes time.
     /// </summary>
     private const long RestMicros = 500;
 
@@ -50,7 +50,7 @@ public sealed class EventLoop : IDisposable
     private List<Action> _running = [];
     private readonly Queue<Action> _deferred = new();
 
-    /// <summary>Held by whoever acts as the loop, while it admits visitors.</summary>
+    /// <summary>Held by the thread that acts as the loop, while visitors are admitted.</summary>
     private readonly Lock _turn = new();
 
     private bool _admitsVisitors;
@@ -62,22 +62,22 @@ public sealed class EventLoop : IDisposable
     public EventLoop() => _readers.Add(_waits.TakeWake);
 
     /// <summary>
-    /// How long this loop waits awake after an input when it expects no other, microseconds. For a process whose
-    /// callers often come again as soon as they have their answer.
+    /// How long the loop spins after an input when it expects no other, in microseconds. For a process whose callers
+    /// often call again as soon as they have their reply.
     /// </summary>
     public long LingerMicros { get; init; }
 
-    /// <summary>Asked before each time that it would: not if the callers still wait for their answers.</summary>
+    /// <summary>Consulted before each linger: false while callers still wait for their replies.</summary>
     public Func<bool> MayLinger { get; set; } = () => true;
 
     /// <summary>The time now.</summary>
     public Instant Now => new(Micros, (DateTime.UtcNow - DateTime.UnixEpoch).Ticks * 100);
 
-    /// <summary>The monotonic half of it, which alone costs half as much.</summary>
+    /// <summary>The monotonic clock alone, at half the cost.</summary>
     private long Micros => WaitSet.ClockMicros - _startMicros;
 
     /// <summary>
-    /// Calls <paramref name="onReadable"/> whenever the descriptor has input; it is to read all there is, up to a
+    /// Calls <paramref name="onReadable"/> whenever the descriptor has input. It should drain the descriptor, up to a
     /// bound.
     /// </summary>
     public void AddReader(int fd, Action onReadable)
@@ -86,7 +86,7 @@ public sealed class EventLoop : IDisposable
         _readers.Add(onReadable);
     }
 
-    /// <summary>Not to be called from within a reader's action.</summary>
+    /// <summary>Must not be called from within a reader's action.</summary>
     public void RemoveReader(int fd)
     {
         int at = _waits.Remove(fd);
@@ -136,7 +136,7 @@ public sealed class EventLoop : IDisposable
         }
     }
 
-    /// <summary>Turns them away, also those that wait; from the loop's own thread.</summary>
+    /// <summary>Rejects visitors, including those that are waiting; from the loop's own thread.</summary>
     public void DismissVisitors()
     {
         if (_admitsVisitors)
@@ -147,9 +147,9 @@ public sealed class EventLoop : IDisposable
     }
 
     /// <summary>
-    /// A wake-up on the calling thread, with this as its only input, as soon as the loop's own thread waits. The input
-    /// may do what those of the loop do, but not add or remove readers. It spares waking the loop. Nothing is done
-    /// unless visitors are admitted.
+    /// Runs a wake-up on the calling thread, with this as its only input, as soon as the loop's own thread waits. That
+    /// saves a context switch. The input may do anything but add or remove readers. Does nothing unless visitors are
+    /// admitted.
     /// </summary>
     public void Visit(Action input)
     {

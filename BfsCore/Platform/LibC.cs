@@ -4,10 +4,7 @@ using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting;
 
-/// <summary>
-/// The Linux calls that .NET does not offer: all of this assembly, so that the analyzer for platforms sees who makes
-/// one.
-/// </summary>
+/// <summary>All of this assembly's libc calls, in one place so that the platform analyzer sees every caller.</summary>
 [UnsupportedOSPlatform("windows")]
 internal static unsafe partial class LibC
 {
@@ -56,7 +53,7 @@ internal static unsafe partial class LibC
     [LibraryImport("libc", EntryPoint = "madvise", SetLastError = true)]
     public static partial int Advise(void* address, nuint length, int advice);
 
-    /// <summary>Which pages of a mapping the system has in memory: those with an odd byte.</summary>
+    /// <summary>Sets the low bit of a page's byte if the page is resident.</summary>
     [LibraryImport("libc", EntryPoint = "mincore", SetLastError = true)]
     public static partial int FindKept(void* address, nuint length, byte[] isKept);
 
@@ -81,11 +78,11 @@ internal static unsafe partial class LibC
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     public static partial int Sync(int file);
 
-    /// <summary>As fsync, but for what reading the data does not need, as the time of the last change.</summary>
+    /// <summary>Like fsync, but skips metadata that reading does not need, such as timestamps.</summary>
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     public static partial int SyncData(SafeFileHandle file);
 
-    /// <summary>Begins to write a part of a file, or waits until it is written; without what leads to it.</summary>
+    /// <summary>Starts or awaits writeback of a range, without its metadata.</summary>
     [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
     public static partial int SyncRange(SafeFileHandle file, long offset, long length, uint flags);
 
@@ -110,7 +107,7 @@ internal static unsafe partial class LibC
     [LibraryImport("libc", EntryPoint = "eventfd", SetLastError = true)]
     public static partial int NewEvent(uint initial, int flags);
 
-    /// <summary>Answered without entering the kernel, in some tens of nanoseconds.</summary>
+    /// <summary>Served by the vDSO, in tens of nanoseconds.</summary>
     [SuppressGCTransition]
     [LibraryImport("libc", EntryPoint = "clock_gettime")]
     public static partial int GetTime(int clock, LinuxWaiting.TimeSpec* time);
@@ -135,8 +132,8 @@ internal static unsafe partial class LibC
     [LibraryImport("libc", EntryPoint = "prctl", SetLastError = true)]
     public static partial int ControlProcess(int option, nuint a, nuint b, nuint c, nuint d);
 
-    /// <summary>Memory of this process alone, which takes none until it is used.</summary>
-    /// <param name="address">What is mapped there is replaced; null for any place.</param>
+    /// <summary>Maps private anonymous memory, without reserving swap.</summary>
+    /// <param name="address">Replaces the mapping at this address; null lets the kernel choose.</param>
     public static void* MapPlain(void* address, long bytes, int protection) =>
         MapAnonymously(address, (nuint)bytes, protection, MapPrivate | MapAnonymous | MapNoReserve | (address == null
             ? 0 : MapFixed), -1, 0);
@@ -158,7 +155,7 @@ internal static unsafe partial class LibC
         return FileSystemStatus(path, status) == 0 && *(uint*)status == btrfsMagic;
     }
 
-    /// <summary>What lsattr shows; none where there are none.</summary>
+    /// <summary>The inode flags, as lsattr shows them; zero where they are unsupported.</summary>
     public static int FlagsOf(SafeFileHandle file)
     {
         const nuint getFlags = 0x8008_6601;
@@ -166,7 +163,7 @@ internal static unsafe partial class LibC
         return ControlFile(file, getFlags, &flags) == 0 ? flags : 0;
     }
 
-    /// <summary>What chattr does.</summary>
+    /// <summary>Sets the inode flags, as chattr does.</summary>
     /// <exception cref="IOException">The file system refuses.</exception>
     public static void SetFlags(SafeFileHandle file, int flags)
     {
@@ -177,11 +174,13 @@ internal static unsafe partial class LibC
         }
     }
 
-    /// <summary>The first address from one on that is a multiple of a power of two.</summary>
+    /// <summary>Rounds an address up to a multiple of a power of two.</summary>
     public static byte* Align(byte* address, int bytes) =>
         (byte*)(((nuint)address + (nuint)bytes - 1) & ~((nuint)bytes - 1));
 
-    /// <summary>The last call's error as an exception, when it was to map memory that a state needs.</summary>
+    /// <summary>
+    /// Like <see cref="Error"/>, for a failed mapping of a state: adds advice if overcommit is disabled.
+    /// </summary>
     public static IOException MappingError(string what)
     {
         const string Setting = "/proc/sys/vm/overcommit_memory";

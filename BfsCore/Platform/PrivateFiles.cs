@@ -4,14 +4,14 @@ using System.Security.Principal;
 
 namespace BfsCore.Hosting;
 
-/// <summary>What mode 0600 says on Linux, in Windows' access control lists.</summary>
+/// <summary>The equivalent of mode 0600 in Windows access control lists.</summary>
 [SupportedOSPlatform("windows")]
 internal static class PrivateFiles
 {
     private const int BufferBytes = 4096;
 
-    /// <summary>Makes a file that only this user may use, from its first moment on.</summary>
-    /// <exception cref="IOException">It exists, or cannot be made.</exception>
+    /// <summary>Creates a file that only this user may access, from the start.</summary>
+    /// <exception cref="IOException">It exists, or cannot be created.</exception>
     public static FileStream Create(string path)
     {
         var security = new FileSecurity();
@@ -22,7 +22,7 @@ internal static class PrivateFiles
             FileShare.None, BufferBytes, FileOptions.None, security);
     }
 
-    /// <summary>Whether somebody else than this user, the system and administrators may read a file.</summary>
+    /// <summary>Whether anybody but this user, the system and administrators may read a file.</summary>
     public static bool OthersMayRead(string path)
     {
         SecurityIdentifier[] trusted =

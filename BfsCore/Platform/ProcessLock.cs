@@ -6,13 +6,13 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// A file that one process at a time holds, for as long as it lives: the kernel takes the lock away with the process,
-/// however it ends, and knows who has it. So a process identifier from here is never that of another, later process.
-/// The file also holds the identifier as text: for people, and for Windows, which does not say who has a file open.
+/// An exclusive lock on a file, held for at most the life of a process. The kernel releases it when the process exits
+/// and reports its holder, so a pid from here is never a recycled one. The file also holds the pid as text: for
+/// operators, and for Windows, which does not report who has a file open.
 /// </summary>
 public sealed class ProcessLock : IDisposable
 {
-    /// <summary>The lock is held, by a process that has no identifier here. Never send it a signal.</summary>
+    /// <summary>The holder has no pid in this namespace. Never send it a signal.</summary>
     internal const int UnknownHolder = 0;
 
     private const int GetLock = 5;
@@ -34,7 +34,7 @@ public sealed class ProcessLock : IDisposable
     private ProcessLock(SafeFileHandle file) => _file = file;
 
     /// <summary>Takes the lock; null when another process has it.</summary>
-    /// <exception cref="IOException">The file cannot be made or locked.</exception>
+    /// <exception cref="IOException">The file cannot be created or locked.</exception>
     public static ProcessLock? TryTake(string path)
     {
         if ((OperatingSystem.IsWindows() ? TryOpenAlone(path) : TryLock(path)) is not { } file)
@@ -85,8 +85,8 @@ public sealed class ProcessLock : IDisposable
     }
 
     /// <summary>
-    /// On Windows the holder is the only one who has the file open for writing. Who looks whether there is one does so
-    /// too, for a moment: so this is tried more than once.
+    /// On Windows the holder is the only process that has the file open for writing. A probe for the holder opens it
+    /// that way briefly too, hence the retries.
     /// </summary>
     private static SafeFileHandle? TryOpenAlone(string path)
     {

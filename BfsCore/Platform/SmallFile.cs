@@ -18,7 +18,7 @@ internal static class SmallFile
         {
             return null;
         }
-        // One byte more shows a device, whose length says nothing.
+        // Reading one byte more detects a device, whose length is meaningless.
         byte[] bytes = new byte[length + 1];
         int count = stream.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
         return count <= length ? bytes[..count] : null;

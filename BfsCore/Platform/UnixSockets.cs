@@ -7,12 +7,12 @@ using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting;
 
-/// <summary>Who is at the other end of a local socket, as the kernel knows it.</summary>
+/// <summary>The credentials of a Unix socket's peer.</summary>
 public readonly record struct SocketPeer(int Pid, uint Uid);
 
 /// <summary>
-/// Stream sockets in the file system. The kernel takes names of at most 107 bytes; ours are reached through the open
-/// directory, so that the directory may have any name.
+/// Unix stream sockets. Their paths are limited to 107 bytes, so they are reached through a descriptor of their
+/// directory, which may then have any name.
 /// </summary>
 [SupportedOSPlatform("linux")]
 public static class UnixSockets
@@ -23,7 +23,7 @@ public static class UnixSockets
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     /// <summary>Listens; a socket that an earlier process left there is replaced. Only the owner can connect.</summary>
-    /// <exception cref="IOException">The socket cannot be made.</exception>
+    /// <exception cref="IOException">The socket cannot be created.</exception>
     public static Socket Listen(string path, int backlog)
     {
         var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -44,7 +44,7 @@ public static class UnixSockets
     }
 
     /// <summary>Connects; null when nobody listens there.</summary>
-    /// <exception cref="IOException">It is not ours to connect to.</exception>
+    /// <exception cref="IOException">Permission is denied.</exception>
     public static Socket? TryConnect(string path)
     {
         var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
@@ -63,7 +63,7 @@ public static class UnixSockets
         }
         catch (Exception e) when (e is SocketException or IOException)
         {
-            // A socket without a process.
+            // A stale socket.
         }
         socket.Dispose();
         return null;

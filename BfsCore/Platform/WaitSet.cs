@@ -32,14 +32,14 @@ internal sealed class WaitSet : IDisposable
         Add(_wake);
     }
 
-    /// <summary>How many descriptors there are; the first is the one that wakes.</summary>
+    /// <summary>The number of descriptors. The first is the wake-up event.</summary>
     public int Count => _polled.Length;
 
-    /// <summary>A clock that goes on while the machine is suspended, microseconds since any moment.</summary>
+    /// <summary>A monotonic clock that continues during suspend, in microseconds since an arbitrary origin.</summary>
     public static long ClockMicros =>
         OperatingSystem.IsWindows() ? WindowsWaiting.ClockMicros() : LinuxWaiting.ClockMicros();
 
-    /// <summary>Gives the processor to others that want it.</summary>
+    /// <summary>Yields the processor.</summary>
     public static void Yield()
     {
         if (OperatingSystem.IsWindows())
@@ -55,7 +55,7 @@ internal sealed class WaitSet : IDisposable
     public void Add(int descriptor) =>
         _polled = [.. _polled, new PollFd { Descriptor = descriptor, Events = PollFd.Input }];
 
-    /// <returns>Its place, from which the later ones move up; negative if it was not there.</returns>
+    /// <returns>Its former index, from which later ones shift down; negative if it was absent.</returns>
     public int Remove(int descriptor)
     {
         int at = Array.FindIndex(_polled, p => p.Descriptor == descriptor);
@@ -66,11 +66,11 @@ internal sealed class WaitSet : IDisposable
         return at;
     }
 
-    /// <summary>Waits for input, at most so long; returns how many descriptors have some.</summary>
+    /// <summary>Waits for input, with a timeout; returns the number of ready descriptors.</summary>
     public int Wait(long micros) =>
         OperatingSystem.IsWindows() ? WindowsWaiting.Poll(_polled, micros) : LinuxWaiting.Poll(_polled, micros);
 
-    /// <summary>Whether the last wait found input there; asked a second time it says no.</summary>
+    /// <summary>Whether the last wait found this descriptor ready; clears the flag.</summary>
     public bool TakeReady(int index)
     {
         bool ready = _polled[index].Returned != 0;
@@ -78,7 +78,7 @@ internal sealed class WaitSet : IDisposable
         return ready;
     }
 
-    /// <summary>Ends the wait that is under way, or the next one; from any thread.</summary>
+    /// <summary>Ends the current wait, or the next one. Thread-safe.</summary>
     public void Wake()
     {
         if (!OperatingSystem.IsWindows())
@@ -92,11 +92,11 @@ internal sealed class WaitSet : IDisposable
         }
         catch (SocketException)
         {
-            // So many wait to be read that the loop wakes anyway.
+            // The socket's buffer is full, so the loop wakes anyway.
         }
     }
 
-    /// <summary>To be called when the first descriptor has input.</summary>
+    /// <summary>Call when the first descriptor is ready.</summary>
     public void TakeWake()
     {
         if (!OperatingSystem.IsWindows())
@@ -136,9 +136,7 @@ internal sealed class WaitSet : IDisposable
 [UnsupportedOSPlatform("windows")]
 internal static unsafe class LinuxWaiting
 {
-    /// <summary>
-    /// CLOCK_BOOTTIME: goes on while the machine is suspended, as leases do (<see cref="Client.ClientLease"/>).
-    /// </summary>
+    /// <summary>CLOCK_BOOTTIME continues during suspend, as leases do (<see cref="Client.ClientLease"/>).</summary>
     private const int BootTime = 7;
 
     private const int NonBlocking = 0x800;
@@ -192,7 +190,7 @@ internal static unsafe class LinuxWaiting
     }
 }
 
-/// <summary>WSAPoll and the performance counter, which also goes on while the machine sleeps.</summary>
+/// <summary>WSAPoll and the performance counter, which also continues during suspend.</summary>
 [SupportedOSPlatform("windows")]
 internal static unsafe partial class WindowsWaiting
 {

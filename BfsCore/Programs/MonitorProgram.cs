@@ -9,7 +9,7 @@ namespace BfsCore.Hosting.Recovery;
 internal static class MonitorProgram
 {
     /// <summary>Runs until it is told to stop.</summary>
-    /// <param name="manifestDigest">Of the list of installed files, as whoever started this process knows it.</param>
+    /// <param name="manifestDigest">The manifest's expected digest, from the process that started this one.</param>
     public static void Run(ClusterDirectory directory, ReplicaId id, string? manifestDigest, ILogger logger)
     {
         ClusterConfig config = ClusterFile.Read(directory.ClusterFile);

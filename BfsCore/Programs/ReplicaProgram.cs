@@ -10,8 +10,8 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// The program of replicas that run as three processes each: the replica, the holder of its private key, and the
-/// recovery monitor that starts both and verifies the replica's program files (docs/operating.md). All it takes is
+/// The entry point for a replica that runs as three processes: the replica, the holder of its private key, and the
+/// recovery monitor, which starts both and verifies the program files (docs/operating.md). A program needs only
 ///
 ///     return ReplicaProgram.Run(args, new ServiceDefinition("Counter", _ => new Counter()));
 /// </summary>
@@ -20,7 +20,7 @@ public static class ReplicaProgram
     private const int CannotStart = 1;
     private const int Misused = 2;
 
-    /// <summary>Runs the process that the arguments name ("--help" explains them), until it is to end.</summary>
+    /// <summary>Runs the process that the arguments select ("--help" explains them) until it exits.</summary>
     /// <returns>The process's exit code.</returns>
     public static int Run(string[] args, ServiceDefinition service)
     {
@@ -66,7 +66,7 @@ public static class ReplicaProgram
         }
         catch (Exception e)
         {
-            // A bug: everything that helps to find it.
+            // A bug: log everything that helps to find it.
             logger.LogCritical("replica {Id} fails: {Exception}", arguments.Id.Value, e);
             return ReplicaArguments.Failed;
         }
@@ -117,7 +117,7 @@ public static class ReplicaProgram
         }
         catch (ReplicaStartException e)
         {
-            // It may not go on, and would not start either.
+            // The replica must not continue, and a restart would fail too.
             logger.LogError("{Message}", e.Message);
             channel?.Send(new ControlLine { Kind = ControlLine.Failed, Problem = e.Message });
             return CannotStart;

@@ -4,15 +4,15 @@ using BfsCore.State;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// state.digests: the partition tree of what state.image holds (<see cref="TreeLayout"/>), so that a start need not
-/// compute it. It belongs to the checkpoint whose root it has. An earlier build leaves it as it is, and so it is made
-/// anew when that has saved something else since.
+/// state.digests: the partition tree of state.image (<see cref="TreeLayout"/>), stored so that startup need not compute
+/// it. Its root identifies its checkpoint. Earlier builds do not update the file, so it is rebuilt after one of them
+/// has saved.
 /// </summary>
 internal sealed class DigestFile(IStateDisk disk, long pages)
 {
     private const int PageBytes = PagedState.PageBytes;
 
-    /// <summary>Read at a time to compute digests: 16 MB.</summary>
+    /// <summary>The pages read at a time to compute digests: 16 MB.</summary>
     private const int PiecePages = 4096;
 
     private readonly TreeLayout _layout = new(pages);
@@ -49,15 +49,15 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
         disk.Sync(StatePart.Digests);
     }
 
-    /// <summary>Replaces the digests of pages that lie one behind the other.</summary>
+    /// <summary>Replaces the digests of consecutive pages.</summary>
     public void Write(long firstPage, ReadOnlySpan<Digest> digests) => disk.Write(StatePart.Digests,
         _layout.OffsetOf(_layout.PageLevel, firstPage), MemoryMarshal.AsBytes(digests));
 
-    /// <summary>So many pages are zeros, and so are their digests.</summary>
+    /// <summary>Zeroes the digests of a run of zero pages.</summary>
     public void Clear(long firstPage, long count) => disk.Punch(StatePart.Digests,
         _layout.OffsetOf(_layout.PageLevel, firstPage), count * Digest.SizeBytes);
 
-    /// <summary>Families of pages in a range of which some digests were written.</summary>
+    /// <summary>The families of sibling pages in a range that have any digest written.</summary>
     public PageSet FamiliesIn(long firstPage, long endPage)
     {
         var families = new PageSet(_layout.NodesAt(_layout.PageLevel - 1));
@@ -73,9 +73,9 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
         return families;
     }
 
-    /// <summary>Brings the digests above those of pages up to date.</summary>
+    /// <summary>Recomputes the interior nodes above changed pages.</summary>
     /// <param name="families">Families of pages that have changed.</param>
-    /// <param name="isRootLast">All else is synced before the root is written.</param>
+    /// <param name="isRootLast">Syncs everything else before the root is written.</param>
     public void Update(PageSet families, bool isRootLast = false)
     {
         PageSet changed = families;
@@ -103,11 +103,11 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
     }
 
     /// <summary>
-    /// Rebuilds the file from the image; what cannot be read counts as zeros. A crash or a power failure on the way
-    /// leaves a file without a root.
+    /// Rebuilds the file from the image; unreadable pages count as zeros. A crash or power failure leaves a file
+    /// without a root.
     /// </summary>
     /// <param name="endPage">Pages from this one on count as zeros too.</param>
-    /// <param name="onProgress">Told now and then how many pages were read.</param>
+    /// <param name="onProgress">Called periodically with the number of pages read.</param>
     /// <returns>How many pages were in use.</returns>
     public long Build(long endPage, Action<long>? onProgress)
     {
@@ -139,7 +139,7 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
         return read;
     }
 
-    /// <summary>On all processors.</summary>
+    /// <summary>Hashes in parallel.</summary>
     private static Digest[] Hash(byte[] content, int count)
     {
         const int Share = 256;

@@ -4,13 +4,11 @@ using Microsoft.Win32.SafeHandles;
 
 namespace BfsCore.Hosting;
 
-/// <summary>
-/// Files that are replaced whole: after a crash there is the old content or the new one, never a mixture.
-/// </summary>
+/// <summary>Replaces files atomically: a crash leaves the old content or the new, never a mixture.</summary>
 public static class DurableFile
 {
-    /// <summary>Writes beside the file, flushes to the disk, renames, flushes the directory.</summary>
-    /// <param name="secret">Only the owner may read it, from the first moment on.</param>
+    /// <summary>Writes a temporary file, syncs it, renames it and syncs the directory.</summary>
+    /// <param name="secret">The file is readable only by its owner from the start.</param>
     /// <exception cref="IOException">I/O failed; the old content is still there.</exception>
     public static void Replace(string path, ReadOnlySpan<byte> content, bool secret = false) =>
         Replace(SystemStorage.Instance, path, content, secret);
@@ -28,7 +26,7 @@ public static class DurableFile
         }
     }
 
-    /// <param name="write">Gets the new file, which is empty.</param>
+    /// <param name="write">Fills the new, empty file.</param>
     internal static void Replace(IStorageSystem system, string path, Action<IStorageFile> write, bool secret) =>
         Replace(system, path, path + ".new", write, secret);
 
@@ -55,7 +53,7 @@ public static class DurableFile
         system.SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(path))!);
     }
 
-    /// <summary>As <see cref="FlushContent"/>. On Linux, .NET's own calls say nothing when fsync fails.</summary>
+    /// <summary>Like <see cref="FlushContent"/>. On Linux, .NET's own flush ignores a failed fsync.</summary>
     internal static void Flush(FileStream file)
     {
         file.Flush();
@@ -63,11 +61,10 @@ public static class DurableFile
     }
 
     /// <summary>
-    /// Brings to the disk what a file holds, but not when it changed: that would wait for the file system's journal,
-    /// and so for all that others have written.
+    /// fdatasync: syncing timestamps too would wait for the file system's journal, and so for all other writers.
     /// </summary>
-    /// <param name="name">Of the file, for people.</param>
-    /// <exception cref="IOException">The disk refuses.</exception>
+    /// <param name="name">The file's name, for error messages.</param>
+    /// <exception cref="IOException">The sync failed.</exception>
     internal static void FlushContent(SafeFileHandle file, string name)
     {
         if (OperatingSystem.IsWindows())
@@ -80,7 +77,7 @@ public static class DurableFile
         }
     }
 
-    /// <summary>ENOSPC or EDQUOT: on Linux, exceptions have the system's number.</summary>
+    /// <summary>ENOSPC or EDQUOT. On Linux, HResult is the errno.</summary>
     internal static bool IsDiskFull(IOException error) => error.HResult is 28 or 122;
 
     /// <summary>Makes names that were created, renamed or removed in a directory durable.</summary>

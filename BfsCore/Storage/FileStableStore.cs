@@ -5,21 +5,22 @@ using BfsCore.Hosting.Storage;
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// What a replica must not forget though its log is lost, in a file with two copies that are written in place. One of
-/// them is on the disk at any time, so that a power failure spoils the other one only. A full disk keeps no replica
-/// from changing keys or views: the space is there from the beginning.
+/// The facts that must survive even the loss of the log, in a file with two copies that are updated in place. One copy
+/// is durable at all times, so a power failure can tear only the other. The space is preallocated, so a full disk
+/// prevents neither key changes nor view changes.
 ///
-/// Nobody waits until a counter is on the disk: anybody who changes keys often would slow the replica down. If the
-/// power fails before, that NEW-KEY might as well not have arrived.
+/// Counters are synced in the background; otherwise a peer could slow the replica by changing keys often. A power
+/// failure before the sync is equivalent to the loss of that NEW-KEY message.
 ///
-/// each copy: 0 generation u64 8 view i64 16 per principal i32 and u64, rest zero at its end SHA-256 of all before
+/// Each copy: 0 generation u64; 8 view i64; 16 principal i32 and counter u64 for each principal; zeros; at its end the
+/// SHA-256 of all that precedes.
 /// </summary>
 public sealed class FileStableStore : IStableStore
 {
     private const int HeaderBytes = 16;
     private const int EntryBytes = 12;
 
-    /// <summary>No two copies share a block of the disk.</summary>
+    /// <summary>The copies share no disk block.</summary>
     private const int Alignment = 4096;
 
     private readonly Lock _lock = new();
@@ -30,16 +31,16 @@ public sealed class FileStableStore : IStableStore
     private ulong _generation;
     private View _view;
 
-    /// <summary>The copy that was written last, and the one that is on the disk for certain.</summary>
+    /// <summary>The copy that was written last, and the copy that is known to be durable.</summary>
     private int _last;
     private int _safe;
     private bool _syncing;
     private Exception? _failure;
 
-    /// <param name="path">Made if it is not there.</param>
-    /// <param name="principals">How many there are: for so many there is room.</param>
+    /// <param name="path">Created if missing.</param>
+    /// <param name="principals">The number of principals to reserve space for.</param>
     /// <exception cref="ClusterFileException">The file is damaged.</exception>
-    /// <exception cref="IOException">It cannot be read or made.</exception>
+    /// <exception cref="IOException">It cannot be read or created.</exception>
     public FileStableStore(string path, int principals)
         : this(SystemStorage.Instance, path, principals)
     {
@@ -62,8 +63,7 @@ public sealed class FileStableStore : IStableStore
         }
         else
         {
-            // The process before this one may not have come to it; or the disk refused, after which the system counts
-            // as written what is not.
+            // The previous process may have crashed before syncing, or its sync failed and left the pages marked clean.
             using (IStorageFile file = Open())
             {
                 file.Write(0, found);
@@ -75,8 +75,8 @@ public sealed class FileStableStore : IStableStore
 
     public ulong LoadCounter(int principal) => _counters.GetValueOrDefault(principal);
 
-    /// <summary>It outlives the process at once, and a power failure soon.</summary>
-    /// <exception cref="IOException">The disk does not take it, or did not take an earlier one.</exception>
+    /// <summary>The counter survives a process crash at once, and a power failure after a background sync.</summary>
+    /// <exception cref="IOException">This write failed, or an earlier sync did.</exception>
     public void SaveCounter(int principal, ulong counter)
     {
         lock (_lock)
@@ -93,7 +93,7 @@ public sealed class FileStableStore : IStableStore
 
     public View LoadView() => _view;
 
-    /// <exception cref="IOException">The disk does not take it.</exception>
+    /// <exception cref="IOException">The write or the sync failed.</exception>
     public void SaveView(View view)
     {
         lock (_lock)
@@ -105,7 +105,7 @@ public sealed class FileStableStore : IStableStore
         }
     }
 
-    /// <summary>Writes everything to the copy that is not the safe one.</summary>
+    /// <summary>Overwrites the copy that is not the durable one.</summary>
     private void Save()
     {
         if (_failure is { } failure)
@@ -138,7 +138,7 @@ public sealed class FileStableStore : IStableStore
         return content;
     }
 
-    /// <summary>Brings the last change to the disk, and what is changed meanwhile.</summary>
+    /// <summary>Syncs until no change is left unsynced.</summary>
     private void SyncAll()
     {
         try
@@ -183,7 +183,7 @@ public sealed class FileStableStore : IStableStore
             _copy.AsSpan(_copy.Length - Digest.SizeBytes));
     }
 
-    /// <summary>The later one of the copies that are whole.</summary>
+    /// <summary>Loads the newer of the intact copies.</summary>
     private void Take(ReadOnlySpan<byte> found)
     {
         int half = found.Length / 2;

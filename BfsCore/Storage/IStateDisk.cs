@@ -1,53 +1,53 @@
 namespace BfsCore.Hosting.Storage;
 
-/// <summary>The files of a state that are written in place.</summary>
+/// <summary>The state's files that are updated in place.</summary>
 internal enum StatePart
 {
     Image,
     Journal,
 
-    /// <summary>The partition tree of what the image holds.</summary>
+    /// <summary>The partition tree of the image.</summary>
     Digests,
 }
 
 /// <summary>
-/// The operations on disk that saving a state is made of, so that a test can stop at every one of them. Writes may
-/// reach the disk in any order until <see cref="Sync"/> returns. All throw <see cref="IOException"/>.
+/// The disk operations that make up a save, so that a test can crash at each of them. Writes may reach the disk in any
+/// order until <see cref="Sync"/> returns. All methods throw <see cref="IOException"/>.
 /// </summary>
 internal interface IStateDisk : IDisposable
 {
-    /// <summary>Bytes; zero for a file that was not there.</summary>
+    /// <summary>In bytes; zero for a new file.</summary>
     long Length(StatePart part);
 
     void Resize(StatePart part, long bytes);
 
     /// <summary>
-    /// Gives a file at least so many bytes, with their blocks. Where the file system cannot do that nothing happens.
+    /// Preallocates the file to at least this length. Does nothing where the file system cannot preallocate.
     /// </summary>
     void Reserve(StatePart part, long bytes);
 
     void Write(StatePart part, long offset, ReadOnlySpan<byte> bytes);
 
-    /// <summary>Fills the span; where the file has ended, it cannot be read.</summary>
+    /// <summary>Fills the span; throws at the end of the file.</summary>
     void Read(StatePart part, long offset, Span<byte> bytes);
 
-    /// <summary>Makes a range read as zeros, without space on disk where that is possible.</summary>
+    /// <summary>Zeroes a range, by punching a hole where the file system can.</summary>
     void Punch(StatePart part, long offset, long length);
 
     void Sync(StatePart part);
 
-    /// <summary>The next range from an offset on that may hold something else than zeros.</summary>
+    /// <summary>Finds the next range at or after an offset that is not a hole.</summary>
     bool TryNextData(StatePart part, long from, out long start, out long end);
 
-    /// <summary>The description of the image; empty when there is none.</summary>
+    /// <summary>The content of state.meta; empty if the file is missing.</summary>
     byte[] ReadMeta();
 
-    /// <summary>Replaces the description atomically and durably.</summary>
+    /// <summary>Replaces state.meta atomically and durably.</summary>
     void ReplaceMeta(ReadOnlySpan<byte> meta);
 
-    /// <summary>The image as memory whose changes do not reach the file.</summary>
+    /// <summary>Maps the image copy-on-write.</summary>
     IImageMemory MapImage();
 
-    /// <summary>The same of the digests.</summary>
+    /// <summary>Maps the digests copy-on-write.</summary>
     StoredDigests MapDigests();
 }

@@ -3,8 +3,8 @@ using BfsCore.State;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// An open file. Writes outlive the process at once; they may reach the disk in any order, sector by sector, until
-/// <see cref="Sync"/> returns.
+/// An open file. A write survives a process crash at once; writes may reach the disk in any order, sector by sector,
+/// until <see cref="Sync"/> returns.
 /// </summary>
 internal interface IStorageFile : IDisposable
 {
@@ -12,7 +12,7 @@ internal interface IStorageFile : IDisposable
 
     void Resize(long bytes);
 
-    /// <summary>Gives the file at least so many bytes, with their blocks.</summary>
+    /// <summary>Preallocates the file to at least this length.</summary>
     void Reserve(long bytes);
 
     void Write(long offset, ReadOnlySpan<byte> bytes);
@@ -24,16 +24,16 @@ internal interface IStorageFile : IDisposable
     void Sync();
 }
 
-/// <summary>A file of the state, which has holes and is mapped into memory.</summary>
+/// <summary>A sparse, memory-mapped file of the state.</summary>
 internal interface ISparseFile : IStorageFile
 {
-    /// <summary>Fills the span; where the file has ended, it cannot be read.</summary>
+    /// <summary>Fills the span; throws at the end of the file.</summary>
     void Read(long offset, Span<byte> bytes);
 
-    /// <summary>Makes a range read as zeros, without space on disk where that is possible.</summary>
+    /// <summary>Zeroes a range, by punching a hole where the file system can.</summary>
     void Punch(long offset, long length);
 
-    /// <summary>The next range from an offset on that may hold something else than zeros.</summary>
+    /// <summary>Finds the next range at or after an offset that is not a hole.</summary>
     bool TryNextData(long from, out long start, out long end);
 
     IImageMemory MapImage();
@@ -41,21 +41,21 @@ internal interface ISparseFile : IStorageFile
     StoredDigests MapDigests();
 }
 
-/// <summary>state.image as memory whose changes do not reach the file.</summary>
+/// <summary>A copy-on-write mapping of state.image.</summary>
 internal interface IImageMemory : IPageMemory
 {
-    /// <summary>The start is over: nothing is to be read ahead from now on.</summary>
+    /// <summary>Turns readahead off, after startup.</summary>
     void ExpectRandomAccess();
 
-    /// <summary>The file and the memory are zero from a page on.</summary>
+    /// <summary>Declares that file and memory are zero from this page on.</summary>
     void ExpectHoleFrom(long page);
 
-    /// <summary>After a save, the file's pages replace the private copies that were not modified since.</summary>
-    /// <param name="saved">What the save changed in the file.</param>
-    /// <param name="modified">What differs from the file.</param>
-    /// <param name="isHole">Whether a page that is as saved is one of zeros.</param>
-    /// <returns>
-    /// After each piece of the work how long it took, in pages: between them pages may be modified.
-    /// </returns>
+    /// <summary>
+    /// After a save, replaces the private copies that have not been modified since with the file's pages.
+    /// </summary>
+    /// <param name="saved">The pages that the save wrote.</param>
+    /// <param name="modified">The pages that differ from the file.</param>
+    /// <param name="isHole">Whether a saved page is all zeros.</param>
+    /// <returns>The cost of each step, in pages. Pages may be modified between steps.</returns>
     IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole);
 }

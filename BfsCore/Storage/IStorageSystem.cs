@@ -1,13 +1,13 @@
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// All that the storage code needs of the operating system, so that the simulator can run the same code over a disk
-/// that loses unsynced writes. <see cref="SystemStorage"/> is the real one. File operations throw
-/// <see cref="IOException"/>. A change to a name is durable only after <see cref="SyncDirectory"/>.
+/// The operating system as the storage code sees it, so that the simulator can run the same code over a disk that loses
+/// unsynced writes. <see cref="SystemStorage"/> is the real one. File operations throw <see cref="IOException"/>. A
+/// change to a name is durable only after <see cref="SyncDirectory"/>.
 /// </summary>
 internal interface IStorageSystem
 {
-    /// <summary>Changes with every boot: what was written under another one may be lost.</summary>
+    /// <summary>Changes with every boot: unsynced writes of an earlier boot may be lost.</summary>
     Guid BootId { get; }
 
     /// <summary>A monotonic clock.</summary>
@@ -19,7 +19,7 @@ internal interface IStorageSystem
 
     IStorageFile Open(string path, OpenMode mode);
 
-    /// <summary>Opens or creates a file that only this process may use.</summary>
+    /// <summary>Opens or creates a file for this process's exclusive use.</summary>
     ISparseFile OpenSparse(string path);
 
     /// <summary>See <see cref="ReservedFile.Prepare"/>.</summary>
@@ -35,10 +35,12 @@ internal interface IStorageSystem
 
     void SyncDirectory(string path);
 
-    /// <summary>Runs <paramref name="work"/> once in the background, and then tells there that it has ended.</summary>
+    /// <summary>
+    /// Runs <paramref name="work"/> once in the background, then calls <paramref name="ended"/> in the background.
+    /// </summary>
     IBackgroundJob Start(Action work, Action<IBackgroundJob>? ended = null);
 
-    /// <summary>A thread that runs <paramref name="round"/> when it is woken.</summary>
+    /// <summary>Starts a thread that runs <paramref name="round"/> whenever it is woken.</summary>
     IBackgroundWorker StartWorker(string name, Action round);
 }
 
@@ -49,28 +51,28 @@ internal enum OpenMode
     /// <summary>An existing file, for reading and writing.</summary>
     Update,
 
-    /// <summary>The same, but it is created if it is missing, and only its owner may read it.</summary>
+    /// <summary>Like <see cref="Update"/>, but created if missing, and readable only by its owner.</summary>
     UpdatePrivate,
 
     /// <summary>A new file, for writing.</summary>
     Create,
 
-    /// <summary>The same, but only its owner may read it, from the first moment on.</summary>
+    /// <summary>Like <see cref="Create"/>, but readable only by its owner from the start.</summary>
     CreatePrivate,
 }
 
 internal interface IBackgroundJob
 {
-    /// <summary>Blocks until the work has ended, with or without an exception.</summary>
+    /// <summary>Blocks until the work has finished, with or without an exception.</summary>
     void Wait();
 
-    /// <summary>Throws the exception that the work ended with, if any.</summary>
+    /// <summary>Rethrows the work's exception, if any.</summary>
     void ThrowIfFailed();
 }
 
 /// <summary>Disposing waits for the round in progress.</summary>
 internal interface IBackgroundWorker : IDisposable
 {
-    /// <summary>A round begins after this call. Calls that come before it begins share it.</summary>
+    /// <summary>Guarantees that a round starts after this call. Calls made before it starts share it.</summary>
     void Wake();
 }

@@ -4,14 +4,14 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// A sparse file of any length, in pieces that every file system takes (ext4's longest file has 16 TB): name, name.1,
-/// name.2 and so on. One process at a time.
+/// A sparse file of any length, stored in segments that every file system supports (ext4 allows 16 TB): name, name.1,
+/// name.2 and so on. Locked for one process.
 /// </summary>
 internal sealed unsafe class LongFile : ISparseFile
 {
     public const long UsualPieceBytes = 8L << 40;
 
-    /// <summary>So much the disk is given at a time.</summary>
+    /// <summary>The unit of allocation and writeback.</summary>
     private const long StepBytes = 1 << 20;
 
     private static readonly byte[] Zeros = new byte[64 * 1024];
@@ -20,11 +20,11 @@ internal sealed unsafe class LongFile : ISparseFile
     private readonly long _pieceBytes;
     private readonly List<SafeFileHandle> _pieces = [];
 
-    /// <summary>What was written since <see cref="Sync"/>.</summary>
+    /// <summary>The ranges written since the last <see cref="Sync"/>.</summary>
     private readonly List<(long Offset, int Bytes)> _written = [];
 
-    /// <param name="pieceBytes">A multiple of what is mapped at a time.</param>
-    /// <exception cref="IOException">Another process has it, for example.</exception>
+    /// <param name="pieceBytes">A multiple of the unit of mapping.</param>
+    /// <exception cref="IOException">The file cannot be opened, for example because another process has it.</exception>
     public LongFile(string path, long pieceBytes = UsualPieceBytes)
     {
         (_path, _pieceBytes) = (path, pieceBytes);
@@ -64,10 +64,10 @@ internal sealed unsafe class LongFile : ISparseFile
         }
     }
 
-    /// <summary>See <see cref="IStateDisk.Reserve"/>; no more than the first piece can have.</summary>
+    /// <summary>See <see cref="IStateDisk.Reserve"/>; limited to the first segment.</summary>
     public void Reserve(long bytes)
     {
-        // In steps: of a call that fails, a file system may keep blocks that the length does not show.
+        // In steps, because a failed call may leave blocks allocated beyond the file's length.
         for (long length = Length; length < bytes; length += StepBytes)
         {
             if (LibC.Allocate(_pieces[0], 0, length, Math.Min(StepBytes, bytes - length)) != 0
@@ -129,8 +129,7 @@ internal sealed unsafe class LongFile : ISparseFile
     }
 
     /// <summary>
-    /// Brings everything to the disk, a little at a time: whoever has a few bytes to bring there meanwhile, as the vote
-    /// log, would wait for all that the disk was given before.
+    /// Syncs in small steps. Otherwise a small sync, such as the log's, would queue behind all of this writeback.
     /// </summary>
     public void Sync()
     {
@@ -163,12 +162,12 @@ internal sealed unsafe class LongFile : ISparseFile
         if (LibC.SyncRange(piece, at, bytes, what) != 0
             && Marshal.GetLastPInvokeError() is not (LibC.Enosys or LibC.Einval))
         {
-            // Who is told of an error here is not told again.
+            // The kernel reports a writeback error only once.
             throw LibC.Error("writing " + _path);
         }
     }
 
-    /// <summary>Whether a range is known to be within the file, and to have no blocks.</summary>
+    /// <summary>Whether a range is known to be a hole within the file.</summary>
     public bool IsHole(long offset, long length)
     {
         (SafeFileHandle piece, long at, _) = Find(offset);
@@ -202,15 +201,15 @@ internal sealed unsafe class LongFile : ISparseFile
 
     public StoredDigests MapDigests() => new MappedDigests(this);
 
-    /// <summary>Shows a range as private memory, in place of what is there; whole pages of the system.</summary>
-    /// <returns>Whether that was possible; if not, <see cref="LibC.Error"/> says why.</returns>
+    /// <summary>Maps a page-aligned range privately, replacing the mapping at the address.</summary>
+    /// <returns>Whether it succeeded; if not, <see cref="LibC.Error"/> says why.</returns>
     public bool TryMap(byte* address, long bytes, long offset)
     {
         while (bytes > 0)
         {
             (SafeFileHandle piece, long at, long room) = Find(offset);
             long count = Math.Min(room, bytes);
-            // Not reserved: a sparse file may be larger than memory.
+            // No swap reservation: a sparse file may be larger than memory.
             if (LibC.Map(address, (nuint)count, LibC.ProtRead | LibC.ProtWrite, LibC.MapPrivate | LibC.MapNoReserve
                 | LibC.MapFixed, piece, at) != address)
             {

@@ -3,12 +3,12 @@ using BfsCore.State;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// state.digests in memory, copy-on-write like the image: what is not in use is not there, and what was computed anew
-/// belongs to this process until the file has it.
+/// state.digests, mapped copy-on-write like the image. Unused parts take no memory, and recomputed digests are private
+/// to this process until they are saved.
 /// </summary>
 internal sealed unsafe class MappedDigests : StoredDigests
 {
-    /// <summary>So many pages of digests may be copies, each of 128 digests: 32 MB.</summary>
+    /// <summary>The most private copies of digest pages, at 128 digests each: 32 MB.</summary>
     private const int MostCopied = 8192;
 
     private const int PageBytes = PagedState.PageBytes;
@@ -28,8 +28,8 @@ internal sealed unsafe class MappedDigests : StoredDigests
     }
 
     /// <summary>
-    /// The file has the digests of the pages that were saved: now and then the memory of those is given back that no
-    /// page changed since. What is above the pages' is little, and stays.
+    /// Once there are many private copies, drops those whose pages have not changed since the save. Interior nodes are
+    /// few, and stay.
     /// </summary>
     public override IEnumerable<int> ShowFile(PageSet saved, PageSet modified)
     {

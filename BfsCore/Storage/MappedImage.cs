@@ -4,36 +4,34 @@ using BfsCore.State;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// The image in memory, copy-on-write by the operating system: pages that are not modified are the file's cached pages,
-/// those that are belong to this process alone.
+/// The image, mapped copy-on-write: unmodified pages are the page cache's, modified ones are private to this process.
 /// </summary>
 /// <remarks>
-/// To modify a page of the file for the first time costs a page fault, with what that needs of all processors: 15 to 30
-/// us on a virtual machine. So a chunk of which several pages are modified becomes plain memory with the same content,
-/// in one large page where the system has those, until it was saved and the file can be shown. Behind what the file had
-/// at the start it is one hole; there the first modified page is enough, as nothing has to be copied, and the system
-/// would make pages of zeros for the file.
+/// The first write to a file-backed page costs a page fault with a TLB shootdown: 15 to 30 us on a virtual machine. So
+/// a chunk with several modified pages is replaced by anonymous memory, in a huge page if possible, and is remapped to
+/// the file after it has been saved. Beyond the range used at startup the file is a hole. There the first write is
+/// enough: nothing has to be copied, and the kernel would fill the page cache with zeros.
 /// </remarks>
 internal sealed unsafe class MappedImage : IImageMemory
 {
-    /// <summary>2 MB: where the system has them, one large page.</summary>
+    /// <summary>2 MB: one huge page.</summary>
     public const int UsualChunkPages = 512;
 
     private const int PageBytes = PagedState.PageBytes;
 
-    /// <summary>The most that is plain memory at a time, so that pages here and there do not take it all.</summary>
+    /// <summary>Bounds the anonymous memory, so that scattered writes do not take it all.</summary>
     private const long MostPlainBytes = 256L << 20;
 
-    /// <summary>For a page here and there the call costs more than the page fault that it spares.</summary>
+    /// <summary>For fewer pages, prefaulting costs more than the page faults that it saves.</summary>
     private const int LeastShownPages = 8;
 
     /// <summary>
-    /// Pages that are shown at a time. A call for a single page takes as long as several pages of many.
+    /// The pages remapped in one step. The call itself costs as much as <see cref="CallPages"/> pages.
     /// </summary>
     private const int MostShownPages = 256;
     public const int CallPages = 4;
 
-    /// <summary>So many page faults take as long as to copy a usual chunk.</summary>
+    /// <summary>This many page faults cost as much as copying a chunk.</summary>
     private const int MostFaults = 16;
 
     private readonly LongFile _file;
@@ -43,14 +41,16 @@ internal sealed unsafe class MappedImage : IImageMemory
     private readonly byte* _reserved;
     private readonly SpareChunks _spares;
 
-    // Chunks whose first modification was seen, and which of them are plain memory.
+    // The chunks that have been modified, and those that are anonymous memory.
     private readonly PageSet _modified;
     private readonly PageSet _plain;
 
-    /// <summary>Of chunks that are not, how many pages were modified since the file was last shown.</summary>
+    /// <summary>For each file-backed chunk, the number of pages modified since the last remapping.</summary>
     private readonly Dictionary<long, int> _faults = [];
 
-    /// <summary>Pages that the file could not give, and that are plain memory until they were saved.</summary>
+    /// <summary>
+    /// Pages that could not be read from the file. They are anonymous memory until they have been saved.
+    /// </summary>
     private readonly List<long> _unreadable = [];
 
     private long _firstHole;
@@ -82,8 +82,8 @@ internal sealed unsafe class MappedImage : IImageMemory
     public byte* Memory { get; private set; }
 
     /// <summary>
-    /// No reading ahead from now on: the first write to a page of a hole would read its neighbours' zeros too, which
-    /// doubles the time that filling new pages takes. What is in use is in memory since the start.
+    /// Turns readahead off: the first write to a hole would also read its neighbours' zeros, which doubles the time to
+    /// fill new pages. Used pages have been cached since startup.
     /// </summary>
     public void ExpectRandomAccess() => _ = LibC.Advise(Memory, (nuint)_bytes, LibC.MadvRandom);
 
@@ -97,7 +97,7 @@ internal sealed unsafe class MappedImage : IImageMemory
             return;
         }
         bool isHole = chunk >= _firstHole && !_modified.Contains(chunk);
-        // Also if there is too much already: it is not a hole from now on.
+        // Even if the chunk stays file-backed, it is no longer a hole.
         _modified.Add(chunk);
         bool isOurs = modified.Contains(page) || saving.Contains(page);
         if ((!isHole && (isOurs || !IsFaultingMuch(chunk))) || _plain.Count * ChunkBytes >= MostPlainBytes)
@@ -113,7 +113,7 @@ internal sealed unsafe class MappedImage : IImageMemory
         Span<byte> memory = new(start, ChunkBytes);
         if (_spares.TryTake(start))
         {
-            // Of a hole there is nothing to copy.
+            // A hole has nothing to copy.
             memory[content.Length..].Clear();
         }
         else if (LibC.MapPlain(start, ChunkBytes, LibC.ProtRead | LibC.ProtWrite) == start)
@@ -137,7 +137,7 @@ internal sealed unsafe class MappedImage : IImageMemory
         {
             if (_file.IsHole(firstPage * PageBytes, content.Length))
             {
-                // As most of the reply table, and where files were. To read it, the system would make pages of zeros.
+                // Typical of the reply table and of removed files. Reading a hole would fill the page cache with zeros.
                 content.Clear();
             }
             else
@@ -170,9 +170,8 @@ internal sealed unsafe class MappedImage : IImageMemory
     }
 
     /// <summary>
-    /// Gives the memory back of what is now in the file: all pages but those that were modified since. The file's
-    /// cached pages are shown instead, at once: who reads them needs no page fault, and what is mapped stays in memory
-    /// longer than what nobody seems to use.
+    /// Drops the private copies of saved pages that have not been modified since, and prefaults the file's cached pages
+    /// in their place: readers take no fault, and the kernel evicts mapped pages later than unmapped ones.
     /// </summary>
     public IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
     {
@@ -220,7 +219,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     private bool IsPlain(long page) => page / _chunkPages < _chunks && _plain.Contains(page / _chunkPages);
 
     /// <summary>
-    /// What a chunk holds: what is as saved from the file, which is faster than from memory that may not be mapped yet.
+    /// Copies a chunk. Unmodified pages are read from the file, which is faster than faulting them in.
     /// </summary>
     /// <returns>False if the file cannot be read there.</returns>
     private bool TryCopyChunk(long chunk, PageSet modified, PageSet saving, out Span<byte> copy)
@@ -251,8 +250,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     }
 
     /// <summary>
-    /// A chunk that is plain memory becomes the file's again, unless so much of it is still to be saved that it would
-    /// not stay that.
+    /// Remaps an anonymous chunk to the file, unless it has so many dirty pages that it would not stay so.
     /// </summary>
     private void ShowChunk(long chunk, PageSet modified, Func<long, bool> isHole)
     {
@@ -272,7 +270,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     private bool TryShowPage(long page) =>
         _file.TryMap(Memory + (page * PageBytes), PageBytes, page * PageBytes);
 
-    /// <param name="count">How many of the chunk's pages were modified, and are kept.</param>
+    /// <param name="count">The number of the chunk's dirty pages, whose content is preserved.</param>
     private bool TryShowChunk(long first, int count, PageSet modified)
     {
         byte* start = Memory + (first * PageBytes);
@@ -289,7 +287,7 @@ internal sealed unsafe class MappedImage : IImageMemory
             BfsAssert.That(!isKept || _spares.TryTake(start));
             return false;
         }
-        // As its neighbours, with which it becomes one mapping.
+        // Like its neighbours, so that the kernel merges the mappings.
         _ = LibC.Advise(start, (nuint)ChunkBytes, LibC.MadvRandom);
         copies = _copies;
         for (long page = NextIn(first); page >= 0; page = NextIn(page + 1))
@@ -312,8 +310,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     }
 
     /// <summary>
-    /// All but holes, of which the system would make pages, single pages, and those that it has not kept: nobody waits
-    /// for the disk here.
+    /// Prefaults runs of cached pages. Skips holes, short runs and uncached pages, so it never waits for the disk.
     /// </summary>
     private void ShowPages(long first, long end, Func<long, bool> isHole)
     {
@@ -337,7 +334,7 @@ internal sealed unsafe class MappedImage : IImageMemory
             }
             if (page - first >= LeastShownPages)
             {
-                // Systems before Linux 5.14 do not know it.
+                // Unknown before Linux 5.14.
                 _ = LibC.Advise(Memory + (first * PageBytes), (nuint)((page - first) * PageBytes),
                     LibC.MadvPopulateRead);
             }

@@ -1,8 +1,8 @@
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// A file whose blocks are kept so that it can be written again and again on a full disk. btrfs needs a new block each
-/// time, unless the file got the attribute C of chattr(1) while it was empty.
+/// A file whose blocks are preallocated, so that it can be overwritten on a full disk. btrfs allocates a new block for
+/// every write, unless the file got the attribute C of chattr(1) while it was empty.
 /// </summary>
 internal static class ReservedFile
 {
@@ -10,13 +10,14 @@ internal static class ReservedFile
     private const int WrittenInPlace = 0x0080_0000;
 
     /// <summary>
-    /// Before it is opened: on btrfs, makes it with that attribute, or replaces it by a copy that has it.
+    /// On btrfs, creates the file with that attribute, or replaces it by a copy that has it. Call it before opening the
+    /// file.
     /// </summary>
-    /// <returns>False if that failed, as on a full disk: the file stays as it is until the next time.</returns>
-    /// <exception cref="IOException">The disk fails.</exception>
+    /// <returns>False if that failed, as on a full disk. The file is then unchanged.</returns>
+    /// <exception cref="IOException">An I/O error occurred.</exception>
     public static bool Prepare(string path)
     {
-        // Who has moved it to another disk and left a link wants it there.
+        // A symbolic link means that the operator wants the file on another disk.
         var named = new FileInfo(path);
         path = (named.LinkTarget is null ? named : named.ResolveLinkTarget(returnFinalTarget: true)!).FullName;
         string directory = Path.GetDirectoryName(path)!;
@@ -36,7 +37,7 @@ internal static class ReservedFile
         }
         catch (IOException)
         {
-            // Whichever of the two has the name keeps it when the power fails.
+            // Whichever file has the name now must keep it after a power failure.
             DurableFile.SyncDirectory(directory);
             return false;
         }
@@ -45,7 +46,7 @@ internal static class ReservedFile
     private static void Copy(FileStream file, SystemFile copy)
     {
         File.SetUnixFileMode(copy.Handle, File.GetUnixFileMode(file.SafeFileHandle));
-        // Compression, which it may have of its directory, has to go first: the two exclude each other.
+        // Compression, which may be inherited from the directory, excludes NOCOW and must be cleared first.
         LibC.SetFlags(copy.Handle, 0);
         LibC.SetFlags(copy.Handle, WrittenInPlace);
         var piece = new byte[1 << 20];

@@ -1,13 +1,13 @@
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// Memory of chunks that were saved, for the next ones. New memory has to be found and cleared by the system, and on a
-/// virtual machine by its host too, which takes longer than all else that writing does; what is kept here is moved to
-/// where it is needed. The system may have it when it is short of memory.
+/// A pool of the memory of saved chunks, which is moved to where it is needed next. Allocating and zeroing fresh
+/// memory, on a virtual machine also by its host, is the largest cost of a write. The kernel may reclaim pooled memory
+/// under pressure.
 /// </summary>
 internal sealed unsafe class SpareChunks : IDisposable
 {
-    /// <summary>As much as is usually modified from one save to the next, and while one is under way.</summary>
+    /// <summary>About what is modified between two saves and during one.</summary>
     private const long MostBytes = 128L << 20;
 
     private readonly int _chunkBytes;
@@ -29,8 +29,8 @@ internal sealed unsafe class SpareChunks : IDisposable
         }
     }
 
-    /// <summary>Keeps a chunk's memory. What is in its place afterwards is not said, and to be replaced.</summary>
-    /// <returns>Whether it was kept; if not, it is where it was.</returns>
+    /// <summary>Moves a chunk's memory into the pool. The caller must replace the mapping that is left.</summary>
+    /// <returns>Whether it was moved; if not, it is unchanged.</returns>
     public bool TryKeep(byte* chunk)
     {
         if (_count >= _most)
@@ -40,7 +40,7 @@ internal sealed unsafe class SpareChunks : IDisposable
         byte* place = _first + ((long)_count * _chunkBytes);
         if (!TryMove(chunk, place))
         {
-            // As before Linux 5.7.
+            // Unsupported before Linux 5.7.
             _most = 0;
             return false;
         }
@@ -49,8 +49,8 @@ internal sealed unsafe class SpareChunks : IDisposable
         return true;
     }
 
-    /// <summary>Puts the chunk that was kept last there, with whatever content.</summary>
-    /// <returns>Whether there was one; if not, nothing may be mapped there.</returns>
+    /// <summary>Moves the chunk that was pooled last to an address. Its content is undefined.</summary>
+    /// <returns>Whether there was one; if not, the address may be unmapped.</returns>
     public bool TryTake(byte* to) => _count > 0 && TryMove(_first + (--_count * (long)_chunkBytes), to);
 
     public void Dispose()

@@ -10,7 +10,7 @@ internal sealed class StateDisk : IStateDisk
     private readonly IStorageSystem _system;
     private readonly string _directory;
 
-    /// <summary>By <see cref="StatePart"/>.</summary>
+    /// <summary>Indexed by <see cref="StatePart"/>.</summary>
     private readonly List<ISparseFile> _files = [];
 
     /// <summary>
@@ -22,7 +22,7 @@ internal sealed class StateDisk : IStateDisk
         system.CreateDirectory(directory);
         try
         {
-            // Who has the image has them all.
+            // The lock on the image covers all the files.
             _files.Add(system.OpenSparse(Path.Combine(directory, "state.image")));
             string journal = Path.Combine(directory, "state.journal");
             system.PrepareForOverwriting(journal);

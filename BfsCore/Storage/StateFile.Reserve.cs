@@ -1,19 +1,18 @@
 namespace BfsCore.Hosting.Storage;
 
-// The blocks that the journal keeps between saves. When others have filled the disk, saves live on them.
+// The journal's reserve: blocks that it retains between saves, which saves spend when others have filled the disk.
 public sealed partial class StateFile
 {
     /// <summary>
-    /// What the journal keeps of the disk: more than a save needs that begins before much has gathered, and than the
-    /// image may grow by when others have filled the disk.
+    /// Enough for a save that starts early, and for the image's growth after others have filled the disk.
     /// </summary>
     public const long ReserveBytes = 24 << 20;
 
-    /// <summary>What the journal keeps at most once there is nothing to do.</summary>
+    /// <summary>The most that the journal retains while the replica is idle.</summary>
     public const long UsualJournalBytes = 128 << 20;
 
     /// <summary>
-    /// What <see cref="JournalBytes"/> is on a disk with room, as <see cref="VoteLogFile.BusyBytes"/>.
+    /// <see cref="JournalBytes"/> on a disk with free space; see <see cref="VoteLogFile.BusyBytes"/>.
     /// </summary>
     internal const long BusyJournalBytes = 256 << 20;
 
@@ -21,16 +20,14 @@ public sealed partial class StateFile
 
     private bool _hasReserve;
 
-    /// <summary>
-    /// So much of its blocks the journal keeps at most; without room on the disk less is better.
-    /// </summary>
+    /// <summary>The most that the journal retains between saves. Lowered when the disk is nearly full.</summary>
     public long JournalBytes { get; set; } = BusyJournalBytes;
 
-    /// <summary>What the journal takes of the disk beyond its reserve; negative if that could not be kept.</summary>
+    /// <summary>The journal's size beyond its reserve; negative if the reserve could not be allocated.</summary>
     public long JournalExcessBytes =>
         _hasReserve ? Math.Max(0, _disk.Length(StatePart.Journal) - ReserveBytes) : -ReserveBytes;
 
-    /// <summary>There is nothing to do: what only large saves need is given back. Not while one is under way.</summary>
+    /// <summary>Truncates the space that only large saves need. Must not be called during a save.</summary>
     internal void GiveBack()
     {
         if (_disk.Length(StatePart.Journal) > UsualJournalBytes)
@@ -40,7 +37,7 @@ public sealed partial class StateFile
         }
     }
 
-    /// <summary>Keeps room for the next save, if the disk has any. Not while one is under way.</summary>
+    /// <summary>Preallocates the reserve if the disk has space. Must not be called during a save.</summary>
     public void KeepReserve()
     {
         if (_hasReserve)
@@ -54,11 +51,11 @@ public sealed partial class StateFile
         }
         catch (IOException)
         {
-            // Later, perhaps.
+            // The next call retries.
         }
     }
 
-    /// <summary>If the disk lets us: a journal that was applied changes nothing.</summary>
+    /// <summary>Best effort: replaying an applied journal changes nothing.</summary>
     private void VoidJournal()
     {
         if (_meta.CleanStop)
@@ -68,22 +65,22 @@ public sealed partial class StateFile
         }
         try
         {
-            // What was spent was given to the image.
+            // A journal that is truncated loses its reserve.
             _hasReserve &= _disk.Length(StatePart.Journal) <= JournalBytes;
             StateJournal.Void(_disk, JournalBytes);
         }
         catch (IOException)
         {
-            // Whoever saves next finds out.
+            // The next save reports the error.
         }
     }
 
     /// <summary>
-    /// If the disk is full, again with more and more of what the journal has kept and does not need. Not with all at
-    /// once: whoever has filled the disk would take the rest.
+    /// Retries a write on a full disk, each time after freeing more of the journal's unused blocks. Freeing all at once
+    /// would let whatever filled the disk take the rest.
     /// </summary>
-    /// <param name="journal">Stays whole.</param>
-    /// <param name="write">May be repeated.</param>
+    /// <param name="journal">Is never truncated.</param>
+    /// <param name="write">Must be idempotent.</param>
     private void SpendReserve(StateJournal? journal, Action write)
     {
         for (long bytes = LeastSpentBytes; ; bytes *= 4)
@@ -106,9 +103,7 @@ public sealed partial class StateFile
         }
     }
 
-    /// <summary>
-    /// Its space, if the disk still lets us: a journal that was applied or is not complete changes nothing.
-    /// </summary>
+    /// <summary>Frees the journal's space, best effort: an applied or incomplete journal changes nothing.</summary>
     private void GiveJournalBack(bool syncs = false)
     {
         _hasReserve = false;
@@ -122,7 +117,7 @@ public sealed partial class StateFile
         }
         catch (IOException)
         {
-            // Whoever saves next finds out.
+            // The next save reports the error.
         }
     }
 }

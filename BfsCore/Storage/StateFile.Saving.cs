@@ -2,20 +2,21 @@ using BfsCore.State;
 
 namespace BfsCore.Hosting.Storage;
 
-// Saving: at once, or in three steps. The second may run on another thread, the others take a little time now and then.
+// A save has three steps: write, sync, release memory. The second may run on another thread; the others run
+// incrementally on the replica's thread.
 public sealed unsafe partial class StateFile
 {
     private ImageSave? _save;
 
-    /// <summary>A save was begun and not ended.</summary>
+    /// <summary>A save is in progress.</summary>
     public bool IsSaving => _save != null;
 
     /// <summary>
-    /// Brings the image to checkpoint <paramref name="stable"/>, which must be held, and gives back the memory of pages
-    /// that are as saved. If it throws, the state in memory is as before, the image is that of an earlier checkpoint or
-    /// can be completed from the journal, and saving may be tried again.
+    /// Brings the image to the retained checkpoint <paramref name="stable"/>, and releases the memory of pages that now
+    /// equal the file. After an exception the state in memory is unchanged, the image holds an earlier checkpoint or
+    /// can be completed from the journal, and the save may be retried.
     /// </summary>
-    /// <param name="cleanStop">Nothing will be executed after this: the next start may trust it.</param>
+    /// <param name="cleanStop">Nothing will be executed afterwards, so the next start may trust the image.</param>
     /// <exception cref="StateFileException">I/O failed, for example on a full disk.</exception>
     public void Save(SeqNum stable, bool cleanStop = false)
     {
@@ -25,11 +26,10 @@ public sealed unsafe partial class StateFile
     }
 
     /// <summary>
-    /// The first step: what is to be saved is written, as of the checkpoint: pages behind all that the image has in use
-    /// to their places, where nothing is lost by it, the others into the journal. Afterwards the state may go on to
-    /// change, and the checkpoint may be discarded.
+    /// The first step: writes the dirty pages as of the checkpoint. Pages beyond the image's used range go directly to
+    /// their place, the others to the journal. Afterwards the state may be modified and the checkpoint discarded.
     /// </summary>
-    /// <exception cref="StateFileException">As above; nothing was begun.</exception>
+    /// <exception cref="StateFileException">I/O failed; no save is in progress.</exception>
     public void BeginSave(SeqNum stable, bool cleanStop = false)
     {
         BeginWriting(stable, cleanStop);
@@ -38,13 +38,13 @@ public sealed unsafe partial class StateFile
     }
 
     /// <summary>
-    /// Begins the first step, which ends once <see cref="TryWrite"/> says so. Already now the state may go on to
-    /// change, and the checkpoint may be discarded.
+    /// Starts the first step, which <see cref="TryWrite"/> continues. The state may be modified and the checkpoint
+    /// discarded at once.
     /// </summary>
-    /// <exception cref="StateFileException">As above; nothing was begun.</exception>
+    /// <exception cref="StateFileException">I/O failed; no save is in progress.</exception>
     internal void BeginWriting(SeqNum stable, bool cleanStop = false)
     {
-        // Saving a damaged state would give it a right digest.
+        // Saving a damaged state would give it a valid digest.
         BfsAssert.That(State.IsTrusted && !IsSaving);
         BfsAssert.That(State.HasCheckpoint(stable) && stable >= SavedCheckpoint);
         var target = new StateMeta(
@@ -68,9 +68,9 @@ public sealed unsafe partial class StateFile
         }
     }
 
-    /// <summary>A part of the first step.</summary>
-    /// <param name="pages">About so many are written.</param>
-    /// <returns>Whether the step has ended. A failure is told by <see cref="EndSave"/>.</returns>
+    /// <summary>Continues the first step.</summary>
+    /// <param name="pages">The approximate number of pages to write.</param>
+    /// <returns>Whether the step is complete. <see cref="EndSave"/> reports a failure.</returns>
     internal bool TryWrite(int pages)
     {
         ImageSave save = _save!;
@@ -99,8 +99,8 @@ public sealed unsafe partial class StateFile
     }
 
     /// <summary>
-    /// The second step, on any thread: makes what was written durable, then brings the journal's pages to the image. A
-    /// failure is told by <see cref="EndSave"/>.
+    /// The second step, on any thread: syncs what was written, then applies the journal to the image.
+    /// <see cref="EndSave"/> reports a failure.
     /// </summary>
     public void RunSave()
     {
@@ -113,8 +113,7 @@ public sealed unsafe partial class StateFile
         {
             if (save.Journal is { } journal)
             {
-                // First the pages that are in their places, and their digests: whoever finds the journal complete
-                // counts on them.
+                // Pages written in place and their digests come first: the replay of a complete journal relies on them.
                 _disk.Sync(StatePart.Image);
                 _disk.Sync(StatePart.Digests);
                 journal.Complete(_disk);
@@ -129,7 +128,7 @@ public sealed unsafe partial class StateFile
         }
     }
 
-    /// <summary>The last step, when the second has ended: the memory of what is as saved is given back.</summary>
+    /// <summary>The last step: releases the memory of pages that now equal the file.</summary>
     /// <exception cref="StateFileException">The second step failed; see <see cref="Save"/>.</exception>
     public void EndSave()
     {
@@ -139,11 +138,11 @@ public sealed unsafe partial class StateFile
     }
 
     /// <summary>
-    /// A part of the last step, which may take long; until it has ended, the state may be used and modified.
+    /// Continues the last step, which may take long. The state may be used and modified between calls.
     /// </summary>
-    /// <param name="pages">About so many pages are given back.</param>
-    /// <returns>Whether the step has ended.</returns>
-    /// <exception cref="StateFileException">As above.</exception>
+    /// <param name="pages">The approximate number of pages to release.</param>
+    /// <returns>Whether the step is complete.</returns>
+    /// <exception cref="StateFileException">The second step failed; see <see cref="Save"/>.</exception>
     internal bool TryEndSave(int pages)
     {
         ThrowIfFailed();
@@ -187,10 +186,10 @@ public sealed unsafe partial class StateFile
         new($"cannot save the state at checkpoint {target.Checkpoint}: {e.Message}", e);
 
     /// <summary>
-    /// What a stop leaves of this the next start takes away, unless the save came so far that it counts. So does this,
-    /// where a save that failed left pages that are zero now.
+    /// Writes the pages beyond the used range in place. After a crash the next start removes them, unless the journal
+    /// was complete. Also clears pages that a failed save left and that are zero now.
     /// </summary>
-    /// <returns>How many pages were written, each time that some were.</returns>
+    /// <returns>The number of pages written in each step.</returns>
     private IEnumerable<int> WriteNewPages(SeqNum stable)
     {
         const int MostPages = 256;
@@ -241,20 +240,20 @@ public sealed unsafe partial class StateFile
         }
     }
 
-    /// <summary>What a save under way brings the image to.</summary>
+    /// <summary>A save in progress.</summary>
     private sealed class ImageSave(StateMeta target)
     {
         public StateMeta Target { get; } = target;
 
-        /// <summary>How far the first step has come; null when it has ended.</summary>
+        /// <summary>The progress of the first step; null once it is complete.</summary>
         public IEnumerator<int>? Writing { get; set; }
 
-        /// <summary>None when no page has changed.</summary>
+        /// <summary>Null if no page has changed.</summary>
         public StateJournal? Journal { get; set; }
         public bool JournalIsDurable { get; set; }
         public IOException? Failure { get; set; }
 
-        /// <summary>How far the last step has come.</summary>
+        /// <summary>The progress of the last step.</summary>
         public IEnumerator<int>? Showing { get; set; }
     }
 }

@@ -2,26 +2,26 @@ using BfsCore.State;
 
 namespace BfsCore.Hosting.Storage;
 
-/// <summary>What was found on disk.</summary>
+/// <summary>What opening found on disk.</summary>
 public enum StateFileStatus
 {
     /// <summary>Nothing: the state is blank.</summary>
     New,
 
-    /// <summary>A saved checkpoint, after which the process ended in order.</summary>
+    /// <summary>A checkpoint saved at a clean stop.</summary>
     CleanStop,
 
-    /// <summary>A saved checkpoint; what the process did after it is not here.</summary>
+    /// <summary>A saved checkpoint, without what the process executed afterwards.</summary>
     UncleanStop,
 
     /// <summary>
-    /// The files do not hold what they say: the state must not be trusted. What is right of it need not be fetched
-    /// again.
+    /// The files do not match their metadata or digests, so the state must not be trusted. Intact pages need not be
+    /// fetched again.
     /// </summary>
     Damaged,
 }
 
-/// <summary>Files that cannot be used as they are or could not be written; the message says what to do.</summary>
+/// <summary>The state's files are unusable or could not be written; the message says what to do.</summary>
 public sealed class StateFileException : IOException
 {
     public StateFileException() { }
@@ -29,24 +29,22 @@ public sealed class StateFileException : IOException
     public StateFileException(string message, Exception inner) : base(message, inner) { }
 }
 
-/// <summary>How a state is to be opened.</summary>
-/// <param name="Cluster">What the files must have been made for; zero to take any.</param>
-/// <param name="ComparedBytes">So many of the first bytes are compared with their digests at once.</param>
-/// <param name="ComputesDigests">
-/// All digests are computed anew from what is there, which takes as long as to read it: for a recovery.
-/// </param>
-/// <param name="OnProgress">Told now and then how many pages were read to compute digests.</param>
+/// <summary>Options for opening a state.</summary>
+/// <param name="Cluster">The cluster that the files must belong to; zero for any.</param>
+/// <param name="ComparedBytes">The length of the prefix that is verified against its digests at once.</param>
+/// <param name="ComputesDigests">Recomputes all digests, which reads the whole image; for a recovery.</param>
+/// <param name="OnProgress">Called periodically with the number of pages read to compute digests.</param>
 public readonly record struct StateFileOptions(Digest Cluster = default, long ComparedBytes = 0,
     bool ComputesDigests = false, Action<long>? OnProgress = null);
 
 /// <summary>
-/// A replica's state on disk: always the image of a stable checkpoint. The image is mapped copy-on-write, so that
-/// execution never changes the file; <see cref="Save"/> brings it from one stable checkpoint to a later one through a
-/// journal, so that a stop at any moment leaves the one or the other. Linux only. This part opens; .Saving saves.
+/// A replica's state on disk: always the image of a stable checkpoint. The image is mapped copy-on-write, so execution
+/// never changes the file. <see cref="Save"/> moves it to a later stable checkpoint through a redo journal, so a crash
+/// at any moment leaves one checkpoint or the other. Linux only.
 /// </summary>
 public sealed unsafe partial class StateFile : IDisposable
 {
-    /// <summary>Modified bytes from which the state is to be saved, so that they do not fill the memory.</summary>
+    /// <summary>The dirty bytes at which the state should be saved, to bound memory use.</summary>
     public const long LargeBytes = 64L << 20;
 
     private readonly IStateDisk _disk;
@@ -54,10 +52,10 @@ public sealed unsafe partial class StateFile : IDisposable
     private readonly StoredDigests _digests;
     private StateMeta _meta;
 
-    // What state.meta says; not yet _meta when a journal was replayed at the start.
+    // The content of state.meta, which lags _meta after a journal was replayed at startup.
     private StateMeta? _written;
 
-    // A complete journal that the image does not hold yet: an earlier save failed half way, say on a full disk.
+    // A complete journal that is not fully applied, because an earlier save failed half way.
     private StateJournal? _pending;
 
     private StateFile(IStateDisk disk, StateMeta meta, StateMeta? written)
@@ -86,34 +84,36 @@ public sealed unsafe partial class StateFile : IDisposable
     public string StatusText { get; private set; } = "";
 
     /// <summary>
-    /// Pages that the start found in use and computed the digests of; none when the digests were there.
+    /// The number of used pages whose digests were computed at startup; zero if the stored digests were valid.
     /// </summary>
     public long PagesChecked { get; private set; }
 
     /// <summary>The checkpoint that the image on disk holds.</summary>
     public SeqNum SavedCheckpoint => _meta.Checkpoint;
 
-    /// <summary>Bytes modified in memory since the last save that has ended.</summary>
+    /// <summary>Bytes modified in memory since the last completed save.</summary>
     public long UnsavedBytes => (State.Dirty.Count + State.Saving.Count - State.ClearedPages) * PagedState.PageBytes;
 
-    /// <summary>What became zeros meanwhile without taking memory, and takes up the disk until it is saved.</summary>
+    /// <summary>
+    /// Bytes zeroed since the last save. They take no memory, but occupy the disk until they are saved.
+    /// </summary>
     public long ClearedBytes => State.ClearedPages * PagedState.PageBytes;
 
     /// <summary>
-    /// Opens or creates the state in a directory, and finishes a save that was interrupted. Pages are compared with
-    /// their digests later, before they are first relied on. From here on the files count as in use, until a save says
-    /// that the process ends. A damaged state opens too, as one that is not trusted
-    /// (<see cref="PagedState.IsTrusted"/>): its files change only when it was made whole and is saved.
+    /// Opens or creates the state in a directory, and completes an interrupted save. Pages are verified against their
+    /// digests lazily, before their first use. The files are marked as in use until a save records a clean stop. A
+    /// damaged state opens as untrusted (<see cref="PagedState.IsTrusted"/>), and its files stay unchanged until it has
+    /// been repaired and saved.
     /// </summary>
-    /// <param name="sizeBytes">A multiple of the page size; must be what the files were made with.</param>
-    /// <param name="cluster">What the files must have been made for; zero to take any.</param>
+    /// <param name="sizeBytes">A multiple of the page size; must be the size that the files were created with.</param>
+    /// <param name="cluster">The cluster that the files must belong to; zero for any.</param>
     /// <exception cref="StateFileException">
     /// Another process has the files, they are of another size or cluster, or I/O fails.
     /// </exception>
     public static StateFile Open(string directory, long sizeBytes, Digest cluster = default) =>
         Open(directory, sizeBytes, new StateFileOptions(cluster));
 
-    /// <summary>The same, with more to say.</summary>
+    /// <summary>Opens or creates the state in a directory, with options.</summary>
     public static StateFile Open(string directory, long sizeBytes, in StateFileOptions options) =>
         Open(SystemStorage.Instance, directory, sizeBytes, options);
 
@@ -153,7 +153,7 @@ public sealed unsafe partial class StateFile : IDisposable
             found = Replay(disk, found.Value);
         }
         StateMeta meta = (found ?? Nothing(pages)) with { Cluster = options.Cluster };
-        // Also if the length is right: a first start may have been killed before it was synced.
+        // Even if the length is right: the first start may have been killed before it synced.
         if (found == null || disk.Length(StatePart.Image) != sizeBytes)
         {
             disk.Resize(StatePart.Image, sizeBytes);
@@ -167,7 +167,7 @@ public sealed unsafe partial class StateFile : IDisposable
             problem ??= digests.Root == meta.Root
                 ? null : $"state.image does not have the digest of checkpoint {meta.Checkpoint}";
         }
-        // An image that is not the one described may be a good one of another checkpoint: nothing of it is removed.
+        // An image that does not match its metadata may be a good image of another checkpoint, so remove nothing.
         if (hadDigests || problem == null)
         {
             PunchUnused(disk, StatePart.Image, meta.Used * PagedState.PageBytes, sizeBytes);
@@ -191,8 +191,8 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <summary>
-    /// What was saved was of no checkpoint, whatever number it had (§4.3.2): the next save may be of a lower one. To be
-    /// called when the state in memory is distrusted. The files stay as they are until then.
+    /// Disregards the saved checkpoint's number (§4.3.2), so that the next save may be of a lower one. Call it when the
+    /// state in memory becomes untrusted. The files stay unchanged until that save.
     /// </summary>
     public void ForgetSaved()
     {
@@ -218,7 +218,7 @@ public sealed unsafe partial class StateFile : IDisposable
         }
     }
 
-    /// <summary>Files that are whole but not this replica's are left alone.</summary>
+    /// <summary>Refuses intact files of another size or cluster, without touching them.</summary>
     private static void RefuseOthers(StateMeta? meta, long sizeBytes, Digest cluster)
     {
         if (meta is { } m && m.Pages != sizeBytes / PagedState.PageBytes)
@@ -258,7 +258,7 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <summary>
-    /// Finishes a save whose journal is complete: an older journal changes nothing, since it was applied.
+    /// Completes a save whose journal is complete. An older journal was applied already and is ignored.
     /// </summary>
     private static StateMeta Replay(IStateDisk disk, StateMeta meta)
     {
@@ -267,7 +267,7 @@ public sealed unsafe partial class StateFile : IDisposable
         {
             return meta;
         }
-        // The last process may have ended before it synced the journal.
+        // The previous process may have crashed before it synced the journal.
         disk.Sync(StatePart.Journal);
         // Digests without a root were rejected or are half built: an update could give them the right one.
         var digests = new DigestFile(disk, meta.Pages);
@@ -285,10 +285,12 @@ public sealed unsafe partial class StateFile : IDisposable
         return alreadyApplied ? meta : journal.Target with { Cluster = meta.Cluster };
     }
 
-    /// <summary>No checkpoint, in an image of which nothing is known.</summary>
+    /// <summary>Metadata for an image of unknown content.</summary>
     private static StateMeta Nothing(long pages) => new(pages, default, default, CleanStop: false, Used: pages);
 
-    /// <summary>What a save left that did not come to its end. A file system without holes has zeros there.</summary>
+    /// <summary>
+    /// Removes what an interrupted save left beyond the used range. A file system without holes has zeros there.
+    /// </summary>
     private static void PunchUnused(IStateDisk disk, StatePart part, long from, long to)
     {
         const int MostBytes = 1 << 20;
@@ -335,8 +337,8 @@ public sealed unsafe partial class StateFile : IDisposable
             _image.ExpectHoleFrom(_meta.Used);
             WriteMeta(_meta);
             StateJournal.Void(_disk, JournalBytes);
-            // The header of an incomplete journal would fit again when the same checkpoint is saved once more, before
-            // its new pages are on the disk.
+            // Otherwise a stale header would match again when the same checkpoint is saved once more, before its new
+            // pages are durable.
             _disk.Sync(StatePart.Journal);
         }
         else
@@ -345,7 +347,7 @@ public sealed unsafe partial class StateFile : IDisposable
         }
     }
 
-    /// <summary>What the image was meant to be is known only if it was blank.</summary>
+    /// <summary>The image's intended content is known only if it was blank.</summary>
     private void Distrust(bool wasBlank)
     {
         _meta = Nothing(_meta.Pages) with { Cluster = _meta.Cluster };

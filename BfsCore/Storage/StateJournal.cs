@@ -5,10 +5,10 @@ using BfsCore.State;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// The pages of a save that were in use before, written one after the other and made durable before the first of them
-/// changes the image: a save that was stopped is finished from here, or has not begun. Header (one page), table (page
-/// index u64 and digest of 32 bytes each, padded to whole pages), then the pages that are not zero. Everything is
-/// covered by digests, so that a journal is either complete or refused; without its header it is none.
+/// The redo journal of a save. It holds the pages that overwrite used ones, and is durable before the first of them
+/// reaches the image, so an interrupted save is either replayed or has not begun. Layout: header (one page), table
+/// (page index u64 and 32-byte digest for each page, padded to whole pages), then the non-zero pages. Digests cover
+/// everything, so an incomplete journal is rejected. The header is the commit record.
 /// </summary>
 internal sealed class StateJournal
 {
@@ -20,7 +20,7 @@ internal sealed class StateJournal
     private const int ChecksumOffset = 112;
     private const int HeaderBytes = ChecksumOffset + Digest.SizeBytes;
 
-    /// <summary>Did not say what is used, and has the checksum there.</summary>
+    /// <summary>The format without the used range, which has the checksum at that offset.</summary>
     private const uint OldFormat = 1;
     private const int ChunkPages = 256;
 
@@ -37,10 +37,10 @@ internal sealed class StateJournal
     /// <summary>What the image will be once the journal is applied.</summary>
     public StateMeta Target { get; }
 
-    /// <summary>How many pages it holds.</summary>
+    /// <summary>The number of pages.</summary>
     public int Count => _table.Length / EntryBytes;
 
-    /// <summary>How much of its file it takes.</summary>
+    /// <summary>Its size in the file.</summary>
     public long CountBytes() =>
         ContentStart + (Enumerable.Range(0, Count).LongCount(entry => !DigestOf(entry).IsZero) * PageBytes);
 
@@ -51,14 +51,14 @@ internal sealed class StateJournal
     private long ContentStart => PageBytes + ((_table.Length + PageBytes - 1L) / PageBytes * PageBytes);
 
     /// <summary>
-    /// The journal of those pages that are being saved and lie below <paramref name="end"/>, which takes the image to
-    /// checkpoint <c>target.Checkpoint</c> once the others are there. It counts after <see cref="Write"/> and
+    /// The journal of the pages being saved that lie below <paramref name="end"/>. Together with those written in place
+    /// it takes the image to <paramref name="target"/>. It is valid after <see cref="Write"/> and
     /// <see cref="Complete"/>.
     /// </summary>
     public static StateJournal Of(PagedState state, StateMeta target, long end) =>
         new(target, TableOf(state, target.Checkpoint, end));
 
-    /// <summary>From here on the next start goes on to the target.</summary>
+    /// <summary>Commits the save: from here on, the next start replays the journal.</summary>
     public void Complete(IStateDisk disk)
     {
         disk.Write(StatePart.Journal, 0, Header());
@@ -66,8 +66,8 @@ internal sealed class StateJournal
     }
 
     /// <summary>
-    /// The journal on disk counts no longer. Its blocks stay unless they are many: the next one is written over them,
-    /// which costs less than to get others.
+    /// Invalidates the journal on disk. Its blocks are retained unless they are many, because overwriting is cheaper
+    /// than allocating.
     /// </summary>
     public static void Void(IStateDisk disk, long mostKeptBytes)
     {
@@ -113,12 +113,12 @@ internal sealed class StateJournal
     }
 
     /// <summary>
-    /// Brings the image and its digests to the target. May be repeated, and must be until it succeeds once.
+    /// Brings the image and its digests to the target. Idempotent; must be retried until it succeeds.
     /// </summary>
     /// <param name="usedBefore">
-    /// How many pages the image had in use before: those behind are there already, with their digests.
+    /// The image's previous used range. Pages beyond it are in place already, with their digests.
     /// </param>
-    /// <param name="skipsDigests">The digests are left as they are, to be rebuilt.</param>
+    /// <param name="skipsDigests">Leaves the digests alone, because they will be rebuilt.</param>
     public void Apply(IStateDisk disk, long usedBefore, bool skipsDigests = false)
     {
         var digests = new DigestFile(disk, Target.Pages);
@@ -156,7 +156,7 @@ internal sealed class StateJournal
         }
     }
 
-    /// <param name="run">So many entries are neighbours, and all of them zeros or none.</param>
+    /// <param name="run">The number of adjacent entries, which are all zero or all non-zero.</param>
     private void NoteDigests(DigestFile file, PageSet families, int first, int run)
     {
         if (DigestOf(first).IsZero)
@@ -191,7 +191,7 @@ internal sealed class StateJournal
         return table[..used];
     }
 
-    /// <returns>How many pages were written, each time that some were.</returns>
+    /// <returns>The number of pages written in each step.</returns>
     public IEnumerable<int> Write(IStateDisk disk, PagedState state)
     {
         disk.Write(StatePart.Journal, PageBytes, _table);
@@ -272,8 +272,8 @@ internal sealed class StateJournal
     }
 
     /// <summary>
-    /// How many entries from one on are neighbours of one kind, within a chunk of the image. Holes are no larger: while
-    /// one is made the file system may tell the disk of it, and the vote log waits.
+    /// The length of a run of adjacent pages, all zero or all non-zero, within one chunk. Holes are bounded too:
+    /// punching one may issue a discard, which stalls the log's syncs.
     /// </summary>
     private int RunLength(int first, bool zero)
     {

@@ -3,16 +3,15 @@ using System.Security.Cryptography;
 
 namespace BfsCore.Hosting.Storage;
 
-/// <summary>What the image on disk is: the description beside it.</summary>
+/// <summary>The content of state.meta, which describes the image.</summary>
 /// <param name="Pages">Size in pages of 4 KB.</param>
 /// <param name="Checkpoint">The checkpoint that the image holds.</param>
 /// <param name="Root">Its root digest.</param>
-/// <param name="CleanStop">The process ended after this was saved, with nothing executed in between.</param>
+/// <param name="CleanStop">The process stopped cleanly after this save and executed nothing in between.</param>
 /// <param name="Used">
-/// From this page on the checkpoint has zeros only. Whatever the image holds there was written by a save that did not
-/// come to its end.
+/// The checkpoint is zero from this page on. Anything that the image holds there is left from an interrupted save.
 /// </param>
-/// <param name="Cluster">Which cluster it was made for; zero when that is not known.</param>
+/// <param name="Cluster">The cluster that it belongs to; zero if unknown.</param>
 internal readonly record struct StateMeta(
     long Pages, SeqNum Checkpoint, Digest Root, bool CleanStop, long Used, Digest Cluster = default)
 {
@@ -23,10 +22,7 @@ internal readonly record struct StateMeta(
     private const int UsedOffset = 96;
     private const int ChecksumBytes = 32;
 
-    /// <summary>
-    /// By version from 1 on: that of all files of a state together. The first does not say which cluster, the second
-    /// not what is used.
-    /// </summary>
+    /// <summary>The size of each format version, from 1. The version covers all files of a state.</summary>
     private static readonly int[] SizesBytes = [96, 128, SizeBytes];
 
     /// <summary>What this build writes, and the latest that it reads.</summary>
@@ -48,8 +44,8 @@ internal readonly record struct StateMeta(
     }
 
     /// <summary>
-    /// The version of a whole description, whatever else is in it: in every version magic and number come first, and
-    /// the checksum last. Zero when it is damaged.
+    /// The version of intact metadata; zero if it is damaged. Every version starts with magic and version, and ends
+    /// with the checksum.
     /// </summary>
     public static uint VersionOf(ReadOnlySpan<byte> bytes)
     {
@@ -63,7 +59,7 @@ internal readonly record struct StateMeta(
             ? BinaryPrimitives.ReadUInt32LittleEndian(bytes[8..]) : 0;
     }
 
-    /// <summary>Null when the bytes are not a description that this version understands.</summary>
+    /// <summary>Null if the bytes are not metadata that this build understands.</summary>
     public static StateMeta? Decode(ReadOnlySpan<byte> bytes)
     {
         int format = Array.IndexOf(SizesBytes, bytes.Length) + 1;

@@ -2,7 +2,7 @@ using BfsCore.State;
 
 namespace BfsCore.Hosting.Storage;
 
-/// <summary>state.digests as memory whose changes do not reach the file.</summary>
+/// <summary>A copy-on-write mapping of state.digests.</summary>
 internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
 {
     public byte* Memory { get; protected set; }
@@ -21,12 +21,12 @@ internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
 
     public IOException Reject() => Reject("it is not what was saved");
 
-    /// <summary>As <see cref="IImageMemory.ShowFile"/>, for the digests of the pages that were saved.</summary>
+    /// <summary>Like <see cref="IImageMemory.ShowFile"/>, for the digests of the saved pages.</summary>
     public abstract IEnumerable<int> ShowFile(PageSet saved, PageSet modified);
 
     public abstract void Dispose();
 
-    /// <summary>The next start recomputes them, as their root is not the saved one.</summary>
+    /// <summary>Clears the root, so that the next start recomputes the digests.</summary>
     private StateFileException Reject(string problem)
     {
         file.Write(file.Length - TreeLayout.FamilyBytes, new byte[Digest.SizeBytes]);

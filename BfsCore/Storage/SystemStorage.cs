@@ -21,7 +21,7 @@ internal sealed class SystemStorage : IStorageSystem
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException or FormatException)
             {
-                // Without it every start may be one after a power failure.
+                // Without a boot id, every start must assume a power failure.
                 return Guid.NewGuid();
             }
         }
@@ -70,8 +70,7 @@ internal sealed class SystemStorage : IStorageSystem
     private sealed class Worker : IBackgroundWorker
     {
         /// <summary>
-        /// An event of the system's: its waiter sleeps. A semaphore of .NET spins first, on the processors that the
-        /// replicas need.
+        /// An eventfd, whose waiter sleeps at once. A .NET semaphore spins first, on processors that the replicas need.
         /// </summary>
         private readonly int _woken = LinuxWaiting.NewEvent(waits: true);
         private readonly Thread _thread;

@@ -1,7 +1,7 @@
 namespace BfsCore.Hosting.Storage;
 
-// Bringing the log to the disk while it is written. A thread of its own waits for the disk; all that is asked for
-// meanwhile is in the next round.
+// Group commit: a worker thread waits for fdatasync while appends continue, and all requests that arrive meanwhile
+// share the next sync.
 public sealed partial class VoteLogFile
 {
     private IBackgroundWorker? _syncer;
@@ -10,12 +10,11 @@ public sealed partial class VoteLogFile
     private volatile VoteLogPart? _toSync;
     private bool _syncHasFailed;
 
-    /// <summary>Called by another thread when <see cref="Synced"/> has changed.</summary>
+    /// <summary>Called on the sync thread when <see cref="Synced"/> has changed.</summary>
     public Action? SyncEnded { get; set; }
 
     /// <summary>
-    /// Called by another thread when the disk refuses: what was not there yet is lost, though a later attempt may seem
-    /// to succeed.
+    /// Called on the sync thread when a sync fails. Unsynced records are lost, even if a retry seems to succeed.
     /// </summary>
     public Action<IOException>? SyncFailed { get; set; }
 
@@ -23,7 +22,7 @@ public sealed partial class VoteLogFile
 
     public long RequestSync()
     {
-        // On a full disk that copies on write, a block can be written only once.
+        // On a full copy-on-write file system, each block can be written only once.
         if (KeptBytes > ReserveBytes)
         {
             _parts[_current].WriteAhead();
@@ -55,7 +54,7 @@ public sealed partial class VoteLogFile
         });
     }
 
-    /// <summary>One round is enough for all that was requested until now.</summary>
+    /// <summary>One sync satisfies all requests made so far.</summary>
     private void SyncRequested()
     {
         if (_syncHasFailed)

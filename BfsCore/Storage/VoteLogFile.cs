@@ -1,25 +1,26 @@
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// The vote log in two files that take turns, one generation in each (<see cref="VoteLogPart"/>): what was appended is
-/// the system's, and outlives the process. <see cref="Sync(bool)"/> brings it to the disk. Linux only.
+/// A replica's write-ahead log, rotated between two files that hold one generation each (<see cref="VoteLogPart"/>). An
+/// appended record is in the page cache and survives a process crash; <see cref="Sync(bool)"/> makes it durable. Linux
+/// only.
 /// </summary>
 public sealed partial class VoteLogFile : IVoteLog, IDisposable
 {
     /// <summary>
-    /// What each of the two files takes of the disk in any case: enough to go on voting when others have filled it.
+    /// Preallocated for each of the two files: enough to continue voting when others have filled the disk.
     /// </summary>
     public const long ReserveBytes = 24L << 20;
 
-    /// <summary>More than the batches between two checkpoints have, unless files are being written.</summary>
+    /// <summary>Exceeds the batches between two checkpoints, except during bulk writes.</summary>
     private const long SmallBytes = 16L << 20;
 
-    /// <summary>What a file keeps at most once there is nothing to do.</summary>
+    /// <summary>The most that each file retains while the replica is idle.</summary>
     public const long UsualBytes = 96L << 20;
 
     /// <summary>
-    /// What <see cref="KeptBytes"/> is on a disk with room: all that large writes need, as the replica waits while
-    /// blocks are given back, a tenth of a second where the file system tells the disk of it.
+    /// <see cref="KeptBytes"/> on a disk with free space: enough for bulk writes, because truncating blocks the
+    /// replica, for 0.1 s on a file system that discards.
     /// </summary>
     internal const long BusyBytes = 256L << 20;
 
@@ -30,11 +31,11 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     private int _current;
     private int _before;
 
-    // The generation that was begun, once appends go to both.
+    // The new generation, while appends go to both.
     private VoteLogPart? _beside;
     private IOException? _besideFailure;
 
-    // The last generation of which everything it began with is known to be on the disk.
+    // The latest generation whose initial records are known to be durable.
     private ulong _syncedGeneration;
 
     private VoteLogFile(IStorageSystem system, string directory) =>
@@ -43,21 +44,21 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     public long Bytes => _parts[_current].Bytes;
 
     /// <summary>
-    /// In memory nobody waits for the disk, and a power failure may take the last seconds: all that a long log has.
+    /// With <see cref="Durability.Memory"/> a long log rotates without a sync: it holds only the last seconds, which a
+    /// power failure may lose.
     /// </summary>
     public Durability Durability { get; set; } = Durability.Disk;
 
     /// <summary>
-    /// What a file keeps on disk when it is used again: more than a generation of large writes needs, since giving
-    /// blocks back and taking them again costs a replica a third of its time in the system. Without room on the disk
-    /// less is better.
+    /// The size that a file retains when it is reused. It should exceed a generation of bulk writes: freeing and
+    /// reallocating blocks costs a third of a replica's system time. Lowered when the disk is nearly full.
     /// </summary>
     public long KeptBytes { get; set; } = BusyBytes;
 
-    /// <summary>What both files take of the disk beyond their reserve; negative if that could not be kept.</summary>
+    /// <summary>The size of both files beyond their reserve; negative if the reserve could not be allocated.</summary>
     public long ExcessBytes => _parts[0].Length + _parts[1].Length - (2 * ReserveBytes);
 
-    /// <summary>Otherwise its reserve can be written only once.</summary>
+    /// <summary>False on a copy-on-write file system, where the reserve can be written only once.</summary>
     internal bool IsWrittenInPlace => _parts.All(part => part.IsWrittenInPlace);
 
     /// <summary>No record was found: the log is new, or it was lost.</summary>
@@ -66,17 +67,16 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// <summary>The system has booted since the log was last written, whether after a clean stop or not.</summary>
     internal bool IsOfEarlierBoot { get; private set; }
 
-    /// <summary>The start found the two files in the middle of changing places.</summary>
+    /// <summary>The previous process stopped in the middle of a rotation.</summary>
     internal bool WasRotating { get; private set; }
 
     /// <summary>
-    /// The end of the log may be lost: the system was started anew after it was last written, and that was no clean
-    /// stop; or the disk no longer has all of it.
+    /// The log's tail may be lost: the system rebooted after an unclean stop, or the log is torn or unreadable.
     /// </summary>
     public bool MayHaveLostItsEnd { get; private set; }
 
-    /// <summary>Opens the files in a directory, or makes them.</summary>
-    /// <exception cref="StateFileException">They cannot be opened or made.</exception>
+    /// <summary>Opens or creates the files in a directory.</summary>
+    /// <exception cref="StateFileException">They cannot be opened or created.</exception>
     public static VoteLogFile Open(string directory) => Open(SystemStorage.Instance, directory);
 
     internal static VoteLogFile Open(IStorageSystem system, string directory)
@@ -108,7 +108,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         bool torn = _parts[_current].IsTorn;
         if (torn && _parts[1 - _current].Generation > 0)
         {
-            // The generation before has what this one began with.
+            // The previous generation still holds this one's initial records.
             _current = 1 - _current;
             _parts[_current].FindEnd();
         }
@@ -126,14 +126,14 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     }
 
     /// <summary>
-    /// The number seeds the checksums, so it must not be one that an interrupted rotation used. That left records and
-    /// no header: hence a random step.
+    /// The number seeds the checksums, so it must differ from that of an interrupted rotation. Such a rotation leaves
+    /// records but no header, hence the random step.
     /// </summary>
     private ulong NextGeneration() => Math.Max(_parts[0].Generation, _parts[1].Generation) + 1 + _system.NextRandom();
 
     /// <summary>
-    /// Whether the power may have taken the end of the log in a directory (<see cref="MayHaveLostItsEnd"/>), without
-    /// opening it.
+    /// Whether a power failure may have cut the tail of the log in a directory (<see cref="MayHaveLostItsEnd"/>). Reads
+    /// only the headers.
     /// </summary>
     /// <exception cref="IOException">It cannot be read.</exception>
     public static bool MayLackItsEnd(string directory) => MayLackItsEnd(SystemStorage.Instance, directory);
@@ -155,8 +155,8 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     }
 
     /// <summary>
-    /// Whether <see cref="Begin"/> does not wait for the disk: the file that is written anew has what the present
-    /// generation began with, until the disk has that from this one.
+    /// Whether <see cref="Begin"/> can rotate without blocking on a sync. The file that it overwrites is the only
+    /// durable copy of the current generation's initial records until that generation is synced.
     /// </summary>
     public bool MayBegin => Durability == Durability.Memory
         || _parts[_current].Generation == Volatile.Read(ref _syncedGeneration);
@@ -175,7 +175,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
             }
             catch (IOException e)
             {
-                // What counts is written; the next generation will have to be begun anew.
+                // The valid generation has the record. The rotation fails and must be retried.
                 (_beside, _besideFailure) = (null, e);
             }
         }
@@ -199,7 +199,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         _current = 1 - _current;
     }
 
-    /// <summary>There is nothing to do: what only large writes need is given back.</summary>
+    /// <summary>Truncates the space that only bulk writes need; called when the replica is idle.</summary>
     internal void GiveBack()
     {
         foreach (VoteLogPart part in _parts)
@@ -224,12 +224,12 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
             throw failure;
         }
         _parts[1 - _current].MakeValid(_boot);
-        // Should the new file be lost or damaged, the old one must not pass for the whole log.
+        // If the new file is lost or damaged, the old one must not pass for the whole log.
         MarkEndAsLost(_parts[_current]);
         _before = _current = 1 - _current;
         if (Durability == Durability.Disk)
         {
-            // So that the next generation can begin.
+            // The next rotation requires this generation to be durable.
             _ = RequestSync();
         }
     }
@@ -240,20 +240,20 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         _current = _before;
     }
 
-    /// <summary>The log was taken up: from here on it is written under the present start of the system.</summary>
+    /// <summary>Stamps the log with the current boot, after it has been replayed.</summary>
     public void Adopt()
     {
         _parts[_current].Adopt(_boot);
         if (_parts[1 - _current].Header.Generation > _parts[_current].Generation)
         {
-            // It is torn, which the next start would take for another power failure.
+            // That generation is torn, which the next start would mistake for another power failure.
             _parts[1 - _current].Invalidate();
         }
     }
 
-    /// <summary>Brings everything to the disk; needed only before the machine may lose power.</summary>
-    /// <param name="clean">Nothing will be appended after this.</param>
-    /// <exception cref="StateFileException">The disk refuses.</exception>
+    /// <summary>Makes everything durable, on the calling thread.</summary>
+    /// <param name="clean">Marks a clean stop: nothing will be appended afterwards.</param>
+    /// <exception cref="StateFileException">The sync failed.</exception>
     public void Sync(bool clean = false)
     {
         VoteLogPart part = _parts[_current];
@@ -275,8 +275,8 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     }
 
     /// <summary>
-    /// The disk refused to take the log. The system counts its pages as written nevertheless, so that no later attempt
-    /// tells: the next start is to treat it as after a power failure.
+    /// A sync failed. The kernel marks the pages clean anyway and reports the error only once, so the next start must
+    /// treat the log as after a power failure.
     /// </summary>
     internal void CountEndAsLost()
     {
@@ -292,7 +292,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         }
         catch (IOException)
         {
-            // The file system takes nothing at all any more, and is not the same once it does again.
+            // The file system rejects all writes, and will have been remounted when it accepts them again.
         }
     }
 

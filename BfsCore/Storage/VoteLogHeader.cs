@@ -3,21 +3,19 @@ using System.Buffers.Binary;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// What a file of the vote log begins with: "BFSVOTES", generation u64, the system's boot id (16), clean u64, where the
-/// generation's first records end u64. Without that mark the file is no generation; while it is being
-/// overwritten with the next one, it begins with "BFSBEGUN".
+/// The header of a log file: "BFSVOTES", generation u64, boot id (16), clean u64, end of the initial records u64.
+/// Without that magic the file holds no valid generation. During a rotation into it, the magic is "BFSBEGUN".
 /// </summary>
-/// <param name="Boot">Changes with every start of the system; what was written before may have gone with the
-/// power.</param>
-/// <param name="IsClean">Nothing was appended after it was brought to the disk.</param>
-/// <param name="BegunTo">Where the records end that it began with.</param>
+/// <param name="Boot">The boot id of the last writer. Unsynced records of an earlier boot may be lost.</param>
+/// <param name="IsClean">Nothing was appended after the last sync.</param>
+/// <param name="BegunTo">The end of the generation's initial records.</param>
 internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool IsClean, long BegunTo)
 {
     private const ulong Mark = 0x5345544F56534642;
     private const ulong OverwrittenMark = 0x4E55474542534642;
     private const int Bytes = 48;
 
-    /// <summary>No generation, as the file takes the records of the next one: the other file has the log.</summary>
+    /// <summary>A rotation is overwriting this file, and the other one holds the log.</summary>
     public bool IsOverwritten { get; init; }
 
     public static VoteLogHeader Read(IStorageFile file)
@@ -42,6 +40,6 @@ internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool 
         file.Write(0, bytes);
     }
 
-    /// <summary>The power may have failed since it was written.</summary>
+    /// <summary>A power failure may have cut the tail.</summary>
     public bool MayLackItsEnd(Guid boot) => Generation > 0 && !IsClean && Boot != boot;
 }

@@ -3,13 +3,13 @@ using System.Buffers.Binary;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// One of the two files of a <see cref="VoteLogFile"/>, with the records of one generation. Behind a page for its
-/// <see cref="VoteLogHeader"/> come the records, each at a multiple of 8 bytes: length u32, CRC-32C u32, content. A
-/// checksum begins with the one before it, the first with the generation, so that nothing older that lies behind the
-/// last record can look like the next one; a record whose checksum is wrong is the end.
+/// One of the two files of a <see cref="VoteLogFile"/>, with the records of one generation. The
+/// <see cref="VoteLogHeader"/> takes the first page. Records follow, aligned to 8 bytes: length u32, CRC-32C u32,
+/// content. Each checksum is seeded with the previous one, and the first with the generation, so stale data after the
+/// last record cannot pass for a record. The first bad checksum ends the log.
 ///
-/// Each record is written by a call, in whole pages. Through a mapping every page would cost a fault after each time
-/// that it was brought to the disk, and part of a page would have to be read first where the system has forgotten it.
+/// Each record is one write of whole pages. A mapping would fault on every page after every sync, and writing part of a
+/// page would first read it if it is not cached.
 /// </summary>
 internal sealed class VoteLogPart : IDisposable
 {
@@ -18,58 +18,58 @@ internal sealed class VoteLogPart : IDisposable
     private const int RecordHeaderBytes = VoteLogPosition.RecordHeaderBytes;
     private const long StepBytes = 4L << 20;
 
-    /// <summary>Far more than there is between two checkpoints.</summary>
+    /// <summary>Far more than is logged between two checkpoints.</summary>
     private const long MostBytes = 2L << 30;
 
-    /// <summary>So far ahead blocks are written, see <see cref="WriteAhead"/>.</summary>
+    /// <summary>See <see cref="WriteAhead"/>.</summary>
     private const int AheadBytes = 512 * 1024;
 
     private static readonly byte[] s_zeros = new byte[8 * PageBytes];
 
     private readonly IStorageFile _file;
 
-    /// <summary>The page that the next record begins in, as far as it is written, and room for the record.</summary>
+    /// <summary>The written part of the tail page, followed by space for the next record.</summary>
     private byte[] _pages = new byte[2 * PageBytes];
 
-    /// <summary>Where that page still lies in <see cref="_pages"/>: behind the last record's others.</summary>
+    /// <summary>The tail page's offset in {_pages}, after the last record's other pages.</summary>
     private int _begunAt;
     private int _reserved;
     private long _keptBytes;
 
-    // How far this process has written the file in any generation, and where the records ended at the last sync.
+    // How far this process has written the file in any generation, and the log's end at the last sync.
     private long _writtenTo;
     private long _endAtSync;
 
-    /// <summary>Where the next record goes.</summary>
+    /// <summary>The position of the next record.</summary>
     private VoteLogPosition _next = VoteLogPosition.First(0);
 
     private VoteLogPart(IStorageFile file) => (_file, Length) = (file, file.Length);
 
-    /// <summary>What the file says of its generation; none while that is being begun.</summary>
+    /// <summary>The header on disk. It names no generation during a rotation into this file.</summary>
     public VoteLogHeader Header { get; private set; }
 
-    /// <summary>The number of the generation that is written here, though it may not count yet.</summary>
+    /// <summary>The generation being written, which may not be valid yet.</summary>
     public ulong Generation { get; private set; }
 
-    /// <summary>The file could not be read to its end: the disk has lost some of it.</summary>
+    /// <summary>An I/O error prevented reading the file to its end.</summary>
     public bool IsDamaged { get; private set; }
 
     /// <summary>See <see cref="ReservedFile"/>.</summary>
     public bool IsWrittenInPlace { get; private init; }
 
-    /// <summary>Bytes that the file has on the disk.</summary>
+    /// <summary>The allocated size in bytes.</summary>
     public long Length { get; private set; }
 
     private long End => _next.Offset;
 
-    /// <summary>The power failed before the disk had all that the generation began with.</summary>
+    /// <summary>A power failure cut the generation's initial records.</summary>
     public bool IsTorn => End < Header.BegunTo;
 
     /// <summary>Bytes of records.</summary>
     public long Bytes => End - HeaderBytes;
 
-    /// <summary>Opens a file, or makes it.</summary>
-    /// <param name="reserve">Bytes that it should have on the disk; fewer if there is no room.</param>
+    /// <summary>Opens or creates a file.</summary>
+    /// <param name="reserve">Bytes to preallocate; fewer if the disk is full.</param>
     public static VoteLogPart Open(IStorageSystem system, string path, long reserve)
     {
         bool inPlace = system.PrepareForOverwriting(path);
@@ -128,7 +128,7 @@ internal sealed class VoteLogPart : IDisposable
         }
     }
 
-    /// <summary>Room for the next record, which counts once it was appended.</summary>
+    /// <summary>Returns space for the next record, which <see cref="Append"/> then writes.</summary>
     public Span<byte> Reserve(int bytes)
     {
         long end = End + VoteLogPosition.SizeOf(bytes) + RecordHeaderBytes;
@@ -147,8 +147,8 @@ internal sealed class VoteLogPart : IDisposable
         return _pages.AsSpan(at, bytes);
     }
 
-    /// <summary>The reserved record is written.</summary>
-    /// <returns>Its content, until the next one is reserved.</returns>
+    /// <summary>Writes the reserved record.</summary>
+    /// <returns>Its content, valid until the next <see cref="Reserve"/>.</returns>
     public ReadOnlySpan<byte> Append()
     {
         int begun = (int)(End % PageBytes), contentEnd = begun + RecordHeaderBytes + _reserved;
@@ -165,20 +165,20 @@ internal sealed class VoteLogPart : IDisposable
         return record;
     }
 
-    /// <summary>The file is no generation from now on.</summary>
+    /// <summary>Marks the file as holding no valid generation.</summary>
     public void Invalidate() => WriteHeader(new VoteLogHeader { IsOverwritten = true });
 
-    /// <summary>An invalid file takes the records of a generation, which counts once its header is written.</summary>
+    /// <summary>Starts a generation in an invalidated file. It becomes valid with <see cref="MakeValid"/>.</summary>
     public void Begin(ulong generation) =>
         (Generation, _next, _begunAt) = (generation, VoteLogPosition.First(generation), 0);
 
-    /// <summary>From now on the file is its generation, which begins with what was appended so far.</summary>
+    /// <summary>Writes the header. The records appended so far are the generation's initial ones.</summary>
     public void MakeValid(Guid boot) => WriteHeader(new VoteLogHeader(Generation, boot, IsClean: false, End));
 
-    /// <summary>The generation goes on under another start of the system.</summary>
+    /// <summary>Stamps the generation with another boot id.</summary>
     public void Adopt(Guid boot) => WriteHeader(Header with { Boot = boot, IsClean = false });
 
-    /// <summary>Nothing will be appended before the next start.</summary>
+    /// <summary>Marks a clean stop.</summary>
     public void MarkClean() => WriteHeader(Header with { IsClean = true });
 
     private void WriteHeader(in VoteLogHeader header)
@@ -188,9 +188,9 @@ internal sealed class VoteLogPart : IDisposable
     }
 
     /// <summary>
-    /// Before a sync. Of a block that is written for the first time the file system has to note that too, in its
-    /// journal, which takes longer than the block. So where syncs bring little each, one of them writes zeros into the
-    /// blocks of the next ones.
+    /// Zeroes the blocks ahead of the tail, before a sync. The first write to a preallocated block also needs a commit
+    /// of the file system's journal, which takes longer than the block itself. When syncs are small, one of them pays
+    /// that for many later ones.
     /// </summary>
     public void WriteAhead()
     {
@@ -208,17 +208,18 @@ internal sealed class VoteLogPart : IDisposable
         }
         catch (IOException)
         {
-            // Nothing relies on them.
+            // Only an optimisation.
         }
     }
 
-    /// <summary>Brings everything to the disk.</summary>
-    /// <exception cref="IOException">The disk refuses. The system counts the data as written nevertheless, so that no
-    /// later attempt tells.</exception>
+    /// <summary>Makes all records durable.</summary>
+    /// <exception cref="IOException">
+    /// The sync failed. The kernel marks the pages clean anyway, so a retry reports no error.
+    /// </exception>
     public void Sync() => _file.Sync();
 
-    /// <summary>Gives back what the file has on the disk beyond so many bytes, and does not need.</summary>
-    /// <param name="bytes">So much it may take again when it grows.</param>
+    /// <summary>Truncates unused space beyond a size.</summary>
+    /// <param name="bytes">The size to retain, and up to which the file later grows in large steps.</param>
     public void Shorten(long bytes)
     {
         _keptBytes = bytes;
@@ -230,7 +231,7 @@ internal sealed class VoteLogPart : IDisposable
         }
     }
 
-    /// <summary>By more than is needed, as each time the file system's journal may have to be waited for.</summary>
+    /// <summary>Grows by more than is needed, because each allocation may wait for the file system's journal.</summary>
     private void Extend(long end)
     {
         long most = Math.Min(_keptBytes, Length * 3 / 2);
@@ -252,11 +253,11 @@ internal sealed class VoteLogPart : IDisposable
         }
         catch (IOException)
         {
-            // It grows when there is room.
+            // Retried when the space is needed.
         }
     }
 
-    /// <summary>Allocates, so that a full disk is an error before anything relies on the record.</summary>
+    /// <summary>Preallocates, so that a full disk fails before anything relies on the record.</summary>
     private void Grow(long bytes)
     {
         long length = InSteps(bytes);

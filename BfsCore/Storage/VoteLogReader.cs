@@ -3,8 +3,8 @@ using System.Numerics;
 
 namespace BfsCore.Hosting.Storage;
 
-/// <summary>A place between two records of a <see cref="VoteLogPart"/>.</summary>
-/// <param name="Chain">The checksum of the record before, which the next one's begins with.</param>
+/// <summary>A position between two records of a <see cref="VoteLogPart"/>.</summary>
+/// <param name="Chain">The previous record's checksum, which seeds the next one.</param>
 internal readonly record struct VoteLogPosition(long Offset, uint Chain)
 {
     /// <summary>The file's header takes a page.</summary>
@@ -14,14 +14,14 @@ internal readonly record struct VoteLogPosition(long Offset, uint Chain)
     public static VoteLogPosition First(ulong generation) =>
         new(FirstOffset, BitOperations.Crc32C(uint.MaxValue, generation));
 
-    /// <summary>What a record takes with its header and padding.</summary>
+    /// <summary>A record's size with header and padding.</summary>
     public static int SizeOf(int contentBytes) => RecordHeaderBytes + ((contentBytes + 7) & ~7);
 
-    /// <summary>Behind a record that is written here.</summary>
+    /// <summary>The position after a record written here.</summary>
     public VoteLogPosition After(ReadOnlySpan<byte> content) =>
         new(Offset + SizeOf(content.Length), Continue(BitOperations.Crc32C(Chain, (uint)content.Length), content));
 
-    /// <summary>The checksum of a record whose beginning, a multiple of 8 bytes, has this one.</summary>
+    /// <summary>Extends a checksum whose input so far is a multiple of 8 bytes.</summary>
     public static uint Continue(uint crc, ReadOnlySpan<byte> content)
     {
         for (; content.Length >= 8; content = content[8..])
@@ -36,8 +36,8 @@ internal readonly record struct VoteLogPosition(long Offset, uint Chain)
     }
 }
 
-/// <summary>Reads the records of a <see cref="VoteLogPart"/> one after the other.</summary>
-/// <param name="limit">No record reaches beyond this offset.</param>
+/// <summary>Reads the records of a <see cref="VoteLogPart"/> in order.</summary>
+/// <param name="limit">No record extends beyond this offset.</param>
 internal sealed class VoteLogReader(IStorageFile file, VoteLogPosition start, long limit)
 {
     private const int FirstWindowBytes = 8 * 1024;
@@ -48,13 +48,13 @@ internal sealed class VoteLogReader(IStorageFile file, VoteLogPosition start, lo
     private int _filled;
     private (long Offset, int Bytes) _current;
 
-    /// <summary>Behind the last record that was found.</summary>
+    /// <summary>The position after the current record.</summary>
     public VoteLogPosition Position { get; private set; } = start;
 
-    /// <summary>That record's content, until the next call.</summary>
+    /// <summary>The current record's content, valid until the next call.</summary>
     public ReadOnlySpan<byte> Current => Get(_current.Offset, _current.Bytes);
 
-    /// <summary>Goes on if the next record is whole and follows the one before.</summary>
+    /// <summary>Advances if the next record is complete and its checksum continues the chain.</summary>
     public bool MoveNext()
     {
         long at = Position.Offset + VoteLogPosition.RecordHeaderBytes;
@@ -69,7 +69,7 @@ internal sealed class VoteLogReader(IStorageFile file, VoteLogPosition start, lo
         }
         int length = (int)(uint)header;
         uint crc = BitOperations.Crc32C(Position.Chain, (uint)length);
-        // What looks like a length may be anything: no more is read at once than of most records.
+        // The length may be garbage, so read in bounded chunks.
         for (int done = 0; done < length; done += WindowBytes)
         {
             crc = VoteLogPosition.Continue(crc, Get(at + done, Math.Min(WindowBytes, length - done)));
@@ -82,7 +82,7 @@ internal sealed class VoteLogReader(IStorageFile file, VoteLogPosition start, lo
         return true;
     }
 
-    /// <summary>Bytes of the file, until the next call.</summary>
+    /// <summary>A range of the file, valid until the next call.</summary>
     public ReadOnlySpan<byte> Get(long at, int bytes)
     {
         if (bytes == 0)
@@ -91,7 +91,7 @@ internal sealed class VoteLogReader(IStorageFile file, VoteLogPosition start, lo
         }
         if (at < _from || at + bytes > _from + _filled)
         {
-            // The window grows with what was read, so that a short log costs little.
+            // The window grows as it is used, so a short log is cheap.
             int size = Math.Max(bytes, Math.Clamp(2 * _window.Length, FirstWindowBytes, WindowBytes));
             if (_window.Length < size)
             {

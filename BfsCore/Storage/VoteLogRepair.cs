@@ -10,12 +10,12 @@ namespace BfsCore.Hosting;
 internal static class VoteLogRepair
 {
     /// <summary>
-    /// Appends such a generation to the one before, which becomes the log again. An interruption loses nothing: the
-    /// next start appends it once more.
+    /// Appends such a generation to the previous one, which becomes the log again. A crash loses nothing: the next
+    /// start repeats the repair.
     /// </summary>
     /// <param name="image">The checkpoint that the image holds.</param>
-    /// <returns>Whether the log needed that.</returns>
-    /// <exception cref="StateFileException">The log needs it, and the disk refuses.</exception>
+    /// <returns>Whether the log needed the repair.</returns>
+    /// <exception cref="StateFileException">The repair failed.</exception>
     public static bool Rejoin(IStorageSystem system, string directory, SeqNum image)
     {
         if (FindStart(system, directory, 0) is not { } a || FindStart(system, directory, 1) is not { } b)
@@ -23,7 +23,7 @@ internal static class VoteLogRepair
             return false;
         }
         (Start older, Start newer) = a.Generation < b.Generation ? (a, b) : (b, a);
-        // A replica that has the state but no room for its image names the digest.
+        // A replica that has the state but no space for its image logs the digest.
         if (newer.Generation != older.Generation + 1 || older.Seq > image || newer.Seq <= image || newer.HasDigest)
         {
             return false;
@@ -53,7 +53,7 @@ internal static class VoteLogRepair
                 record.CopyTo(older.Reserve(record.Length));
                 _ = older.Append();
             });
-            // Whether the log may lack its end depends on who wrote it last.
+            // Whether the tail may be lost depends on the last writer's boot.
             older.Adopt(newer.Header.Boot);
             if (newer.Header.IsClean)
             {

@@ -3,7 +3,7 @@ using System.Text;
 
 namespace BfsCore.Hosting.Recovery;
 
-/// <summary>Lines of UTF-8 from somebody who may send anything: one that is too long ends the input.</summary>
+/// <summary>Reads UTF-8 lines from an untrusted source. A line that is too long ends the input.</summary>
 public sealed class BoundedLines(Stream stream, int maxBytes)
 {
     private readonly byte[] _buffer = new byte[4096];
@@ -12,9 +12,9 @@ public sealed class BoundedLines(Stream stream, int maxBytes)
     private int _length;
 
     /// <summary>
-    /// The next line without its end; null at the end of the input. A last line without an end is none.
+    /// The next line without its terminator; null at the end of the input. An unterminated last line is dropped.
     /// </summary>
-    /// <exception cref="IOException">The other end has gone.</exception>
+    /// <exception cref="IOException">The peer has disconnected.</exception>
     public async Task<string?> ReadAsync(CancellationToken cancellation = default)
     {
         while (true)

@@ -3,7 +3,7 @@ using System.Diagnostics;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// A process that the recovery monitor has started, with lines to and from it. Its error output is the monitor's own.
+/// A child of the recovery monitor, with line-based pipes in both directions. It inherits the monitor's standard error.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed class ChildProcess : IDisposable
@@ -25,16 +25,16 @@ internal sealed class ChildProcess : IDisposable
     public int Pid { get; }
 
     /// <summary>
-    /// Completes with the exit code when the process has gone and all its lines were read; 128 and the signal's number
-    /// when it was killed.
+    /// Completes with the exit code (128 + signal if killed) once the process has exited and all its lines have been
+    /// read.
     /// </summary>
     public Task<int> Ended { get; }
 
     /// <param name="program">A .NET assembly, run by the same runtime as this process.</param>
     /// <param name="arguments">Its arguments.</param>
-    /// <param name="onLine">Gets each line that it writes.</param>
+    /// <param name="onLine">Called with each line that it writes.</param>
     /// <param name="waitsMostly">
-    /// It has little to do, and starts a third sooner when the runtime does not begin to optimise methods meanwhile.
+    /// The process is mostly idle. It starts a third faster without tiered compilation.
     /// </param>
     /// <exception cref="IOException">It cannot be started.</exception>
     public static ChildProcess Start(string program, IEnumerable<string> arguments, Action<string> onLine,
@@ -63,7 +63,7 @@ internal sealed class ChildProcess : IDisposable
         }
     }
 
-    /// <summary>Sends a line; nothing happens when the process has gone.</summary>
+    /// <summary>Sends a line; does nothing if the process has exited.</summary>
     public void Send(string line)
     {
         try
@@ -73,11 +73,11 @@ internal sealed class ChildProcess : IDisposable
         }
         catch (IOException)
         {
-            // Its end is noticed elsewhere.
+            // The exit is noticed through Ended.
         }
     }
 
-    /// <summary>Ends the lines to it.</summary>
+    /// <summary>Closes its standard input.</summary>
     public void CloseInput()
     {
         try
@@ -86,17 +86,17 @@ internal sealed class ChildProcess : IDisposable
         }
         catch (IOException)
         {
-            // It has gone.
+            // It has exited.
         }
     }
 
-    /// <summary>Asks it to end in order.</summary>
+    /// <summary>Sends SIGTERM.</summary>
     public void Terminate() => _ = LibC.Signal(Pid, SigTerm);
 
-    /// <summary>Ends it at once.</summary>
+    /// <summary>Sends SIGKILL.</summary>
     public void Kill() => _process.Kill();
 
-    /// <summary>Whether it has ended within a time.</summary>
+    /// <summary>Waits for its exit; false after the timeout.</summary>
     public async Task<bool> EndsWithinAsync(TimeSpan patience) =>
         await Task.WhenAny(Ended, Task.Delay(patience)).ConfigureAwait(false) == Ended;
 
@@ -121,7 +121,7 @@ internal sealed class ChildProcess : IDisposable
         }
         catch (IOException)
         {
-            // The same as its end.
+            // Equivalent to the end of its output.
         }
     }
 }

@@ -3,8 +3,7 @@ using BfsCore.Hosting.Recovery;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// A replica as its recovery monitor sees it: to be started, watched and stopped. Not for several operations at once,
-/// except for what only looks.
+/// A replica as its recovery monitor sees it. Operations must not run concurrently, except those that only read.
 /// </summary>
 internal interface IMonitoredReplica
 {
@@ -13,32 +12,32 @@ internal interface IMonitoredReplica
 
     bool IsRunning { get; }
 
-    /// <summary>It runs, has said that it takes part, and was not told to end.</summary>
+    /// <summary>It runs, has reported that it participates, and has not been told to exit.</summary>
     bool TakesPart { get; }
 
-    /// <summary>Every line from the replica but the first two.</summary>
+    /// <summary>Receives every line from the replica except Booted and Running.</summary>
     Action<ControlLine>? OnLine { get; set; }
 
-    /// <summary>The replica ended though nobody told it to; with its exit code.</summary>
+    /// <summary>Called with the exit code when the replica exits unasked.</summary>
     Action<int>? OnUnexpectedEnd { get; set; }
 
     /// <summary>Starts the replica.</summary>
-    /// <returns>Completes when it is there; it is not ready yet.</returns>
-    /// <exception cref="MonitorException">It ended.</exception>
+    /// <returns>Completes when the process has started, before the replica is ready.</returns>
+    /// <exception cref="MonitorException">The replica exited.</exception>
     /// <exception cref="IOException">A process cannot be started.</exception>
     Task BootAsync(bool recover, bool vote = false);
 
-    /// <summary>Completes when the replica that was booted takes part.</summary>
-    /// <exception cref="MonitorException">It ended.</exception>
+    /// <summary>Completes when the booted replica participates.</summary>
+    /// <exception cref="MonitorException">The replica exited.</exception>
     Task<ControlLine> AwaitRunningAsync();
 
-    /// <summary>Has the replica save and end, as it is about to be started again.</summary>
-    /// <returns>False when it had to be ended by force, or could not save.</returns>
+    /// <summary>Tells the replica to save and exit, before a restart.</summary>
+    /// <returns>False if it had to be killed, or could not save.</returns>
     Task<bool> SaveAndEndAsync(TimeSpan patience);
 
     void Send(ControlLine line);
 
-    /// <summary>Ends the replica in order.</summary>
-    /// <exception cref="MonitorException">It has not ended, or has not saved everything.</exception>
+    /// <summary>Stops the replica cleanly.</summary>
+    /// <exception cref="MonitorException">It has not exited, or has not saved everything.</exception>
     Task StopAsync();
 }

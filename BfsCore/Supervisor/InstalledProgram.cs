@@ -7,28 +7,27 @@ namespace BfsCore.Hosting.Recovery;
 /// <summary>What installing a program has changed.</summary>
 public enum InstallResult
 {
-    /// <summary>Nothing: this version is there.</summary>
+    /// <summary>This version was installed already.</summary>
     Unchanged,
 
-    /// <summary>It was not there.</summary>
+    /// <summary>Nothing was installed before.</summary>
     Installed,
 
-    /// <summary>Another version was there.</summary>
+    /// <summary>Another version was replaced.</summary>
     Renewed,
 
-    /// <summary>The recovery monitor's own files were not what they should be.</summary>
+    /// <summary>The recovery monitor's own files did not match the manifest.</summary>
     Repaired,
 }
 
-/// <summary>A program file that was not as the manifest says.</summary>
+/// <summary>A program file that did not match the manifest.</summary>
 /// <param name="Problem">"changed", "missing" or "extra".</param>
 /// <param name="SavedAs">Where the found file is kept for analysis; null when there was none.</param>
 public sealed record TamperedFile(string Name, string Problem, string? SavedAs);
 
 /// <summary>
-/// The program of one replica on disk: monitor/ holds the copy that is only read, from which the recovery monitor and
-/// the key holder run, and the manifest; program/ is what the replica runs from. The first stands for the read-only
-/// memory of §4.2.
+/// One replica's program on disk. The replica runs from program/. monitor/ holds the manifest and a read-only copy,
+/// from which the recovery monitor and the key holder run; it stands for the read-only memory of §4.2.
 /// </summary>
 /// <param name="entryFile">The file that is run.</param>
 [SupportedOSPlatform("linux")]
@@ -63,11 +62,11 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
     public string ProgramEntry => Path.Combine(ProgramDirectory, entryFile);
 
     /// <summary>
-    /// Installs a program unless it is there; only while the replica and its recovery monitor do not run.
+    /// Installs a program unless it is installed. The replica and its recovery monitor must not be running.
     /// </summary>
     /// <param name="source">The directory with the program's files.</param>
     /// <param name="manifest">Of <paramref name="source"/>.</param>
-    /// <exception cref="IOException">The disk is full, for example; a later attempt starts anew.</exception>
+    /// <exception cref="IOException">I/O failed, for example on a full disk; a retry starts over.</exception>
     public InstallResult Install(string source, ProgramManifest manifest)
     {
         ProgramManifest? present = ProgramManifest.TryRead(ManifestFile);
@@ -77,7 +76,7 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
             return InstallResult.Unchanged;
         }
         bool wasThere = Directory.Exists(MonitorDirectory);
-        // The manifest goes first and comes last: without it nothing counts as installed.
+        // The manifest is the commit record: it is removed first and written last.
         if (wasThere)
         {
             File.Delete(ManifestFile);
@@ -94,9 +93,9 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
     }
 
     /// <summary>
-    /// Compares the replica's program with the manifest and puts right what differs, from the copy that is only read.
+    /// Compares the replica's program with the manifest, and restores what differs from the read-only copy.
     /// </summary>
-    /// <param name="evidence">Receives what is found to be wrong; made when needed.</param>
+    /// <param name="evidence">The directory for tampered files; created on demand.</param>
     /// <exception cref="IOException">A file cannot be restored: the copy is damaged too, or the disk is
     /// full.</exception>
     public IReadOnlyList<TamperedFile> VerifyAndRestore(ProgramManifest manifest, string evidence)
@@ -120,7 +119,7 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         return tampered;
     }
 
-    /// <summary>What in a directory is not as the manifest says; the manifest itself does not count.</summary>
+    /// <summary>The files of a directory that differ from the manifest, ignoring the manifest itself.</summary>
     private static List<(string Name, string Problem)> Differences(string directory, ProgramManifest manifest)
     {
         var differences = new List<(string, string)>();
@@ -149,7 +148,7 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         return differences;
     }
 
-    /// <summary>The copy that is only read is damaged: the replica's own file may be right.</summary>
+    /// <summary>Restores a damaged file of the read-only copy from the replica's own, if that is intact.</summary>
     private void RestoreCopy(ProgramManifest manifest, string name, string problem)
     {
         if (problem == "extra")
@@ -218,7 +217,7 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         File.Move(temporary, path, overwrite: true);
     }
 
-    /// <summary>Moves what is there out of the way; a link is kept as a link.</summary>
+    /// <summary>Moves a file to the evidence directory, without following a link.</summary>
     private static string? Keep(string path, string evidence)
     {
         var file = new FileInfo(path);

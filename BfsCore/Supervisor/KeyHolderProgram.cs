@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// The key holder's process: reads the key, says that it is ready, and serves whatever process its standard input
-/// names. When that ends, as with the recovery monitor, it stays for the replica that it serves and goes with it.
+/// The key holder's process: reads the key, reports readiness, and serves the process named on its standard input. If
+/// that input closes, as when the monitor exits, it keeps serving its replica and exits with it.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal static class KeyHolderProgram
@@ -19,7 +19,7 @@ internal static class KeyHolderProgram
 
     private const int SetDumpable = 4;
 
-    /// <summary>For one before it, whose replica has just gone.</summary>
+    /// <summary>How long to wait for a predecessor whose replica has just exited.</summary>
     private static readonly TimeSpan LockPatience = TimeSpan.FromSeconds(10);
 
     public static void Run(ClusterDirectory directory, ReplicaId id, ILogger logger)
@@ -28,7 +28,7 @@ internal static class KeyHolderProgram
         _ = LibC.ControlProcess(SetDumpable, 0, 0, 0, 0);
         ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
         ReplicaStartException.RequireReplica(directory, config, id);
-        // Two with the same counter would give values twice.
+        // Two holders with the same counter would issue values twice.
         using ProcessLock taken = TakeLock(directory.KeyHolderLock(id));
         using FileSigner signer = FileSigner.ForReplica(directory, config, id);
         byte[] publicKey = config.Replicas[id.Value].PublicKey.ToArray();

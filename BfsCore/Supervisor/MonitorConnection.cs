@@ -4,18 +4,18 @@ using System.Text;
 
 namespace BfsCore.Hosting.Recovery;
 
-/// <summary>Gives a command to the recovery monitor of a replica of this machine.</summary>
+/// <summary>Sends a command to the recovery monitor of a local replica.</summary>
 [SupportedOSPlatform("linux")]
 public static class MonitorConnection
 {
     /// <summary>A record with thousands of damaged pages fits.</summary>
     private const int MaxLineBytes = 16 << 20;
 
-    /// <summary>Sends a command and waits for its end.</summary>
+    /// <summary>Sends a command and waits for its completion.</summary>
     /// <param name="onLine">Called with the lines before the last.</param>
-    /// <returns>The last line; null when no monitor listens, or it has gone before the end.</returns>
+    /// <returns>The last line; null if no monitor listens, or it exits first.</returns>
     /// <exception cref="IOException">The monitor is another user's.</exception>
-    /// <exception cref="OperationCanceledException">Not waited for any longer; what was asked goes on.</exception>
+    /// <exception cref="OperationCanceledException">The wait was cancelled; the command continues.</exception>
     public static async Task<MonitorLine?> SendAsync(string path, MonitorCommand command, Action<MonitorLine> onLine,
         CancellationToken cancellation = default)
     {
@@ -45,7 +45,7 @@ public static class MonitorConnection
         }
         catch (Exception e) when (e is SocketException || (e is IOException && e.InnerException is SocketException))
         {
-            // The monitor has gone.
+            // The monitor has exited.
         }
         return null;
     }

@@ -1,4 +1,4 @@
 namespace BfsCore.Hosting.Recovery;
 
-/// <summary>A recovery monitor cannot do what it was asked; the message is for people.</summary>
+/// <summary>A recovery monitor cannot carry out a command; the message is for the operator.</summary>
 internal sealed class MonitorException(string message) : Exception(message);

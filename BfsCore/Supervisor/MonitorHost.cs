@@ -6,9 +6,7 @@ using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Replicas;
 
-/// <summary>
-/// What is around a recovery monitor: its lock, the socket where it takes commands, the watchdog, and signals.
-/// </summary>
+/// <summary>Hosts a recovery monitor: its lock, its command socket, the watchdog and signal handling.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class MonitorHost : IDisposable
 {
@@ -23,7 +21,7 @@ internal sealed class MonitorHost : IDisposable
 
     /// <param name="verifier">Of the replica's program; null when that is this process.</param>
     /// <exception cref="ReplicaStartException">There is no such replica, or it has a monitor already.</exception>
-    /// <exception cref="IOException">Files cannot be made.</exception>
+    /// <exception cref="IOException">Files cannot be created.</exception>
     public MonitorHost(ClusterDirectory directory, ClusterConfig config, ReplicaId id, IMonitoredReplica replica,
         ProgramVerifier? verifier, ILogger logger)
     {
@@ -48,10 +46,10 @@ internal sealed class MonitorHost : IDisposable
     }
 
     /// <summary>
-    /// Takes commands until the replica has been stopped: by one of them, the token, or a signal if there is none.
+    /// Serves commands until the replica is stopped: by a command, by the token, or without a token by a signal.
     /// </summary>
-    /// <param name="start">Starts the replica first, and ends with it.</param>
-    /// <param name="vote">It votes again, though it may have forgotten votes.</param>
+    /// <param name="start">Starts the replica first, and exits with it.</param>
+    /// <param name="vote">The replica resumes voting, although it may have forgotten votes.</param>
     /// <exception cref="MonitorException">The replica did not start.</exception>
     public async Task RunAsync(bool start, bool vote, CancellationToken cancellation)
     {
@@ -114,7 +112,7 @@ internal sealed class MonitorHost : IDisposable
         }
         catch (OperationCanceledException)
         {
-            // The monitor ends.
+            // The monitor is exiting.
         }
         catch (Exception e)
         {

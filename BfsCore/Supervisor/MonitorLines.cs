@@ -1,6 +1,6 @@
 namespace BfsCore.Hosting.Recovery;
 
-/// <summary>What is asked of a recovery monitor on its socket: one line of JSON.</summary>
+/// <summary>A command on a recovery monitor's socket: one line of JSON.</summary>
 public sealed record MonitorCommand
 {
     public const string Start = "start";
@@ -13,14 +13,14 @@ public sealed record MonitorCommand
     /// <summary>Recover although another replica recovers or is missing (pitfall 40).</summary>
     public bool Force { get; init; }
 
-    /// <summary>Start a replica that votes again, though it may have forgotten votes.</summary>
+    /// <summary>The started replica resumes voting, although it may have forgotten votes.</summary>
     public bool Vote { get; init; }
 }
 
-/// <summary>What a recovery monitor answers: any number of lines of progress, then one that is the last.</summary>
+/// <summary>A line of a recovery monitor's reply: any number of progress lines, then a final one.</summary>
 public sealed record MonitorLine
 {
-    /// <summary>For people.</summary>
+    /// <summary>Progress, for the operator.</summary>
     public string? Text { get; init; }
 
     /// <summary>A phase that has begun, as in Table 8.11.</summary>
@@ -35,22 +35,22 @@ public sealed record MonitorLine
     /// <summary>The replica's process, when it runs.</summary>
     public int? Pid { get; init; }
 
-    /// <summary>Of a recovery that has ended.</summary>
+    /// <summary>The record of a finished recovery.</summary>
     public RecoveryRecord? Record { get; init; }
 
-    /// <summary>Status: why the replica has ended though nobody told it to, and what to do; else null.</summary>
+    /// <summary>Status: why the replica exited unasked, and what to do; else null.</summary>
     public string? Problem { get; init; }
 
-    /// <summary>Status: it has ended because the other replicas use a version that its build does not speak.</summary>
+    /// <summary>Status: it exited because its build does not support the protocol version in force.</summary>
     public bool Outdated { get; init; }
 
     /// <summary>Status: why the watchdog refuses to recover the replica, and what to do; else null.</summary>
     public string? Refusal { get; init; }
 
-    /// <summary>Status: when the recovery under way began, UTC; null when there is none.</summary>
+    /// <summary>Status: when the recovery in progress began, UTC; null if there is none.</summary>
     public DateTime? RecoveringSince { get; init; }
 
-    /// <summary>Status: the recovery under way takes longer than it should.</summary>
+    /// <summary>Status: the recovery in progress is overdue.</summary>
     public bool Alarm { get; init; }
 
     /// <summary>Status: when the watchdog starts the next recovery, UTC; null for never.</summary>

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Recovery;
 
-/// <summary>Takes commands on the monitor's socket: each connection one line in, any number of lines out.</summary>
+/// <summary>Serves the monitor's socket: on each connection one command line in, any number of lines out.</summary>
 [SupportedOSPlatform("linux")]
 internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, ILogger logger) : IDisposable
 {
@@ -16,7 +16,7 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
 
     private readonly SemaphoreSlim _connections = new(MaxConnections);
 
-    /// <summary>Until the monitor ends; then what is under way is answered.</summary>
+    /// <summary>Runs until the monitor exits, then answers the commands in flight.</summary>
     public async Task RunAsync()
     {
         try
@@ -30,7 +30,7 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
         }
         catch (OperationCanceledException)
         {
-            // The last answers go out.
+            // Drain the connections.
             for (int i = 1; i < MaxConnections; i++)
             {
                 await _connections.WaitAsync(CommandPatience).ConfigureAwait(false);
@@ -51,7 +51,7 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
                 string? line = await new BoundedLines(stream, MaxCommandBytes).ReadAsync(patience.Token)
                     .ConfigureAwait(false);
                 MonitorCommand? command = line is null ? null : RecoveryJson.TryParse<MonitorCommand>(line);
-                // One writer at a time; somebody who does not read is not waited for.
+                // Serialises writers. A client that does not read times out.
                 var answers = new Lock();
                 socket.SendTimeout = (int)CommandPatience.TotalMilliseconds;
                 void Say(MonitorLine answer)
@@ -66,7 +66,7 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
         }
         catch (Exception e) when (e is IOException or SocketException or OperationCanceledException)
         {
-            // Whoever asked has gone.
+            // The client has disconnected.
         }
         finally
         {
@@ -120,7 +120,7 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
         }
         catch (SocketException)
         {
-            // Whoever asked has gone; what was asked goes on.
+            // The client has disconnected; the command continues.
         }
     }
 }

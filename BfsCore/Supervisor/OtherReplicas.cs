@@ -3,15 +3,15 @@ using BfsCore.Replication;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// Whether a replica may recover now: of n = 3f+1 there is none to spare while one does, so all others must take part
-/// (pitfall 40).
+/// Decides whether a replica may recover now. A recovering replica uses up the tolerance of n = 3f+1, so all others
+/// must participate (pitfall 40).
 /// </summary>
 public static class OtherReplicas
 {
     internal static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
     /// <summary>Asks the others.</summary>
-    /// <returns>Why not now; null when nothing stands against it.</returns>
+    /// <returns>Why the recovery must wait; null if it may start.</returns>
     public static async Task<string?> FirstObstacleAsync(ClusterConfig config, ReplicaId self) =>
         FirstObstacle(await MonitorClient.AskAllAsync(config, Patience).ConfigureAwait(false), self);
 
@@ -29,13 +29,15 @@ public static class OtherReplicas
         return null;
     }
 
-    /// <summary>The others that vote, have a whole state, and have committed at least so much.</summary>
+    /// <summary>
+    /// Counts the other replicas that vote, have a complete state, and have committed at least this far.
+    /// </summary>
     internal static int CountHealthy(IReadOnlyList<MonitorAnswer?> answers, ReplicaId self,
         SeqNum committed = default) =>
         answers.Where((answer, i) => i != self.Value && Obstacle(answer, i) is null
             && answer!.Value.LastCommitted >= committed.Value).Count();
 
-    /// <summary>Started to recover, and not recovered.</summary>
+    /// <summary>Whether a recovery has started and not completed.</summary>
     public static bool IsRecovering(in MonitorAnswer answer) =>
         answer.Recovery.Phase is not (RecoveryPhase.None or RecoveryPhase.Recovered);
 

@@ -5,8 +5,8 @@ using BfsCore.Hosting.Recovery;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// Standard input and output, both without waiting: what a monitor that hangs does not take is dropped; a monitor that
-/// has gone is not missed.
+/// Non-blocking standard input and output. Lines that a hung monitor does not read are dropped, and the replica
+/// continues if the monitor exits.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed unsafe class PipeChannel : IControlChannel
@@ -58,7 +58,7 @@ internal sealed unsafe class PipeChannel : IControlChannel
         nint length = LibC.Read(Input, buffer, 4096);
         if (length == 0)
         {
-            // The monitor has gone. A loop's readers do not change while they run.
+            // The monitor has exited. Readers must not be removed from within a reader.
             _loop!.Defer(() => _loop.RemoveReader(Input));
         }
         for (int i = 0; i < length; i++)

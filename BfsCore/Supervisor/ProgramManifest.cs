@@ -5,8 +5,8 @@ using System.Text;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// The files of a program and their SHA-256 digests: what §4.2 has in read-only memory. As text it is what sha256sum
-/// writes and checks.
+/// A program's files and their SHA-256 digests, which §4.2 keeps in read-only memory. The text format is that of
+/// sha256sum.
 /// </summary>
 public sealed class ProgramManifest
 {
@@ -26,7 +26,7 @@ public sealed class ProgramManifest
     /// </summary>
     public IReadOnlyDictionary<string, string> Files => _digests;
 
-    /// <summary>Tells this manifest from every other; hexadecimal.</summary>
+    /// <summary>Identifies this manifest; hexadecimal.</summary>
     public string Digest => Hex(SHA256.HashData(Encoding.UTF8.GetBytes(ToText())));
 
     /// <summary>Computes the digests of what a program in a directory needs to run.</summary>
@@ -58,7 +58,7 @@ public sealed class ProgramManifest
         File.Exists(path) && SmallFile.Read(path, MaxFileBytes) is { } bytes
             ? TryParse(Encoding.UTF8.GetString(bytes)) : null;
 
-    /// <summary>Any text is allowed; null for one that is no manifest.</summary>
+    /// <summary>Accepts any text; null if it is not a manifest.</summary>
     public static ProgramManifest? TryParse(string text)
     {
         var digests = new SortedDictionary<string, string>(StringComparer.Ordinal);

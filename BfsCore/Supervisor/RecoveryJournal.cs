@@ -2,14 +2,12 @@ using System.Text;
 
 namespace BfsCore.Hosting.Recovery;
 
-/// <summary>The records of one replica's recoveries: a file to which lines are added and that nobody changes.</summary>
+/// <summary>The append-only file of one replica's recovery records.</summary>
 public static class RecoveryJournal
 {
     private const int MaxFileBytes = 256 << 20;
 
-    /// <summary>
-    /// Adds a record and brings it to the disk. A line that an earlier crash cut short is ended first.
-    /// </summary>
+    /// <summary>Appends a record durably, after terminating a line that a crash has torn.</summary>
     /// <exception cref="IOException">It cannot be written.</exception>
     public static void Append(string path, RecoveryRecord record)
     {
@@ -28,8 +26,8 @@ public static class RecoveryJournal
         }
     }
 
-    /// <summary>All records, oldest first. Lines that are none, as one cut short, are left out.</summary>
-    /// <param name="unreadable">How many lines those are.</param>
+    /// <summary>All records, oldest first. Malformed lines, such as torn ones, are skipped.</summary>
+    /// <param name="unreadable">The number of skipped lines.</param>
     /// <exception cref="IOException">The file cannot be read.</exception>
     public static IReadOnlyList<RecoveryRecord> Read(string path, out int unreadable)
     {

@@ -4,10 +4,10 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace BfsCore.Hosting.Recovery;
 
-/// <summary>JSON of what recoveries leave and monitors say, without line breaks.</summary>
+/// <summary>Single-line JSON for recovery records and the monitor's messages.</summary>
 public static partial class RecoveryJson
 {
-    /// <summary>Programs may give it types of their own, which only reflection knows.</summary>
+    /// <summary>Callers may pass their own types, which need reflection.</summary>
     private static readonly JsonSerializerOptions s_options = new(Known.Default.Options)
     {
         TypeInfoResolver = JsonTypeInfoResolver.Combine(Known.Default, new DefaultJsonTypeInfoResolver()),
@@ -15,7 +15,7 @@ public static partial class RecoveryJson
 
     public static string Write<T>(T value) where T : class => JsonSerializer.Serialize(value, s_options);
 
-    /// <summary>Any text is allowed; null when it is no such value.</summary>
+    /// <summary>Accepts any text; null if it is not such a value.</summary>
     public static T? TryParse<T>(string text) where T : class
     {
         try

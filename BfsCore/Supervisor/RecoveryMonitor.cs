@@ -8,18 +8,18 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// The recovery monitor of one replica (§4.2): starts and stops it, verifies its program, and recovers it when the
-/// watchdog or an operator says so. One thing at a time.
+/// The recovery monitor of one replica (§4.2): starts and stops it, verifies its program, and recovers it for the
+/// watchdog or an operator. Runs one operation at a time.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class RecoveryMonitor : IDisposable
 {
-    /// <summary>The cause of a recovery that nobody asked for.</summary>
+    /// <summary>The cause of a scheduled recovery.</summary>
     private const string Watchdog = "watchdog";
 
     /// <summary>
-    /// A replica that ends again and again is left alone after so many restarts in this time; one whose disk is full is
-    /// not, but is tried so seldom.
+    /// A crash-looping replica stays down after this many restarts within the window. One whose disk is full is only
+    /// rate-limited.
     /// </summary>
     private const int MaxRestarts = 5;
 
@@ -43,14 +43,14 @@ internal sealed class RecoveryMonitor : IDisposable
     private volatile bool _interrupting;
     private volatile string? _problem;
 
-    /// <summary>The replica has ended because the others use a version that it does not speak.</summary>
+    /// <summary>The replica exited because it does not support the protocol version in force.</summary>
     private volatile bool _isOutdated;
     private CancellationTokenSource? _runStop;
 
     /// <summary>Why the watchdog may not stop the replica; null if nothing is known against it.</summary>
     private volatile string? _refusal;
 
-    // Timestamps of the monotonic clock: the last start or recovery, and since when a recovery waits for others.
+    // Monotonic timestamps: the last start or recovery, and since when a recovery has waited for other replicas.
     private long _lastStart = Stopwatch.GetTimestamp();
     private long _waitingSince;
 
@@ -64,10 +64,10 @@ internal sealed class RecoveryMonitor : IDisposable
         _replica.OnUnexpectedEnd = OnUnexpectedEnd;
     }
 
-    /// <summary>The monitor ends when its replica has ended, however that was.</summary>
+    /// <summary>The monitor exits when its replica exits, for any reason.</summary>
     public bool EndsWithReplica { get; set; }
 
-    /// <summary>Cancelled when the monitor is to end: the replica has been stopped.</summary>
+    /// <summary>Cancelled when the replica has been stopped and the monitor is to exit.</summary>
     public CancellationToken Stopping => _stopping.Token;
 
     public MonitorLine Status => new()
@@ -83,11 +83,11 @@ internal sealed class RecoveryMonitor : IDisposable
     };
 
     /// <summary>
-    /// Starts the replica; a recovery that was cut short goes on. Where another start or a recovery is under way, as
-    /// when the watchdog went off just before, that one starts the replica, and is waited for.
+    /// Starts the replica, and resumes an interrupted recovery. If another start or a recovery is in progress, waits
+    /// for that one to start the replica.
     /// </summary>
-    /// <param name="vote">It votes again, though it may have forgotten votes.</param>
-    /// <returns>Its process.</returns>
+    /// <param name="vote">The replica resumes voting, although it may have forgotten votes.</param>
+    /// <returns>Its process id.</returns>
     /// <exception cref="MonitorException">It runs already, or does not start.</exception>
     public async Task<int> StartAsync(Action<MonitorLine> say, bool vote = false)
     {
@@ -134,8 +134,8 @@ internal sealed class RecoveryMonitor : IDisposable
         }
     }
 
-    /// <summary>Stops the replica and ends the monitor; a recovery under way is broken off.</summary>
-    /// <exception cref="MonitorException">The replica has not stopped in order.</exception>
+    /// <summary>Stops the replica and the monitor, and interrupts a recovery in progress.</summary>
+    /// <exception cref="MonitorException">The replica did not stop cleanly.</exception>
     public async Task StopAsync()
     {
         _interrupting = true;
@@ -158,7 +158,7 @@ internal sealed class RecoveryMonitor : IDisposable
 
     /// <summary>Recovers the replica (§4.3.2).</summary>
     /// <param name="force">Although another replica recovers or is missing.</param>
-    /// <exception cref="MonitorException">It cannot be begun now.</exception>
+    /// <exception cref="MonitorException">The recovery cannot start now.</exception>
     public async Task<RecoveryRecord> RecoverAsync(RecoveryCause cause, bool force, Action<MonitorLine> say)
     {
         if (_config.Mode == ClusterMode.NoRep)
@@ -228,7 +228,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         catch (MonitorException e)
         {
-            // The watchdog tries again every second, which also clears its refusal.
+            // The watchdog retries every second, which also clears its refusal.
             if (cause.Cause != Watchdog || _refusal != e.Message)
             {
                 Append(Found(cause.Cause) with
@@ -256,7 +256,7 @@ internal sealed class RecoveryMonitor : IDisposable
             && OtherReplicas.CountHealthy(answers, _id) >= 2 * _config.F;
     }
 
-    /// <summary>The watchdog: until the monitor ends.</summary>
+    /// <summary>Runs the watchdog until the monitor exits.</summary>
     public async Task WatchAsync()
     {
         var timer = new WatchdogTimer(_config, _id, TimeProvider.System);
@@ -266,7 +266,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
     }
 
-    /// <summary>Ends the monitor; the replica, if it runs, goes on without.</summary>
+    /// <summary>Makes the monitor exit. A running replica continues without it.</summary>
     public void End()
     {
         try
@@ -275,7 +275,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         catch (ObjectDisposedException)
         {
-            // It has ended already, while the replica that asks for it was still failing.
+            // The monitor has exited already, while its replica was still failing.
         }
     }
 
@@ -298,21 +298,19 @@ internal sealed class RecoveryMonitor : IDisposable
             }
             catch (Exception e) when (e is MonitorException or IOException or UnauthorizedAccessException)
             {
-                // A full disk, too, may have room again later.
+                // Even a full disk may have space again later.
                 if (e.Message != told)
                 {
                     _logger.LogWarning("monitor: the watchdog waits: {Message}", told = e.Message);
                 }
             }
-            // Not all at the same moment when what they waited for is over.
+            // Staggered, so that the monitors do not all proceed at the same moment.
             await Task.Delay(RetryInterval * (1 + ((double)_id.Value / _config.N)), Stopping).ConfigureAwait(false);
         }
     }
 
-    /// <summary>
-    /// Waits for whoever holds <see cref="_one"/>; of a recovery, no longer than until the replica takes part.
-    /// </summary>
-    /// <returns>The process that the recovery has started; null when it is over, and the caller has its turn.</returns>
+    /// <summary>Waits for the holder of {_one}; during a recovery, only until the replica participates.</summary>
+    /// <returns>The process that the recovery has started; null if the caller now holds the semaphore.</returns>
     private async Task<int?> StartedByRecoveryAsync(Action<MonitorLine> say)
     {
         bool told = false;
@@ -404,7 +402,7 @@ internal sealed class RecoveryMonitor : IDisposable
         DurableFile.SyncDirectory(_directory.Replica(_id));
     }
 
-    /// <summary>What a replica says of itself.</summary>
+    /// <summary>Handles a line from the replica.</summary>
     private void OnLine(ControlLine line)
     {
         if (line.Kind == ControlLine.Failed)
@@ -445,8 +443,8 @@ internal sealed class RecoveryMonitor : IDisposable
     }
 
     /// <summary>
-    /// A replica that met a bug or is killed stays down. One that lost its key holder is started with a new one. So is
-    /// one whose disk refused, which may have room again; and what is damaged is fetched from the others.
+    /// A replica that hit a bug or was killed stays down. It is restarted if it lost its key holder, or if its disk
+    /// failed: there may be space again, and damaged pages are fetched from the others.
     /// </summary>
     private void OnUnexpectedEnd(int code)
     {
@@ -506,8 +504,8 @@ internal sealed class RecoveryMonitor : IDisposable
     }
 
     /// <summary>
-    /// Until the disk has room; not for ever, as the replica may need less of it by now. One that fails for another
-    /// reason is not started again at once.
+    /// Waits for free space, but not for ever, as the replica may need less by now. Also rate-limits a replica that
+    /// fails for another reason.
     /// </summary>
     private async Task AwaitRoomAsync()
     {

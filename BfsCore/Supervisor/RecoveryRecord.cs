@@ -3,13 +3,13 @@ namespace BfsCore.Hosting.Recovery;
 /// <summary>A phase of a recovery as in Table 8.11.</summary>
 public sealed record PhaseTime(string Name, double Millis);
 
-/// <summary>A page that was not what its digest or the other replicas say.</summary>
+/// <summary>A page that did not match its digest or the other replicas.</summary>
 /// <param name="What">What it belongs to, as far as that is known: "inode 17 (/src/main.c)".</param>
 public sealed record CorruptPage(long Page, string? What);
 
 /// <summary>
-/// The record of one recovery, or of damage that was found without one; one line of JSON in recoveries.jsonl. What the
-/// replica said of itself before its restart is not to be trusted if it was taken over.
+/// The record of one recovery, or of damage found without one; one line of JSON in recoveries.jsonl. What a compromised
+/// replica reported before its restart cannot be trusted.
 /// </summary>
 public sealed record RecoveryRecord
 {
@@ -23,7 +23,7 @@ public sealed record RecoveryRecord
     /// <summary>"operator", "watchdog"; or "scrubbing", "start": damage that was found otherwise.</summary>
     public string Cause { get; init; } = "";
 
-    /// <summary>The operator's name, as the kernel knows the process that asked.</summary>
+    /// <summary>The operator's name, from the socket's peer credentials.</summary>
     public string? Who { get; init; }
 
     /// <summary>"recovered", "repaired" (damage found otherwise), "failed", or "refused".</summary>
@@ -37,13 +37,13 @@ public sealed record RecoveryRecord
     /// <summary>The directory to which its damaged state was moved; null if it stayed.</summary>
     public string? StateSetAside { get; init; }
 
-    /// <summary>Longer than the cluster file's recoveryAlarmSeconds.</summary>
+    /// <summary>The recovery took longer than the cluster file's recoveryAlarmSeconds.</summary>
     public bool Alarm { get; init; }
 
-    /// <summary>The replica was the primary and gave way to another before it was stopped.</summary>
+    /// <summary>The replica was the primary, and handed over before it was stopped.</summary>
     public bool HandedOver { get; init; }
 
-    /// <summary>The replica saved its state when it was told to; if not, it was ended by force.</summary>
+    /// <summary>The replica saved its state when told to; otherwise it was killed.</summary>
     public bool StateSaved { get; init; }
     public long ViewBefore { get; init; }
     public long ViewAfter { get; init; }

@@ -6,13 +6,13 @@ using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting.Recovery;
 
-/// <summary>Why a recovery is made.</summary>
+/// <summary>The reason for a recovery.</summary>
 /// <param name="Who">The operator; null for the watchdog.</param>
 internal sealed record RecoveryCause(string Cause, string? Who);
 
 /// <summary>
-/// One recovery (§4.3.2, the phases of Table 8.11): the replica saves its state and ends, its files are verified, it is
-/// started again, and the rest is its own work, which is watched to its end. Whatever fails, starting it is tried.
+/// One recovery (§4.3.2, the phases of Table 8.11): the replica saves its state and exits, its files are verified, and
+/// it is restarted. It does the rest itself, under observation. Whatever fails, a restart is attempted.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitoredReplica replica,
@@ -28,7 +28,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
 
     private const int Attempts = 3;
 
-    /// <summary>So many times the alarm's time is waited for the end.</summary>
+    /// <summary>The recovery times out after this multiple of the alarm time.</summary>
     private const int GiveUpAlarms = 10;
 
     private static readonly TimeSpan SavePatience = TimeSpan.FromSeconds(20);
@@ -52,10 +52,10 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
 
     public DateTime Began { get; } = DateTime.UtcNow;
 
-    /// <summary>It takes longer than it should (pitfall 42).</summary>
+    /// <summary>The recovery is overdue (pitfall 42).</summary>
     public bool Alarm { get; private set; }
 
-    /// <summary>A line from the replica while this runs; from any thread.</summary>
+    /// <summary>Handles a line from the replica. Thread-safe.</summary>
     public void OnLine(ControlLine line)
     {
         lock (_lock)
@@ -83,8 +83,8 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
         }
     }
 
-    /// <summary>Runs to the end.</summary>
-    /// <param name="isRestarted">An earlier monitor began it, and the replica has been started again already.</param>
+    /// <summary>Runs the recovery to completion.</summary>
+    /// <param name="isRestarted">An earlier monitor began it, and the replica has been restarted already.</param>
     /// <param name="cancellation">The replica is to be stopped.</param>
     public async Task<RecoveryRecord> RunAsync(RecoveryCause cause, bool isRestarted, CancellationToken cancellation)
     {
@@ -147,7 +147,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
         End();
     }
 
-    /// <summary>Starts the replica and watches it; if it ends, again.</summary>
+    /// <summary>Starts the replica and watches it; retries if it exits.</summary>
     private async Task RestartAsync(CancellationToken cancellation)
     {
         for (int attempt = 1, blamed = 0; ; attempt++)
@@ -167,7 +167,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
                     throw new MonitorException(problem);
                 }
                 Report(problem + "; starting it again");
-                // Only what the replica blames in every attempt is set aside, and the last attempt is made without it.
+                // The state is set aside only if every attempt blames it, and the last attempt runs without it.
                 if (_failure?.Cause == ControlLine.DamagedState && ++blamed == Attempts - 1)
                 {
                     await SetStateAsideAsync(problem).ConfigureAwait(false);
@@ -177,8 +177,8 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
     }
 
     /// <summary>
-    /// What an attacker left as its state may be such that the replica cannot even start. It is kept for analysis, and
-    /// the replica gets a whole one from the others; without its log it votes for nothing until that is safe.
+    /// An attacker may leave a state with which the replica cannot even start. It is preserved for analysis, and the
+    /// replica fetches a new one. Without its log it is non-voting until voting is safe.
     /// </summary>
     /// <exception cref="MonitorException">The configuration may be to blame, or this copy may be needed.</exception>
     private async Task SetStateAsideAsync(string problem)
@@ -239,7 +239,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
         }
     }
 
-    /// <summary>The replica's own phases, as it reports them.</summary>
+    /// <summary>Records the phases that the replica reports.</summary>
     private void Note(in MonitorAnswer answer)
     {
         RecoveryReport report = answer.Recovery;
@@ -284,13 +284,13 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
         }
         if (_watch.Elapsed > TimeSpan.FromSeconds((double)GiveUpAlarms * config.RecoveryAlarmSeconds))
         {
-            // Not one for which starting it again would help.
+            // Not a MonitorException, because a restart would not help.
             throw new TimeoutException($"replica {id.Value} has not recovered after {_watch.Elapsed.TotalSeconds:F0} s "
                 + $"(phase: {_phase}); it runs, and goes on trying");
         }
     }
 
-    /// <summary>Now the state is right: what did the damaged pages belong to?</summary>
+    /// <summary>Asks what the damaged pages belong to, now that the state is correct.</summary>
     private async Task DescribeAsync()
     {
         long[] pages;
@@ -320,7 +320,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
 
     private void AddDamage(ControlLine line)
     {
-        // Scrubbing may have found a page that is then found again when all are compared.
+        // The full check may find a page that scrubbing has found already.
         int again = (line.Pages ?? []).Count(_corrupt.Contains);
         _record = _record with { PagesCorrupt = _record.PagesCorrupt + line.PagesCorrupt - again };
         _corrupt.AddRange((line.Pages ?? []).Take(PageEvidence.MaxPages));

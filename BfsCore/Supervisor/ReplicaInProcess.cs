@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
-/// A replica on a thread of this process, with its recovery monitor beside it. Started anew it is another engine on the
-/// same files; the program, its memory and the private key stay those of this process.
+/// A replica and its recovery monitor on threads of this process. A restart creates a new engine on the same files;
+/// program, memory and private key remain this process's.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id, ServiceDefinition service,
@@ -15,7 +15,7 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
 {
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(100);
 
-    /// <summary>Those of this process: the kernel's locks keep out other processes only.</summary>
+    /// <summary>The replicas running in this process: POSIX locks exclude only other processes.</summary>
     private static readonly HashSet<string> s_running = [];
 
     private readonly Lock _lock = new();
@@ -38,7 +38,7 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
     public Action<int>? OnUnexpectedEnd { get; set; }
 
     /// <summary>
-    /// Runs it until it is stopped: by the token, by a signal if there is none, or by "bfs replica stop".
+    /// Runs the replica until it is stopped: by the token, without one by a signal, or by "bfs replica stop".
     /// </summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -59,7 +59,7 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
         }
         catch (MonitorException) when (_failure is not null)
         {
-            // The reason says more than that it did not start.
+            // The underlying failure is more informative, and is thrown below.
         }
         finally
         {
@@ -94,7 +94,7 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
 
     public async Task<bool> SaveAndEndAsync(TimeSpan patience)
     {
-        // A thread cannot be ended by force: what takes longer than it should is waited for.
+        // A thread cannot be killed, so there is no timeout.
         _ending = true;
         Send(new ControlLine { Kind = ControlLine.Save });
         return await _ended.ConfigureAwait(false) == 0;

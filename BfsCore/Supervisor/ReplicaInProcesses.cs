@@ -74,8 +74,8 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
 
     public void Send(ControlLine line) => _replica?.Send(RecoveryJson.Write(line));
 
-    /// <summary>Ends the replica in order, and then the key holder.</summary>
-    /// <exception cref="MonitorException">The replica has not ended, or has not saved everything.</exception>
+    /// <summary>Stops the replica cleanly, then the key holder.</summary>
+    /// <exception cref="MonitorException">The replica has not exited, or has not saved everything.</exception>
     public async Task StopAsync()
     {
         int code = 0;
@@ -97,7 +97,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         }
     }
 
-    /// <summary>Ends the key holder; the replica must have ended.</summary>
+    /// <summary>Stops the key holder; the replica must have exited.</summary>
     public async Task EndHolderAsync()
     {
         if (_holder is not { } holder)
@@ -116,7 +116,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
 
     private string[] Common => ["--cluster", directory.Path, "--id", id.Value.ToString(CultureInfo.InvariantCulture)];
 
-    /// <summary>It starts beside the replica, which waits for it.</summary>
+    /// <summary>The holder starts in parallel with the replica, which waits for it.</summary>
     private void StartHolder()
     {
         if (_holder is not { Ended.IsCompleted: false })

@@ -3,9 +3,7 @@ using System.Numerics;
 
 namespace BfsCore.Hosting.Replicas;
 
-/// <summary>
-/// What a replica counts, for whoever listens: dotnet-counters, OpenTelemetry. Costs nothing otherwise.
-/// </summary>
+/// <summary>A replica's metrics, for dotnet-counters or OpenTelemetry. They cost nothing without a listener.</summary>
 internal sealed class ReplicaMetrics : IDisposable
 {
     public const string MeterName = "BfsCore.Replica";
@@ -14,7 +12,7 @@ internal sealed class ReplicaMetrics : IDisposable
     private readonly KeyValuePair<string, object?>[] _tags;
     private readonly Func<MonitorAnswer?> _status;
 
-    /// <param name="status">What the replica says of itself; null while it does not run. From any thread.</param>
+    /// <param name="status">The replica's status; null while it does not run. Called from any thread.</param>
     public ReplicaMetrics(ReplicaId id, Func<MonitorAnswer?> status)
     {
         (_tags, _status) = ([new("replica", id.Value)], status);

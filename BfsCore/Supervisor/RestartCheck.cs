@@ -6,8 +6,8 @@ using BfsCore.Hosting.Replicas;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// Whether a replica would come back if it were stopped now. A running replica has its configuration in memory; a
-/// recovery reads it again, and would carry a mistake in it to one replica after the other.
+/// Checks that a replica would come back if it were stopped now. A recovery rereads the configuration, and would
+/// otherwise carry a mistake in it to one replica after another.
 /// </summary>
 /// <param name="readsKey">
 /// The replica reads its private key at each start. Otherwise only the key holder may read it.
@@ -17,10 +17,10 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
     /// <summary>Replicas may differ in these.</summary>
     private static readonly string[] s_localFields = ["watchdogSeconds", "recoveryAlarmSeconds", "scrubPagesPerSecond"];
 
-    /// <summary>What the replica runs with, and the changes of members that have been seen since.</summary>
+    /// <summary>The configuration that the replica runs with, plus the membership changes seen since.</summary>
     private ClusterConfig _running = founded;
 
-    /// <summary>The replica has started, with the files as they are now.</summary>
+    /// <summary>Notes that the replica has started with the current files.</summary>
     public void NoteStart()
     {
         try
@@ -46,7 +46,7 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
             {
                 throw new MonitorException(problem);
             }
-            // Throws if it could not listen: a running replica keeps its socket when its address has gone.
+            // Throws if the replica could not bind: a running one keeps its socket after its address is removed.
             _ = await Task.Run(() => new ReplicaEndPoints(config, id)).ConfigureAwait(false);
             return _running = config;
         }
@@ -87,7 +87,7 @@ internal sealed class RestartCheck(ClusterDirectory directory, ReplicaId id, Clu
         return null;
     }
 
-    /// <summary>A running replica remembers addresses. A new one needs its own, and those of a quorum.</summary>
+    /// <summary>A running replica caches addresses. A new process must resolve its own and those of a quorum.</summary>
     private async Task<string?> FirstUnknownNameAsync(ClusterConfig config)
     {
         bool[] known = await Task.WhenAll(config.Replicas.Select(r => ResolvesAsync(r.Host))).ConfigureAwait(false);

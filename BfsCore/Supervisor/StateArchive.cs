@@ -39,7 +39,7 @@ internal sealed class StateArchive(ClusterDirectory directory, ReplicaId id)
     /// a replica replaces its state if a quorum has another. The stable store stays: its view and counters must never
     /// go back. If this is interrupted, it can be repeated.
     /// </summary>
-    /// <param name="onProgress">Told the bytes copied so far.</param>
+    /// <param name="onProgress">Called with the bytes copied so far.</param>
     /// <returns>Where the present state is now; null if there was none.</returns>
     /// <exception cref="IOException">The copy does not fit; the present state is then untouched.</exception>
     public string? Restore(ArchivedState state, Action<long> onProgress)

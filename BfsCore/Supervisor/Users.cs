@@ -24,7 +24,7 @@ internal static class Users
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The number has to do.
+            // Fall back to the number.
         }
         return "uid " + number;
     }

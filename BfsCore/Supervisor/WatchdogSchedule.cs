@@ -1,14 +1,13 @@
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// When the watchdogs of a cluster go off (§4.3.3): each once in T_w, one replica after the other. The times follow
-/// from the wall clock alone, so that recovery monitors agree on them without a word. Replicas have their turn from the
-/// last to the first: views go upwards, so a primary that hands over does not hand over to the one that is to recover
-/// next.
+/// The schedule of a cluster's watchdogs (§4.3.3): each fires once in T_w, staggered. The times follow from the wall
+/// clock alone, so recovery monitors agree on them without communication. Turns go from the last replica to the first:
+/// views count upwards, so a primary never hands over to the replica that recovers next.
 /// </summary>
 public static class WatchdogSchedule
 {
-    /// <summary>The first time of a replica after a moment; null when there is no watchdog.</summary>
+    /// <summary>A replica's first turn after a moment; null if there is no watchdog.</summary>
     /// <param name="after">UTC.</param>
     public static DateTime? Next(ClusterConfig config, ReplicaId id, DateTime after)
     {
@@ -24,15 +23,15 @@ public static class WatchdogSchedule
     }
 
     /// <summary>
-    /// A replica that recovered, or was started, less than this before its time waits for the next: the others take a
-    /// second recovery so soon for an attack (§4.3.2: half of the watchdog's period).
+    /// A replica that recovered or started more recently skips its turn: the others would treat so early a second
+    /// recovery as an attack (§4.3.2: half of the watchdog's period).
     /// </summary>
     public static TimeSpan LeastAge(ClusterConfig config) =>
         TimeSpan.FromTicks(config.WatchdogSeconds * TimeSpan.TicksPerSecond / 2);
 
     /// <summary>
-    /// Whether a replica recovers though another is missing: one that never answers would postpone all recoveries for
-    /// ever, which is just what an intruder wants. So that happens once. The drive may have to wait for a moment then.
+    /// Whether a replica recovers although another is missing. An intruder could otherwise postpone all recoveries for
+    /// ever by never answering, so only one turn is skipped. The drive may stall briefly then.
     /// </summary>
     /// <param name="lastStart">When it recovered or was started last, UTC.</param>
     public static bool Insists(ClusterConfig config, DateTime lastStart, DateTime now) =>

@@ -1,15 +1,15 @@
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// Waits for a replica's turn in the <see cref="WatchdogSchedule"/>. The wall clock only keeps the turns of the
-/// replicas apart; however it is set, a turn comes within two periods of elapsed time.
+/// Waits for a replica's turn in the <see cref="WatchdogSchedule"/>. The wall clock only staggers the turns: however it
+/// is set, a turn comes within two periods of elapsed time.
 /// </summary>
 internal sealed class WatchdogTimer(ClusterConfig config, ReplicaId id, TimeProvider time)
 {
-    /// <summary>A clock that was set is noticed within this time.</summary>
+    /// <summary>A clock step is noticed within this time.</summary>
     private static readonly TimeSpan LongestDelay = TimeSpan.FromSeconds(10);
 
-    /// <summary>A wall clock that gains more than this during one delay was set forward.</summary>
+    /// <summary>A wall clock that gains more than this during one delay was stepped forward.</summary>
     private static readonly TimeSpan LeastJump = TimeSpan.FromSeconds(1);
 
     /// <returns>False at once if there is no watchdog.</returns>
