@@ -19,7 +19,7 @@ public sealed class ReplicaKeys
     /// invalidates messages in flight.
     /// </summary>
     private const long KeyIntervalMicros = 200_000;
-    private const int KeysAtOnce = 5;
+    private const int KeyBurst = 5;
 
     private readonly ClusterConfig _config;
     private readonly ReplicaId _self;
@@ -341,7 +341,7 @@ public sealed class ReplicaKeys
     }
 
     private bool MayChangeKey(int principal, long nowMicros) =>
-        _keysMicros[principal] <= nowMicros + ((KeysAtOnce - 1) * KeyIntervalMicros);
+        _keysMicros[principal] <= nowMicros + ((KeyBurst - 1) * KeyIntervalMicros);
 
     /// <summary>
     /// A message from this principal could not be authenticated, or it asked: send our NEW-KEY, or ask for its.

@@ -19,7 +19,7 @@ public static class LocalCluster
 
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
-    private static readonly TimeSpan FoundingPatience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan CreationTimeout = TimeSpan.FromSeconds(30);
     private static readonly Lock s_founding = new();
 
     /// <summary>
@@ -57,7 +57,7 @@ public static class LocalCluster
     [SupportedOSPlatform("linux")]
     private static ProcessLock AwaitTurn(ClusterDirectory cluster)
     {
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < FoundingPatience; Thread.Sleep(10))
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < CreationTimeout; Thread.Sleep(10))
         {
             if (ProcessLock.TryTake(cluster.StartLock) is { } turn)
             {
@@ -65,7 +65,7 @@ public static class LocalCluster
             }
         }
         throw new IOException(
-            $"{cluster.Path}: another process has been making this cluster for {FoundingPatience.TotalSeconds} s");
+            $"{cluster.Path}: another process has been making this cluster for {CreationTimeout.TotalSeconds} s");
     }
 
     /// <summary>

@@ -16,16 +16,16 @@ public sealed class MembershipException : Exception
 /// <summary>The administrator's client: has the replicas agree on a membership change.</summary>
 public static class MembershipClient
 {
-    private static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan FollowPatience = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan AskAgain = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan FollowTimeout = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Fetches and stores the changes that this machine does not know yet.</summary>
     /// <returns>The configuration with all changes applied.</returns>
     /// <exception cref="MembershipException">Too few replicas answer.</exception>
     public static async Task<ClusterConfig> RefreshAsync(ClusterDirectory directory, ClusterConfig config)
     {
-        var survey = new MemberSurvey(directory, config, AnswerPatience);
+        var survey = new MemberSurvey(directory, config, AnswerTimeout);
         await survey.FollowAsync().ConfigureAwait(false);
         return survey.Answered.Count >= config.WeakQuorum ? survey.Members : throw new MembershipException(
             $"only {survey.Answered.Count} replicas answer: bfs status says what is wrong");
@@ -38,7 +38,7 @@ public static class MembershipClient
         {
             return config;
         }
-        var survey = new MemberSurvey(directory, config, FollowPatience);
+        var survey = new MemberSurvey(directory, config, FollowTimeout);
         await survey.FollowAsync().ConfigureAwait(false);
         return survey.Members;
     }
@@ -59,14 +59,14 @@ public static class MembershipClient
         {
             throw new MembershipException(problem);
         }
-        var first = new MemberSurvey(directory, config, AnswerPatience);
+        var first = new MemberSurvey(directory, config, AnswerTimeout);
         await RequireSupportAsync(first).ConfigureAwait(false);
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
             await first.SendAsync(change).ConfigureAwait(false);
             // Always the members before the change: a successor does not run yet.
-            var survey = new MemberSurvey(directory, config, AnswerPatience);
+            var survey = new MemberSurvey(directory, config, AnswerTimeout);
             await survey.AskAsync().ConfigureAwait(false);
             MemberChange? made = survey.Members.Changes.FirstOrDefault(c => c.Number == change.Number);
             if (made is not null && made.Digest != change.Digest)
@@ -85,7 +85,7 @@ public static class MembershipClient
                     MayStillHappen = true,
                 };
             }
-            await Task.Delay(AskAgain).ConfigureAwait(false);
+            await Task.Delay(PollInterval).ConfigureAwait(false);
         }
     }
 
@@ -95,7 +95,7 @@ public static class MembershipClient
     /// </summary>
     private static async Task RequireSupportAsync(MemberSurvey survey)
     {
-        Task<MonitorAnswer?[]> running = MonitorClient.AskAllAsync(survey.Members, AnswerPatience);
+        Task<MonitorAnswer?[]> running = MonitorClient.AskAllAsync(survey.Members, AnswerTimeout);
         await survey.AskAsync().ConfigureAwait(false);
         int[] old = [.. (await running.ConfigureAwait(false)).OfType<MonitorAnswer>().Select(a => (int)a.Id)
             .Where(id => !survey.Answered.Contains(new ReplicaId(id)))];

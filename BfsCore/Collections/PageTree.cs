@@ -89,7 +89,7 @@ internal sealed class PageTree(RegionPages pages)
         Span<Step> path = stackalloc Step[MaxDepth];
         int depth = Descend(root, key, path, out bool found, out bool last);
         Step leaf = depth == 0 ? default : path[depth - 1];
-        if (!HasRoom(leaf, depth, found, key, value))
+        if (!HasSpace(leaf, depth, found, key, value))
         {
             return false;
         }
@@ -170,7 +170,7 @@ internal sealed class PageTree(RegionPages pages)
         return page;
     }
 
-    private bool HasRoom(Step leaf, int depth, bool found, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+    private bool HasSpace(Step leaf, int depth, bool found, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
         int content = TreePage.ContentBytes(value.Length), needed = ChainPages(value.Length), room = 0;
         if (depth > 0)

@@ -85,9 +85,9 @@ internal sealed class RegionPages
     }
 
     /// <summary>Whether there is room for a collection of that name.</summary>
-    public bool CanKeep(ReadOnlySpan<byte> name) => EntryOf(name) >= 0 || EntryOf([]) >= 0;
+    public bool CanStore(ReadOnlySpan<byte> name) => EntryOf(name) >= 0 || EntryOf([]) >= 0;
 
-    public void Keep(ReadOnlySpan<byte> name, CollectionEntry entry)
+    public void Store(ReadOnlySpan<byte> name, CollectionEntry entry)
     {
         int at = EntryOf(name);
         if (at < 0)

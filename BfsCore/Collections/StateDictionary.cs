@@ -38,13 +38,13 @@ public sealed class StateDictionary
     {
         CollectionEntry entry = _pages.Find(_name);
         uint root = entry.Root;
-        if (!_pages.CanKeep(_name) || !_tree.TrySet(ref root, key, value, out bool added))
+        if (!_pages.CanStore(_name) || !_tree.TrySet(ref root, key, value, out bool added))
         {
             return false;
         }
         if (added || root != entry.Root)
         {
-            _pages.Keep(_name, entry with { Root = root, Count = entry.Count + (added ? 1 : 0) });
+            _pages.Store(_name, entry with { Root = root, Count = entry.Count + (added ? 1 : 0) });
         }
         return true;
     }
@@ -57,7 +57,7 @@ public sealed class StateDictionary
         bool removed = _tree.Remove(ref root, key);
         if (removed)
         {
-            _pages.Keep(_name, entry with { Root = root, Count = entry.Count - 1 });
+            _pages.Store(_name, entry with { Root = root, Count = entry.Count - 1 });
         }
         return removed;
     }

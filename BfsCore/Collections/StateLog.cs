@@ -39,11 +39,12 @@ public sealed class StateLog
         CollectionEntry log = _pages.Find(_name);
         uint root = log.Root;
         number = log.Next;
-        if (!_pages.CanKeep(_name) || !_tree.TrySet(ref root, Key(number, stackalloc byte[sizeof(long)]), entry, out _))
+        if (!_pages.CanStore(_name)
+            || !_tree.TrySet(ref root, Key(number, stackalloc byte[sizeof(long)]), entry, out _))
         {
             return false;
         }
-        _pages.Keep(_name, new CollectionEntry(root, log.Count + 1, log.Next + 1));
+        _pages.Store(_name, new CollectionEntry(root, log.Count + 1, log.Next + 1));
         return true;
     }
 
@@ -70,7 +71,7 @@ public sealed class StateLog
         {
             return false;
         }
-        _pages.Keep(_name, log with { Root = root, Count = log.Count - 1 });
+        _pages.Store(_name, log with { Root = root, Count = log.Count - 1 });
         return true;
     }
 

@@ -5,7 +5,7 @@ namespace BfsCore.Hosting.Replicas;
 /// </summary>
 internal sealed class QuietTime
 {
-    private const int QuietSeconds = 2;
+    private const int IdleSeconds = 2;
     private const int SecondsAfterFailure = 30;
 
     private long _executed;
@@ -18,12 +18,12 @@ internal sealed class QuietTime
     public bool HasBegun => _seconds == 1 && _executed != _saved;
 
     /// <summary>Backs off, so that a full disk is not retried every second.</summary>
-    public void Failed() => _seconds = QuietSeconds - SecondsAfterFailure;
+    public void Failed() => _seconds = IdleSeconds - SecondsAfterFailure;
 
     public bool IsTimeToSave(long executed)
     {
         _seconds = executed == _executed || _seconds < 0 ? _seconds + 1 : 0;
         _executed = executed;
-        return _seconds >= QuietSeconds && executed != _saved;
+        return _seconds >= IdleSeconds && executed != _saved;
     }
 }

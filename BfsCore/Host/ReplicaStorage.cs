@@ -15,15 +15,15 @@ internal sealed class ReplicaStorage : IDisposable
 {
     /// <summary>A failed save is retried with exponential backoff, not at each checkpoint.</summary>
     private const long FirstRetryMillis = 1_000;
-    private const long LastRetryMillis = 30_000;
+    private const long MaxRetryMillis = 30_000;
 
     /// <summary>
     /// The pages released in one step after a save: a millisecond's work, between which messages are served.
     /// </summary>
-    private const int PagesAtOnce = 512;
+    private const int ReleasedPagesPerStep = 512;
 
     /// <summary>The pages written in one step at the start of a save.</summary>
-    private const int WrittenAtOnce = 128;
+    private const int WrittenPagesPerStep = 128;
 
     /// <summary>Unsaved state may take at most this fraction (1/n) of the memory.</summary>
     private const int MemoryPart = 4;
@@ -40,19 +40,19 @@ internal sealed class ReplicaStorage : IDisposable
     private Replica? _replica;
     private readonly bool _recovers;
     private readonly ILogger _logger;
-    private readonly QuietTime _quiet = new();
+    private readonly QuietTime _idle = new();
     private readonly SpaceWatch _space;
     private readonly Action<Action> _post;
 
     // The sync step of the save in progress, whether the log rotates with it, and for an idle save what had been
     // executed at its start.
     private IBackgroundJob? _saving;
-    private bool _logWasBegun;
-    private long? _quietSince;
+    private bool _logIsRotating;
+    private long? _idleSince;
 
     // After a failed save: the time of the retry, and the next backoff.
     private long _retryMillis;
-    private long _patienceMillis = FirstRetryMillis;
+    private long _backoffMillis = FirstRetryMillis;
     private bool _isInMemory;
 
     // The log's size at the last periodic sync, and the earliest time of the next one.
@@ -71,7 +71,7 @@ internal sealed class ReplicaStorage : IDisposable
     {
         (_system, _recovers, _logger, _post) = (host.System, recovers, logger, post);
         _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config), new StateFileOptions(
-            config.Identity(), ReplyTable.SizeFor(config), recovers, TellProgress()));
+            config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger()));
         try
         {
             if (config.Mode == ClusterMode.NoRep && !Pages.IsTrusted)
@@ -95,7 +95,7 @@ internal sealed class ReplicaStorage : IDisposable
             "state: {Status}", _file.StatusText);
         if (!Pages.IsTrusted)
         {
-            _logger.LogWarning("joins the others by state transfer: what differs is fetched from them");
+            _logger.LogWarning("rejoining by state transfer: pages that differ are fetched from the other replicas");
         }
     }
 
@@ -109,7 +109,7 @@ internal sealed class ReplicaStorage : IDisposable
         _votes.Durability = config.Durability;
         _votes.SyncEnded = () => _post(() => { });
         _votes.SyncFailed = failure => _post(() => throw new IOException(
-            $"{failure.Message}; this replica ends, as it cannot remember its votes: check the disk"));
+            $"{failure.Message}; this replica exits, because it cannot log its votes: check the disk"));
         if (!_votes.IsWrittenInPlace)
         {
             _logger.LogWarning("cannot copy the vote log to files that btrfs writes in place, so that this replica "
@@ -153,7 +153,7 @@ internal sealed class ReplicaStorage : IDisposable
         if (MayHaveLostVotes)
         {
             _logger.LogWarning(
-                "{Why}: this replica votes for nothing until it knows that it contradicts no vote of its own",
+                "{Why}: this replica is non-voting until it cannot contradict its earlier votes",
                 _votes!.IsEmpty ? "it has no vote log" : "the end of its vote log may have been lost");
             replica.RejoinSilently();
         }
@@ -162,13 +162,13 @@ internal sealed class ReplicaStorage : IDisposable
         {
             _logger.LogWarning("{Problem}", problem);
         }
-        _logger.LogInformation("took up {Bytes} bytes of log: view {View}, executed up to {Executed}", _votes!.Bytes,
+        _logger.LogInformation("replayed {Bytes} bytes of log: view {View}, executed up to {Executed}", _votes!.Bytes,
             replica.View.Value, replica.LastExecuted.Value);
         _votes.Adopt();
         RestartLog();
         // Before the first vote: the previous clean stop must not appear to be the latest event.
         _votes.Sync();
-        _quiet.Saved(replica.LastExecuted.Value);
+        _idle.Saved(replica.LastExecuted.Value);
         return problem;
     }
 
@@ -184,7 +184,7 @@ internal sealed class ReplicaStorage : IDisposable
     /// <summary>Saves a checkpoint that has become stable, if much has changed or it was fetched.</summary>
     public void OnStable(SeqNum stable)
     {
-        if (!_file.IsSaving && (_replica!.ImageNeeded || _space.HasGathered) && (!IsLogToBegin || _votes!.MayBegin))
+        if (!_file.IsSaving && (_replica!.ImageNeeded || _space.IsSaveDue) && (!IsRotationDue || _votes!.MayBegin))
         {
             if (IsTimeToTry)
             {
@@ -192,7 +192,7 @@ internal sealed class ReplicaStorage : IDisposable
             }
             if (!IsTimeToTry && (_replica.ImageNeeded || _space.IsLogLong) && _replica.HasLeastSpace)
             {
-                GoOnInMemory();
+                ContinueInMemory();
             }
         }
     }
@@ -213,7 +213,7 @@ internal sealed class ReplicaStorage : IDisposable
     /// Backpressure: so much is unsaved that checkpoints wait for the save in progress. The replicas thus order no more
     /// than their disks can absorb.
     /// </summary>
-    public bool MustWaitForSave() => _file.IsSaving && _space.HasGatheredTooMuch;
+    public bool MustWaitForSave() => _file.IsSaving && _space.NeedsBackpressure;
 
     private bool IsTimeToTry => _system.NowMillis >= _retryMillis;
 
@@ -221,7 +221,7 @@ internal sealed class ReplicaStorage : IDisposable
     /// This disk is full and the other replicas' are not, so they continue writing: unsaved state stays in memory.
     /// </summary>
     /// <exception cref="IOException">The unsaved state is too large for that.</exception>
-    private void GoOnInMemory()
+    private void ContinueInMemory()
     {
         if (_file.UnsavedBytes > GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryPart)
         {
@@ -231,8 +231,8 @@ internal sealed class ReplicaStorage : IDisposable
         if (!_isInMemory)
         {
             _isInMemory = true;
-            _logger.LogWarning("the disk is full, and those of the other replicas are not: this replica goes on in "
-                + "memory, and saves its state when there is room");
+            _logger.LogWarning("the disk is full, and those of the other replicas are not: this replica continues in "
+                + "memory, and saves its state when there is space");
         }
         Try(_replica!.GoOnWithoutImage);
     }
@@ -269,7 +269,7 @@ internal sealed class ReplicaStorage : IDisposable
         {
             return;
         }
-        if (_quiet.IsTimeToSave(replica.LastExecuted.Value) && _votes!.MayBegin)
+        if (_idle.IsTimeToSave(replica.LastExecuted.Value) && _votes!.MayBegin)
         {
             Try(() =>
             {
@@ -284,11 +284,11 @@ internal sealed class ReplicaStorage : IDisposable
                     {
                         RestartLog();
                     }
-                    _quiet.Saved(replica.LastExecuted.Value);
+                    _idle.Saved(replica.LastExecuted.Value);
                 }
             });
         }
-        else if (_quiet.HasBegun && _votes!.Bytes > LongLogBytes)
+        else if (_idle.HasBegun && _votes!.Bytes > LongLogBytes)
         {
             replica.ReachCheckpoint();
         }
@@ -317,7 +317,7 @@ internal sealed class ReplicaStorage : IDisposable
             SyncLog();
         }
         TellSpace();
-        if (!_file.IsSaving && (_quiet.IsTimeToSave(executed) || _space.HasGathered)
+        if (!_file.IsSaving && (_idle.IsTimeToSave(executed) || _space.IsSaveDue)
             && _votes is not { MayBegin: false })
         {
             Try(() => BeginSave(TakeLocalCheckpoint(), executed));
@@ -363,7 +363,7 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>Logs progress: an operator may be waiting for a large drive.</summary>
-    private Action<long> TellProgress()
+    private Action<long> ProgressLogger()
     {
         const long IntervalMillis = 5_000;
         long next = _system.NowMillis + IntervalMillis;
@@ -372,7 +372,7 @@ internal sealed class ReplicaStorage : IDisposable
             if (_system.NowMillis >= next)
             {
                 next += IntervalMillis;
-                _logger.LogInformation("computes the digests of its state: {Bytes} MB so far",
+                _logger.LogInformation("computing the digests of the state: {Bytes} MB so far",
                     pages * PagedState.PageBytes >> 20);
             }
         };
@@ -380,7 +380,7 @@ internal sealed class ReplicaStorage : IDisposable
 
     private void NoteSaved()
     {
-        (_patienceMillis, _isInMemory) = (FirstRetryMillis, false);
+        (_backoffMillis, _isInMemory) = (FirstRetryMillis, false);
         _space.EndSave();
         TellSpace();
     }
@@ -389,7 +389,7 @@ internal sealed class ReplicaStorage : IDisposable
     {
         if (!_file.IsSaving && Engine is { SpaceUsed: { } used } engine)
         {
-            _space.Look(used);
+            _space.Update(used);
             SpaceLeftBytes = Math.Max(0, _space.LimitBytes - used);
             if (_space.FreeBytes > _file.UnsavedBytes)
             {
@@ -422,16 +422,16 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>Saves the last stable checkpoint in the background.</summary>
-    /// <param name="quietSince">For an idle save, what has been executed.</param>
-    private void BeginSave(SeqNum stable, long? quietSince = null)
+    /// <param name="idleSince">For an idle save, what has been executed.</param>
+    private void BeginSave(SeqNum stable, long? idleSince = null)
     {
         _space.BeginSave(Engine?.SpaceUsed);
         _file.BeginWriting(stable);
-        _post(WriteByAndBy);
-        (_logWasBegun, _quietSince) = (false, quietSince);
+        _post(WriteIncrementally);
+        (_logIsRotating, _idleSince) = (false, idleSince);
         if (_replica is not null)
         {
-            if (quietSince is null && !IsLogToBegin)
+            if (idleSince is null && !IsRotationDue)
             {
                 return;
             }
@@ -443,33 +443,33 @@ internal sealed class ReplicaStorage : IDisposable
             _votes.Begin();
             _votes.KeepBoth();
         }
-        _logWasBegun = _votes is not null;
+        _logIsRotating = _votes is not null;
     }
 
     /// <summary>
     /// A rotation logs the whole window's batches again, and appends go to both generations during the save. So the log
     /// rotates less often than the image is saved, unless the old log does not lead to the image.
     /// </summary>
-    private bool IsLogToBegin => _replica!.ImageNeeded || _space.IsLogLong;
+    private bool IsRotationDue => _replica!.ImageNeeded || _space.IsLogLong;
 
-    private void WriteByAndBy()
+    private void WriteIncrementally()
     {
         // AwaitSave may have completed the save already.
         if (!_file.IsSaving || _saving is not null)
         {
             return;
         }
-        if (_file.TryWrite(WrittenAtOnce))
+        if (_file.TryWrite(WrittenPagesPerStep))
         {
             RunSave();
         }
         else
         {
-            _post(WriteByAndBy);
+            _post(WriteIncrementally);
         }
     }
 
-    private void RunSave() => _saving = _system.Start(_file.RunSave, ended => _post(() => EndSaveByAndBy(ended)));
+    private void RunSave() => _saving = _system.Start(_file.RunSave, ended => _post(() => EndSaveIncrementally(ended)));
 
     private void AwaitSave()
     {
@@ -487,12 +487,12 @@ internal sealed class ReplicaStorage : IDisposable
         }
     }
 
-    private void EndSaveByAndBy(IBackgroundJob saving)
+    private void EndSaveIncrementally(IBackgroundJob saving)
     {
         // AwaitSave may have completed the save before this notification arrives.
-        if (saving == _saving && !TryEndSave(saving, PagesAtOnce))
+        if (saving == _saving && !TryEndSave(saving, ReleasedPagesPerStep))
         {
-            _post(() => EndSaveByAndBy(saving));
+            _post(() => EndSaveIncrementally(saving));
             return;
         }
         if (_replica is { ImageNeeded: true } replica)
@@ -505,14 +505,14 @@ internal sealed class ReplicaStorage : IDisposable
     private bool TryEndSave(IBackgroundJob saving, int pages)
     {
         saving.ThrowIfFailed();
-        bool goesOn = false;
+        bool continues = false;
         bool saved = false;
         Try(() =>
         {
             saved = _file.TryEndSave(pages);
-            goesOn = !saved;
+            continues = !saved;
         });
-        if (goesOn)
+        if (continues)
         {
             return false;
         }
@@ -527,15 +527,15 @@ internal sealed class ReplicaStorage : IDisposable
         {
             Try(NoteSaved);
         }
-        if (saved && _quietSince is { } executed)
+        if (saved && _idleSince is { } executed)
         {
-            _quiet.Saved(executed);
+            _idle.Saved(executed);
         }
-        if (_logWasBegun)
+        if (_logIsRotating)
         {
             Try(() => EndLog(saved));
         }
-        if (saved && _quietSince is not null)
+        if (saved && _idleSince is not null)
         {
             Try(_file.GiveBack);
             Try(() => _votes?.GiveBack());
@@ -567,10 +567,10 @@ internal sealed class ReplicaStorage : IDisposable
         }
         catch (IOException e)
         {
-            _quiet.Failed();
-            _retryMillis = _system.NowMillis + _patienceMillis;
-            _patienceMillis = Math.Min(2 * _patienceMillis, LastRetryMillis);
-            _logger.LogError("{Message}; the replica goes on, and tries again later", e.Message);
+            _idle.Failed();
+            _retryMillis = _system.NowMillis + _backoffMillis;
+            _backoffMillis = Math.Min(2 * _backoffMillis, MaxRetryMillis);
+            _logger.LogError("{Message}; the replica continues, and retries later", e.Message);
         }
     }
 }

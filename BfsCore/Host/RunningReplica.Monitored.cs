@@ -16,7 +16,7 @@ internal sealed partial class RunningReplica
     private const int DamageQuietSeconds = 5;
 
     private static readonly TimeSpan HandOverPoll = TimeSpan.FromMilliseconds(2);
-    private static readonly TimeSpan HandOverPatience = TimeSpan.FromMilliseconds(300);
+    private static readonly TimeSpan HandOverTimeout = TimeSpan.FromMilliseconds(300);
 
     private readonly string _evidenceDirectory = "";
     private PageEvidence? _damage;
@@ -31,7 +31,7 @@ internal sealed partial class RunningReplica
         if (line.Kind == ControlLine.Save && !_saving)
         {
             _saving = true;
-            GiveWay();
+            HandOver();
         }
         else if (line is { Kind: ControlLine.Describe, Pages: { } pages })
         {
@@ -48,7 +48,7 @@ internal sealed partial class RunningReplica
     }
 
     /// <summary>A primary leaves its view before it is stopped (§4.3.2), and waits briefly for the next view.</summary>
-    private void GiveWay()
+    private void HandOver()
     {
         _found = new ControlLine { View = _replica?.View.Value ?? 0 };
         if (_replica is null || !_replica.HandOver())
@@ -56,14 +56,14 @@ internal sealed partial class RunningReplica
             _loop.Stop();
             return;
         }
-        _logger.LogInformation("is to be restarted: leaves view {View}, of which it is the primary", _found.View);
+        _logger.LogInformation("restart requested: leaving view {View} as its primary", _found.View);
         _channel!.Send(_found with { Kind = ControlLine.HandedOver });
         AwaitNextView(Stopwatch.StartNew());
     }
 
     private void AwaitNextView(Stopwatch watch)
     {
-        if (_replica!.ViewActive || watch.Elapsed > HandOverPatience)
+        if (_replica!.ViewActive || watch.Elapsed > HandOverTimeout)
         {
             _loop.Stop();
         }

@@ -34,7 +34,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
 
     private const long PeerSilenceMicros = 3_500_000;
 
-    private static readonly TimeSpan KeyHolderPatience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan KeyHolderTimeout = TimeSpan.FromSeconds(20);
 
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
@@ -108,7 +108,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 ISigner signer = _config.CanRecover && !start.HoldsKey
                     ? _signer = KeyHolderClient.Connect(directory.KeyHolderSocket(id),
                         _config.Replicas[id.Value].PublicKey.Span,
-                        KeyHolderPatience)
+                        KeyHolderTimeout)
                     : _ownSigner = FileSigner.ForReplica(directory, _config, id);
                 FileStableStore store = ReadState(() =>
                     new FileStableStore(directory.StableStore(id), _config.N + _config.Clients.Count));
@@ -134,7 +134,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 if (start.VotesAnyway)
                 {
                     _logger.LogWarning(
-                        "it is to vote again whatever it may have forgotten, and believes any other that has more");
+                        "forced to resume voting despite lost votes; it trusts any replica that is further ahead");
                     _replica.VoteAnyway();
                 }
                 if (_restoredMark is not null)
@@ -199,7 +199,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         }
         else if (_config.MulticastGroup is { } group && !_testFaults)
         {
-            _logger.LogWarning("messages go by unicast, as what is encrypted has one receiver, or the network does not "
+            _logger.LogWarning("using unicast, because encrypted messages have one receiver, or the network does not "
                 + "let this replica join the multicast group {Group}", group);
         }
         if (_testFaults)
@@ -217,7 +217,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         _transport.Join(_loop);
         _loop.AddTimer(Second, OnSecond);
         _engine.Start(_loop.Now);
-        TellFirstVersion(times: 30);
+        AnnounceFirstVersion(times: 30);
         _logger.LogInformation("replica {Id} of {N} runs on {Address} as process {Pid}", _id.Value, _config.N,
             _transport.LocalEndPoint, Environment.ProcessId);
         _channel?.Send(new ControlLine { Kind = ControlLine.Running, PagesChecked = _storage.PagesChecked });
@@ -302,12 +302,12 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
     };
 
     /// <summary>A new cluster lacks most features until all replicas have announced their versions.</summary>
-    private void TellFirstVersion(int times)
+    private void AnnounceFirstVersion(int times)
     {
         if (times > 0 && _replica is { VersionInForce: 0 })
         {
             _replica.TellVersion();
-            _loop.AddTimer(Second / 10, () => TellFirstVersion(times - 1));
+            _loop.AddTimer(Second / 10, () => AnnounceFirstVersion(times - 1));
         }
     }
 
@@ -326,7 +326,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             if (_replica.IsReplaced)
             {
                 throw new ReplicaStartException($"another machine has taken the place of replica {_id.Value} "
-                    + "(bfs replica replace): nobody listens to this one any more");
+                    + "(bfs replica replace): this one is no longer a member");
             }
         }
         _status = new StrongBox<MonitorAnswer>(Describe());

@@ -12,12 +12,12 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     /// <summary>Left for the replica's other files, such as replica.log.</summary>
     private const long MarginBytes = 4 << 20;
 
-    private const long LeastBytes = 2 << 20;
+    private const long MinThresholdBytes = 2 << 20;
 
     /// <summary>A save starts when 1/n of the free space is unsaved; backpressure starts at half of it.</summary>
-    private const int GatheredPart = 16;
-    private const int MostGathered = 8;
-    private const int LongLogTimes = 4;
+    private const int UnsavedPart = 16;
+    private const int BackpressureFactor = 8;
+    private const int LongLogFactor = 4;
 
     /// <summary>
     /// Removed files take no memory, and larger saves punch fewer holes, so their bytes count only 1/n.
@@ -31,17 +31,19 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     /// <summary>This replica's share of the free disk space.</summary>
     public long FreeBytes { get; private set; } = host.FreeBytes();
 
-    private long UsualBytes => Math.Min(Math.Max(FreeBytes / GatheredPart, LeastBytes), host.SaveAfterBytes);
+    private long SaveThresholdBytes =>
+        Math.Min(Math.Max(FreeBytes / UnsavedPart, MinThresholdBytes), host.SaveAfterBytes);
 
     /// <summary>It is time to save.</summary>
-    public bool HasGathered => file.UnsavedBytes + (file.ClearedBytes / ClearedPart) > UsualBytes || IsLogLong;
+    public bool IsSaveDue => file.UnsavedBytes + (file.ClearedBytes / ClearedPart) > SaveThresholdBytes || IsLogLong;
 
     /// <summary>It is time to rotate the log.</summary>
-    public bool IsLogLong => votes?.Bytes > LongLogTimes * UsualBytes;
+    public bool IsLogLong => votes?.Bytes > LongLogFactor * SaveThresholdBytes;
 
     /// <summary>So much is unsaved that checkpoints must wait for the save in progress.</summary>
-    public bool HasGatheredTooMuch =>
-        file.UnsavedBytes > MostGathered * UsualBytes || votes?.Bytes > MostGathered * UsualBytes;
+    public bool NeedsBackpressure =>
+        file.UnsavedBytes > BackpressureFactor * SaveThresholdBytes
+        || votes?.Bytes > BackpressureFactor * SaveThresholdBytes;
 
     /// <summary>How much the service may use, as far as this disk is concerned.</summary>
     public long LimitBytes => (_usedOnDisk ?? 0) + Math.Max(0, FreeBytes - MarginBytes) + (votes?.ExcessBytes ?? 0)
@@ -54,7 +56,7 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
 
     /// <summary>Call every second and after each save, but not during one.</summary>
     /// <param name="used">The service's current usage.</param>
-    public void Look(long used)
+    public void Update(long used)
     {
         file.KeepReserve();
         try

@@ -133,7 +133,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
         {
             if (!KeyHolderProtocol.TryReadCall(header, out KeyHolderCall call, out int size))
             {
-                logger.LogError("key holder: the replica's process sends bytes that are no call; it is cut off");
+                logger.LogError("key holder: malformed call from the replica's process; disconnecting it");
                 return;
             }
             Span<byte> argument = _argument.AsSpan(0, size);
@@ -168,7 +168,7 @@ internal sealed class KeyHolder(string path, ReplicaId id, int n, ISigner signer
         catch (IOException e)
         {
             // A value that could be issued again after a crash must not be issued.
-            logger.LogError("key holder: the counter cannot be kept: {Message}", e.Message);
+            logger.LogError("key holder: cannot store the counter: {Message}", e.Message);
             return 0;
         }
         BinaryPrimitives.WriteUInt64LittleEndian(result, _lastCounter);

@@ -119,7 +119,7 @@ public sealed class KeyHolderClient : ISigner, IDisposable
             ReceiveAll(_socket, _header);
             if (!KeyHolderProtocol.TryReadResult(_header, result.Length, out bool done))
             {
-                throw new KeyHolderException("the key holder gives an answer that is none");
+                throw new KeyHolderException("malformed reply from the key holder");
             }
             if (done)
             {

@@ -23,13 +23,13 @@ public interface ILoopClient
 /// </summary>
 public sealed class EventLoop : IDisposable
 {
-    private const long LongestWaitMicros = 1_000_000;
+    private const long MaxWaitMicros = 1_000_000;
 
     /// <summary>
     /// How long a loop that expects more input spins, with sched_yield, before it sleeps. Sleeping and waking cost both
     /// sides more than most messages do, above all on virtual processors.
     /// </summary>
-    private const long PatienceMicros = 100;
+    private const long SpinMicros = 100;
 
     /// <summary>
     /// After sleeping this long, the loop spins only once it has been busy for <see cref="WarmUpMicros"/>. A lone
@@ -56,7 +56,7 @@ public sealed class EventLoop : IDisposable
     private bool _admitsVisitors;
     private long _waitsUntil;
     private bool _hadInput;
-    private long _goingOnSince;
+    private long _busySince;
     private volatile bool _stopped;
 
     public EventLoop() => _readers.Add(_waits.TakeWake);
@@ -214,22 +214,22 @@ public sealed class EventLoop : IDisposable
 
     private int Wait()
     {
-        long patience = !_hadInput ? 0
-            : ExpectsInput() ? (Micros - _goingOnSince < WarmUpMicros ? 0 : PatienceMicros)
+        long spinMicros = !_hadInput ? 0
+            : ExpectsInput() ? (Micros - _busySince < WarmUpMicros ? 0 : SpinMicros)
             : MayLinger() ? LingerMicros : 0;
         long now = Micros;
-        long deadline = _waitsUntil = DeadlineMicros(now + LongestWaitMicros);
+        long deadline = _waitsUntil = DeadlineMicros(now + MaxWaitMicros);
         if (_admitsVisitors)
         {
             _turn.Exit();
         }
-        int count = patience > 0 ? WaitAwake(Math.Min(now + patience, deadline)) : 0;
+        int count = spinMicros > 0 ? Spin(Math.Min(now + spinMicros, deadline)) : 0;
         if (count == 0)
         {
             long asleep = Micros;
             count = _waits.Wait(Math.Max(0, deadline - asleep));
             long awake = Micros;
-            _goingOnSince = awake - asleep >= RestMicros ? awake : _goingOnSince;
+            _busySince = awake - asleep >= RestMicros ? awake : _busySince;
         }
         if (_admitsVisitors)
         {
@@ -239,7 +239,7 @@ public sealed class EventLoop : IDisposable
         return count;
     }
 
-    private int WaitAwake(long until)
+    private int Spin(long until)
     {
         int count;
         do

@@ -55,7 +55,7 @@ internal static unsafe partial class LibC
 
     /// <summary>Sets the low bit of a page's byte if the page is resident.</summary>
     [LibraryImport("libc", EntryPoint = "mincore", SetLastError = true)]
-    public static partial int FindKept(void* address, nuint length, byte[] isKept);
+    public static partial int FindResident(void* address, nuint length, byte[] isResident);
 
     [LibraryImport("libc", EntryPoint = "fallocate", SetLastError = true)]
     public static partial int Allocate(SafeFileHandle file, int mode, long offset, long length);
@@ -186,7 +186,7 @@ internal static unsafe partial class LibC
         const string Setting = "/proc/sys/vm/overcommit_memory";
         IOException error = Error(what);
         return File.Exists(Setting) && File.ReadAllText(Setting).Trim() == "2"
-            ? new IOException($"{error.Message}: this system promises no more memory than it has, and a state is "
+            ? new IOException($"{error.Message}: memory overcommit is disabled, and a state is "
                 + "mapped as a whole, though most of it takes none; set vm.overcommit_memory to 0", error)
             : error;
     }

@@ -17,7 +17,7 @@ internal static class MonitorProgram
         var program = new InstalledProgram(directory, id, InstalledProgram.OwnName + ".dll");
         ProgramManifest manifest = ProgramManifest.TryRead(program.ManifestFile)
             ?? throw new ReplicaStartException(
-                $"{program.ManifestFile}: missing or damaged; bfs replica start {id.Value} installs the program anew");
+                $"{program.ManifestFile}: missing or damaged; bfs replica start {id.Value} reinstalls the program");
         if (manifestDigest is not null && manifestDigest != manifest.Digest)
         {
             throw new ReplicaStartException($"{program.ManifestFile}: not the list of files that was installed");

@@ -33,7 +33,7 @@ public sealed class FileStableStore : IStableStore
 
     /// <summary>The copy that was written last, and the copy that is known to be durable.</summary>
     private int _last;
-    private int _safe;
+    private int _durable;
     private bool _syncing;
     private Exception? _failure;
 
@@ -54,7 +54,7 @@ public sealed class FileStableStore : IStableStore
         byte[] found = system.Exists(path) ? ReadAll() : [];
         if (found.Length > 0)
         {
-            Take(found);
+            Load(found);
         }
         if (found.Length != 2 * _copy.Length)
         {
@@ -101,7 +101,7 @@ public sealed class FileStableStore : IStableStore
             _view = view;
             Save();
             Sync();
-            _safe = _last;
+            _durable = _last;
         }
     }
 
@@ -113,7 +113,7 @@ public sealed class FileStableStore : IStableStore
             throw new IOException($"{_path} could not be brought to the disk: {failure.Message}", failure);
         }
         Write();
-        _last = 1 - _safe;
+        _last = 1 - _durable;
         using IStorageFile file = Open();
         file.Write(_last * _copy.Length, _copy);
     }
@@ -149,7 +149,7 @@ public sealed class FileStableStore : IStableStore
                 {
                     if (synced == _generation)
                     {
-                        (_safe, _syncing) = (_last, false);
+                        (_durable, _syncing) = (_last, false);
                         return;
                     }
                     synced = _generation;
@@ -184,18 +184,18 @@ public sealed class FileStableStore : IStableStore
     }
 
     /// <summary>Loads the newer of the intact copies.</summary>
-    private void Take(ReadOnlySpan<byte> found)
+    private void Load(ReadOnlySpan<byte> found)
     {
         int half = found.Length / 2;
         ReadOnlySpan<byte> first = found[..half], second = found[half..];
-        if (!IsWhole(first) && !IsWhole(second))
+        if (!IsIntact(first) && !IsIntact(second))
         {
             throw new ClusterFileException($"{_path}: what this replica must not forget, its view and the keys that "
                 + $"it accepted, is damaged: delete the "
                 + "directory of this replica, it then fetches its state from the others and rejoins");
         }
-        _safe = !IsWhole(second) || (IsWhole(first) && Generation(first) > Generation(second)) ? 0 : 1;
-        ReadOnlySpan<byte> copy = _safe == 0 ? first : second;
+        _durable = !IsIntact(second) || (IsIntact(first) && Generation(first) > Generation(second)) ? 0 : 1;
+        ReadOnlySpan<byte> copy = _durable == 0 ? first : second;
         _generation = Generation(copy);
         _view = new View(BinaryPrimitives.ReadInt64LittleEndian(copy[8..]));
         for (int at = HeaderBytes; at + EntryBytes <= copy.Length - Digest.SizeBytes; at += EntryBytes)
@@ -208,7 +208,7 @@ public sealed class FileStableStore : IStableStore
         }
     }
 
-    private static bool IsWhole(ReadOnlySpan<byte> copy) => copy.Length > HeaderBytes + Digest.SizeBytes
+    private static bool IsIntact(ReadOnlySpan<byte> copy) => copy.Length > HeaderBytes + Digest.SizeBytes
         && SHA256.HashData(copy[..^Digest.SizeBytes]).AsSpan().SequenceEqual(copy[^Digest.SizeBytes..]);
 
     private static ulong Generation(ReadOnlySpan<byte> copy) => BinaryPrimitives.ReadUInt64LittleEndian(copy);

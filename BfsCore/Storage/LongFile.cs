@@ -17,8 +17,8 @@ internal sealed unsafe class LongFile : ISparseFile
     private static readonly byte[] Zeros = new byte[64 * 1024];
 
     private readonly string _path;
-    private readonly long _pieceBytes;
-    private readonly List<SafeFileHandle> _pieces = [];
+    private readonly long _segmentBytes;
+    private readonly List<SafeFileHandle> _segments = [];
 
     /// <summary>The ranges written since the last <see cref="Sync"/>.</summary>
     private readonly List<(long Offset, int Bytes)> _written = [];
@@ -27,14 +27,14 @@ internal sealed unsafe class LongFile : ISparseFile
     /// <exception cref="IOException">The file cannot be opened, for example because another process has it.</exception>
     public LongFile(string path, long pieceBytes = UsualPieceBytes)
     {
-        (_path, _pieceBytes) = (path, pieceBytes);
+        (_path, _segmentBytes) = (path, pieceBytes);
         try
         {
             do
             {
-                OpenPiece();
+                OpenSegment();
             }
-            while (File.Exists(PathOf(_pieces.Count)));
+            while (File.Exists(PathOf(_segments.Count)));
         }
         catch
         {
@@ -43,24 +43,24 @@ internal sealed unsafe class LongFile : ISparseFile
         }
     }
 
-    public long Length => ((_pieces.Count - 1) * _pieceBytes) + RandomAccess.GetLength(_pieces[^1]);
+    public long Length => ((_segments.Count - 1) * _segmentBytes) + RandomAccess.GetLength(_segments[^1]);
 
     public void Resize(long bytes)
     {
         _written.RemoveAll(written => written.Offset >= bytes);
-        while (_pieces.Count > 1 && (_pieces.Count - 1) * _pieceBytes >= bytes)
+        while (_segments.Count > 1 && (_segments.Count - 1) * _segmentBytes >= bytes)
         {
-            _pieces[^1].Dispose();
-            _pieces.RemoveAt(_pieces.Count - 1);
-            File.Delete(PathOf(_pieces.Count));
+            _segments[^1].Dispose();
+            _segments.RemoveAt(_segments.Count - 1);
+            File.Delete(PathOf(_segments.Count));
         }
-        for (int piece = 0; piece == 0 || piece * _pieceBytes < bytes; piece++)
+        for (int segment = 0; segment == 0 || segment * _segmentBytes < bytes; segment++)
         {
-            if (piece == _pieces.Count)
+            if (segment == _segments.Count)
             {
-                OpenPiece();
+                OpenSegment();
             }
-            RandomAccess.SetLength(_pieces[piece], Math.Min(bytes - (piece * _pieceBytes), _pieceBytes));
+            RandomAccess.SetLength(_segments[segment], Math.Min(bytes - (segment * _segmentBytes), _segmentBytes));
         }
     }
 
@@ -70,10 +70,10 @@ internal sealed unsafe class LongFile : ISparseFile
         // In steps, because a failed call may leave blocks allocated beyond the file's length.
         for (long length = Length; length < bytes; length += StepBytes)
         {
-            if (LibC.Allocate(_pieces[0], 0, length, Math.Min(StepBytes, bytes - length)) != 0
+            if (LibC.Allocate(_segments[0], 0, length, Math.Min(StepBytes, bytes - length)) != 0
                 && Marshal.GetLastPInvokeError() != LibC.Eopnotsupp)
             {
-                throw LibC.Error("keeping room for " + _path);
+                throw LibC.Error("preallocating " + _path);
             }
         }
     }
@@ -82,9 +82,9 @@ internal sealed unsafe class LongFile : ISparseFile
     {
         while (!bytes.IsEmpty)
         {
-            (SafeFileHandle piece, long at, long room) = Find(offset);
+            (SafeFileHandle segment, long at, long room) = Find(offset);
             int count = (int)Math.Min(room, bytes.Length);
-            RandomAccess.Write(piece, bytes[..count], at);
+            RandomAccess.Write(segment, bytes[..count], at);
             _written.Add((offset, count));
             offset += count;
             bytes = bytes[count..];
@@ -93,8 +93,8 @@ internal sealed unsafe class LongFile : ISparseFile
 
     public int ReadSome(long offset, Span<byte> bytes)
     {
-        (SafeFileHandle piece, long at, long room) = Find(offset);
-        return RandomAccess.Read(piece, bytes[..(int)Math.Min(room, bytes.Length)], at);
+        (SafeFileHandle segment, long at, long room) = Find(offset);
+        return RandomAccess.Read(segment, bytes[..(int)Math.Min(room, bytes.Length)], at);
     }
 
     public void Read(long offset, Span<byte> bytes)
@@ -115,13 +115,13 @@ internal sealed unsafe class LongFile : ISparseFile
     {
         while (length > 0)
         {
-            (SafeFileHandle piece, long at, long room) = Find(offset);
+            (SafeFileHandle segment, long at, long room) = Find(offset);
             long count = Math.Min(room, length);
-            if (LibC.Allocate(piece, LibC.FallocKeepSizePunchHole, at, count) != 0)
+            if (LibC.Allocate(segment, LibC.FallocKeepSizePunchHole, at, count) != 0)
             {
                 // Not every file system has holes.
                 count = Math.Min(count, Zeros.Length);
-                RandomAccess.Write(piece, Zeros.AsSpan(0, (int)count), at);
+                RandomAccess.Write(segment, Zeros.AsSpan(0, (int)count), at);
             }
             offset += count;
             length -= count;
@@ -138,28 +138,28 @@ internal sealed unsafe class LongFile : ISparseFile
         for (int i = 0; i < _written.Count; i++)
         {
             bytes += _written[i].Bytes;
-            Order(i, LibC.BeginWriting);
+            SyncRange(i, LibC.BeginWriting);
             if (bytes >= StepBytes || i == _written.Count - 1)
             {
                 for (; begun <= i; begun++)
                 {
-                    Order(begun, LibC.AwaitWriting);
+                    SyncRange(begun, LibC.AwaitWriting);
                 }
                 bytes = 0;
             }
         }
         _written.Clear();
-        for (int i = 0; i < _pieces.Count; i++)
+        for (int i = 0; i < _segments.Count; i++)
         {
-            DurableFile.FlushContent(_pieces[i], PathOf(i));
+            DurableFile.FlushContent(_segments[i], PathOf(i));
         }
     }
 
-    private void Order(int written, uint what)
+    private void SyncRange(int written, uint what)
     {
         (long offset, int bytes) = _written[written];
-        (SafeFileHandle piece, long at, _) = Find(offset);
-        if (LibC.SyncRange(piece, at, bytes, what) != 0
+        (SafeFileHandle segment, long at, _) = Find(offset);
+        if (LibC.SyncRange(segment, at, bytes, what) != 0
             && Marshal.GetLastPInvokeError() is not (LibC.Enosys or LibC.Einval))
         {
             // The kernel reports a writeback error only once.
@@ -170,20 +170,20 @@ internal sealed unsafe class LongFile : ISparseFile
     /// <summary>Whether a range is known to be a hole within the file.</summary>
     public bool IsHole(long offset, long length)
     {
-        (SafeFileHandle piece, long at, _) = Find(offset);
-        long data = LibC.Seek(piece, at, LibC.SeekData);
-        long end = data >= 0 ? data : Marshal.GetLastPInvokeError() == LibC.Enxio ? RandomAccess.GetLength(piece) : 0;
+        (SafeFileHandle segment, long at, _) = Find(offset);
+        long data = LibC.Seek(segment, at, LibC.SeekData);
+        long end = data >= 0 ? data : Marshal.GetLastPInvokeError() == LibC.Enxio ? RandomAccess.GetLength(segment) : 0;
         return end >= at + length;
     }
 
     public bool TryNextData(long from, out long start, out long end)
     {
         (start, end) = (-1, -1);
-        for (int piece = (int)(from / _pieceBytes); piece < _pieces.Count; piece++)
+        for (int segment = (int)(from / _segmentBytes); segment < _segments.Count; segment++)
         {
-            long first = piece * _pieceBytes;
-            start = LibC.Seek(_pieces[piece], Math.Max(from - first, 0), LibC.SeekData);
-            end = start < 0 ? start : LibC.Seek(_pieces[piece], start, LibC.SeekHole);
+            long first = segment * _segmentBytes;
+            start = LibC.Seek(_segments[segment], Math.Max(from - first, 0), LibC.SeekData);
+            end = start < 0 ? start : LibC.Seek(_segments[segment], start, LibC.SeekHole);
             if (end >= 0)
             {
                 (start, end) = (first + start, first + end);
@@ -191,7 +191,7 @@ internal sealed unsafe class LongFile : ISparseFile
             }
             if (Marshal.GetLastPInvokeError() != LibC.Enxio)
             {
-                throw LibC.Error("lseek in " + PathOf(piece));
+                throw LibC.Error("lseek in " + PathOf(segment));
             }
         }
         return false;
@@ -207,11 +207,11 @@ internal sealed unsafe class LongFile : ISparseFile
     {
         while (bytes > 0)
         {
-            (SafeFileHandle piece, long at, long room) = Find(offset);
+            (SafeFileHandle segment, long at, long room) = Find(offset);
             long count = Math.Min(room, bytes);
             // No swap reservation: a sparse file may be larger than memory.
             if (LibC.Map(address, (nuint)count, LibC.ProtRead | LibC.ProtWrite, LibC.MapPrivate | LibC.MapNoReserve
-                | LibC.MapFixed, piece, at) != address)
+                | LibC.MapFixed, segment, at) != address)
             {
                 return false;
             }
@@ -222,17 +222,17 @@ internal sealed unsafe class LongFile : ISparseFile
         return true;
     }
 
-    public void Dispose() => _pieces.ForEach(piece => piece.Dispose());
+    public void Dispose() => _segments.ForEach(segment => segment.Dispose());
 
-    private (SafeFileHandle Piece, long Offset, long Room) Find(long offset)
+    private (SafeFileHandle Segment, long Offset, long Room) Find(long offset)
     {
-        (long piece, long at) = Math.DivRem(offset, _pieceBytes);
-        return (_pieces[(int)piece], at, _pieceBytes - at);
+        (long segment, long at) = Math.DivRem(offset, _segmentBytes);
+        return (_segments[(int)segment], at, _segmentBytes - at);
     }
 
-    private string PathOf(int piece) => piece == 0 ? _path : $"{_path}.{piece}";
+    private string PathOf(int segment) => segment == 0 ? _path : $"{_path}.{segment}";
 
     // FileShare.None locks the file against a second process of the same replica.
-    private void OpenPiece() => _pieces.Add(File.OpenHandle(PathOf(_pieces.Count), FileMode.OpenOrCreate,
+    private void OpenSegment() => _segments.Add(File.OpenHandle(PathOf(_segments.Count), FileMode.OpenOrCreate,
         FileAccess.ReadWrite, FileShare.None));
 }

@@ -9,7 +9,7 @@ namespace BfsCore.Hosting.Storage;
 internal sealed unsafe class MappedDigests : StoredDigests
 {
     /// <summary>The most private copies of digest pages, at 128 digests each: 32 MB.</summary>
-    private const int MostCopied = 8192;
+    private const int MaxCopiedPages = 8192;
 
     private const int PageBytes = PagedState.PageBytes;
     private const int DigestsPerPage = PageBytes / Digest.SizeBytes;
@@ -37,7 +37,7 @@ internal sealed unsafe class MappedDigests : StoredDigests
         {
             _copied.Add(page / DigestsPerPage);
         }
-        if (_copied.Count < MostCopied)
+        if (_copied.Count < MaxCopiedPages)
         {
             yield break;
         }
@@ -46,14 +46,14 @@ internal sealed unsafe class MappedDigests : StoredDigests
             long next = modified.Next(copy * DigestsPerPage);
             if (next < 0 || next / DigestsPerPage > copy)
             {
-                ForgetCopy(copy);
+                DropCopy(copy);
                 yield return MappedImage.CallPages;
             }
         }
         _copied.Clear();
     }
 
-    private void ForgetCopy(long copy) => _ = LibC.Advise(Memory + (copy * PageBytes), PageBytes, LibC.MadvDontNeed);
+    private void DropCopy(long copy) => _ = LibC.Advise(Memory + (copy * PageBytes), PageBytes, LibC.MadvDontNeed);
 
     public override void Dispose()
     {

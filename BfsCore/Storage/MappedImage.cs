@@ -20,19 +20,19 @@ internal sealed unsafe class MappedImage : IImageMemory
     private const int PageBytes = PagedState.PageBytes;
 
     /// <summary>Bounds the anonymous memory, so that scattered writes do not take it all.</summary>
-    private const long MostPlainBytes = 256L << 20;
+    private const long MaxAnonymousBytes = 256L << 20;
 
     /// <summary>For fewer pages, prefaulting costs more than the page faults that it saves.</summary>
-    private const int LeastShownPages = 8;
+    private const int MinPrefaultPages = 8;
 
     /// <summary>
     /// The pages remapped in one step. The call itself costs as much as <see cref="CallPages"/> pages.
     /// </summary>
-    private const int MostShownPages = 256;
+    private const int MaxRemapPages = 256;
     public const int CallPages = 4;
 
     /// <summary>This many page faults cost as much as copying a chunk.</summary>
-    private const int MostFaults = 16;
+    private const int MaxFaults = 16;
 
     private readonly LongFile _file;
     private readonly long _bytes;
@@ -43,7 +43,7 @@ internal sealed unsafe class MappedImage : IImageMemory
 
     // The chunks that have been modified, and those that are anonymous memory.
     private readonly PageSet _modified;
-    private readonly PageSet _plain;
+    private readonly PageSet _anonymous;
 
     /// <summary>For each file-backed chunk, the number of pages modified since the last remapping.</summary>
     private readonly Dictionary<long, int> _faults = [];
@@ -68,7 +68,7 @@ internal sealed unsafe class MappedImage : IImageMemory
         // Whole chunks only.
         _chunks = bytes / ChunkBytes;
         _firstHole = _chunks;
-        (_modified, _plain) = (new PageSet(_chunks), new PageSet(_chunks));
+        (_modified, _anonymous) = (new PageSet(_chunks), new PageSet(_chunks));
         _spares = new SpareChunks(ChunkBytes);
         void* reserved = LibC.MapPlain(null, bytes + ChunkBytes, LibC.ProtNone);
         _reserved = reserved == LibC.MapFailed
@@ -92,7 +92,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     public void BeforeModifying(long page, PageSet modified, PageSet saving)
     {
         long chunk = page / _chunkPages;
-        if (chunk >= _chunks || _plain.Contains(chunk))
+        if (chunk >= _chunks || _anonymous.Contains(chunk))
         {
             return;
         }
@@ -100,7 +100,7 @@ internal sealed unsafe class MappedImage : IImageMemory
         // Even if the chunk stays file-backed, it is no longer a hole.
         _modified.Add(chunk);
         bool isOurs = modified.Contains(page) || saving.Contains(page);
-        if ((!isHole && (isOurs || !IsFaultingMuch(chunk))) || _plain.Count * ChunkBytes >= MostPlainBytes)
+        if ((!isHole && (isOurs || !CountFault(chunk))) || _anonymous.Count * ChunkBytes >= MaxAnonymousBytes)
         {
             return;
         }
@@ -125,11 +125,11 @@ internal sealed unsafe class MappedImage : IImageMemory
             return;
         }
         content.CopyTo(memory);
-        _plain.Add(chunk);
+        _anonymous.Add(chunk);
         _unreadable.RemoveAll(unreadable => unreadable / _chunkPages == chunk);
     }
 
-    public bool ShowsFile(long page) => !IsPlain(page) && !_unreadable.Contains(page);
+    public bool ShowsFile(long page) => !IsAnonymous(page) && !_unreadable.Contains(page);
 
     public bool TryRead(long firstPage, Span<byte> content)
     {
@@ -155,7 +155,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     public void ReplaceUnreadable(long page)
     {
         byte* start = Memory + (page * PageBytes);
-        if (IsPlain(page))
+        if (IsAnonymous(page))
         {
             new Span<byte>(start, PageBytes).Clear();
         }
@@ -175,24 +175,24 @@ internal sealed unsafe class MappedImage : IImageMemory
     /// </summary>
     public IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
     {
-        for (long chunk = _plain.Next(0); chunk >= 0; chunk = _plain.Next(chunk + 1))
+        for (long chunk = _anonymous.Next(0); chunk >= 0; chunk = _anonymous.Next(chunk + 1))
         {
-            ShowChunk(chunk, modified, isHole);
+            RemapChunk(chunk, modified, isHole);
             yield return _chunkPages;
         }
         _faults.Clear();
-        _unreadable.RemoveAll(page => saved.Contains(page) && !modified.Contains(page) && TryShowPage(page));
+        _unreadable.RemoveAll(page => saved.Contains(page) && !modified.Contains(page) && TryRemapPage(page));
         long page = saved.Next(0);
         while (page >= 0)
         {
             long first = page;
-            while (page < _bytes / PageBytes && page - first < MostShownPages && saved.Contains(page)
-                && !modified.Contains(page) && !IsPlain(page))
+            while (page < _bytes / PageBytes && page - first < MaxRemapPages && saved.Contains(page)
+                && !modified.Contains(page) && !IsAnonymous(page))
             {
                 page++;
             }
-            ForgetCopies(first, page - first);
-            ShowPages(first, page, isHole);
+            DropCopies(first, page - first);
+            Prefault(first, page, isHole);
             yield return (int)(page - first) + CallPages;
             page = saved.Next(Math.Max(page, first + 1));
         }
@@ -206,17 +206,17 @@ internal sealed unsafe class MappedImage : IImageMemory
             _spares.Dispose();
             Memory = null;
             _modified.Dispose();
-            _plain.Dispose();
+            _anonymous.Dispose();
         }
     }
 
-    private bool IsFaultingMuch(long chunk)
+    private bool CountFault(long chunk)
     {
         ref int faults = ref CollectionsMarshal.GetValueRefOrAddDefault(_faults, chunk, out _);
-        return ++faults >= MostFaults;
+        return ++faults >= MaxFaults;
     }
 
-    private bool IsPlain(long page) => page / _chunkPages < _chunks && _plain.Contains(page / _chunkPages);
+    private bool IsAnonymous(long page) => page / _chunkPages < _chunks && _anonymous.Contains(page / _chunkPages);
 
     /// <summary>
     /// Copies a chunk. Unmodified pages are read from the file, which is faster than faulting them in.
@@ -252,7 +252,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     /// <summary>
     /// Remaps an anonymous chunk to the file, unless it has so many dirty pages that it would not stay so.
     /// </summary>
-    private void ShowChunk(long chunk, PageSet modified, Func<long, bool> isHole)
+    private void RemapChunk(long chunk, PageSet modified, Func<long, bool> isHole)
     {
         long first = chunk * _chunkPages;
         int count = 0;
@@ -260,18 +260,18 @@ internal sealed unsafe class MappedImage : IImageMemory
         {
             count += modified.Contains(first + i) ? 1 : 0;
         }
-        if (count < MostFaults && TryShowChunk(first, count, modified))
+        if (count < MaxFaults && TryRemapChunk(first, count, modified))
         {
-            _plain.Remove(chunk);
-            ShowPages(first, first + _chunkPages, page => modified.Contains(page) || isHole(page));
+            _anonymous.Remove(chunk);
+            Prefault(first, first + _chunkPages, page => modified.Contains(page) || isHole(page));
         }
     }
 
-    private bool TryShowPage(long page) =>
+    private bool TryRemapPage(long page) =>
         _file.TryMap(Memory + (page * PageBytes), PageBytes, page * PageBytes);
 
     /// <param name="count">The number of the chunk's dirty pages, whose content is preserved.</param>
-    private bool TryShowChunk(long first, int count, PageSet modified)
+    private bool TryRemapChunk(long first, int count, PageSet modified)
     {
         byte* start = Memory + (first * PageBytes);
         long end = first + _chunkPages;
@@ -281,10 +281,10 @@ internal sealed unsafe class MappedImage : IImageMemory
             new Span<byte>(Memory + (page * PageBytes), PageBytes).CopyTo(copies);
             copies = copies[PageBytes..];
         }
-        bool isKept = _spares.TryKeep(start);
+        bool isPooled = _spares.TryKeep(start);
         if (!_file.TryMap(start, ChunkBytes, first * PageBytes))
         {
-            BfsAssert.That(!isKept || _spares.TryTake(start));
+            BfsAssert.That(!isPooled || _spares.TryTake(start));
             return false;
         }
         // Like its neighbours, so that the kernel merges the mappings.
@@ -300,7 +300,7 @@ internal sealed unsafe class MappedImage : IImageMemory
         long NextIn(long page) => page < end && modified.Next(page) is var next && next < end ? next : -1;
     }
 
-    private void ForgetCopies(long firstPage, long count)
+    private void DropCopies(long firstPage, long count)
     {
         if (count > 0
             && LibC.Advise(Memory + (firstPage * PageBytes), (nuint)(count * PageBytes), LibC.MadvDontNeed) != 0)
@@ -312,27 +312,27 @@ internal sealed unsafe class MappedImage : IImageMemory
     /// <summary>
     /// Prefaults runs of cached pages. Skips holes, short runs and uncached pages, so it never waits for the disk.
     /// </summary>
-    private void ShowPages(long first, long end, Func<long, bool> isHole)
+    private void Prefault(long first, long end, Func<long, bool> isHole)
     {
-        if (end - first < LeastShownPages)
+        if (end - first < MinPrefaultPages)
         {
             return;
         }
         var kept = new byte[end - first];
         long start = first;
-        _ = LibC.FindKept(Memory + (first * PageBytes), (nuint)(kept.Length * PageBytes), kept);
+        _ = LibC.FindResident(Memory + (first * PageBytes), (nuint)(kept.Length * PageBytes), kept);
         for (long page = first; page < end; page++)
         {
-            if (!IsShown(page))
+            if (!IsWanted(page))
             {
                 continue;
             }
             first = page;
-            while (page < end && IsShown(page))
+            while (page < end && IsWanted(page))
             {
                 page++;
             }
-            if (page - first >= LeastShownPages)
+            if (page - first >= MinPrefaultPages)
             {
                 // Unknown before Linux 5.14.
                 _ = LibC.Advise(Memory + (first * PageBytes), (nuint)((page - first) * PageBytes),
@@ -340,6 +340,6 @@ internal sealed unsafe class MappedImage : IImageMemory
             }
         }
 
-        bool IsShown(long page) => (kept[page - start] & 1) != 0 && !isHole(page);
+        bool IsWanted(long page) => (kept[page - start] & 1) != 0 && !isHole(page);
     }
 }

@@ -8,24 +8,24 @@ namespace BfsCore.Hosting.Storage;
 internal sealed unsafe class SpareChunks : IDisposable
 {
     /// <summary>About what is modified between two saves and during one.</summary>
-    private const long MostBytes = 128L << 20;
+    private const long MaxBytes = 128L << 20;
 
     private readonly int _chunkBytes;
     private readonly byte* _reserved;
     private readonly byte* _first;
-    private int _most;
+    private int _capacity;
     private int _count;
 
     /// <param name="chunkBytes">A power of two.</param>
     public SpareChunks(int chunkBytes)
     {
         _chunkBytes = chunkBytes;
-        void* reserved = LibC.MapPlain(null, MostBytes + chunkBytes, LibC.ProtNone);
+        void* reserved = LibC.MapPlain(null, MaxBytes + chunkBytes, LibC.ProtNone);
         if (reserved != LibC.MapFailed)
         {
             _reserved = (byte*)reserved;
             _first = LibC.Align(_reserved, chunkBytes);
-            _most = (int)(MostBytes / chunkBytes);
+            _capacity = (int)(MaxBytes / chunkBytes);
         }
     }
 
@@ -33,7 +33,7 @@ internal sealed unsafe class SpareChunks : IDisposable
     /// <returns>Whether it was moved; if not, it is unchanged.</returns>
     public bool TryKeep(byte* chunk)
     {
-        if (_count >= _most)
+        if (_count >= _capacity)
         {
             return false;
         }
@@ -41,7 +41,7 @@ internal sealed unsafe class SpareChunks : IDisposable
         if (!TryMove(chunk, place))
         {
             // Unsupported before Linux 5.7.
-            _most = 0;
+            _capacity = 0;
             return false;
         }
         _count++;
@@ -57,7 +57,7 @@ internal sealed unsafe class SpareChunks : IDisposable
     {
         if (_reserved != null)
         {
-            LibC.Unmap(_reserved, (nuint)(MostBytes + _chunkBytes));
+            LibC.Unmap(_reserved, (nuint)(MaxBytes + _chunkBytes));
         }
     }
 

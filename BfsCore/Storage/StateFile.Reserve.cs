@@ -9,14 +9,14 @@ public sealed partial class StateFile
     public const long ReserveBytes = 24 << 20;
 
     /// <summary>The most that the journal retains while the replica is idle.</summary>
-    public const long UsualJournalBytes = 128 << 20;
+    public const long IdleJournalBytes = 128 << 20;
 
     /// <summary>
     /// <see cref="JournalBytes"/> on a disk with free space; see <see cref="VoteLogFile.BusyBytes"/>.
     /// </summary>
     internal const long BusyJournalBytes = 256 << 20;
 
-    private const long LeastSpentBytes = 16 << 10;
+    private const long MinSpentBytes = 16 << 10;
 
     private bool _hasReserve;
 
@@ -30,9 +30,9 @@ public sealed partial class StateFile
     /// <summary>Truncates the space that only large saves need. Must not be called during a save.</summary>
     internal void GiveBack()
     {
-        if (_disk.Length(StatePart.Journal) > UsualJournalBytes)
+        if (_disk.Length(StatePart.Journal) > IdleJournalBytes)
         {
-            GiveJournalBack();
+            TruncateJournal();
             KeepReserve();
         }
     }
@@ -56,11 +56,11 @@ public sealed partial class StateFile
     }
 
     /// <summary>Best effort: replaying an applied journal changes nothing.</summary>
-    private void VoidJournal()
+    private void InvalidateJournal()
     {
         if (_meta.CleanStop)
         {
-            GiveJournalBack();
+            TruncateJournal();
             return;
         }
         try
@@ -83,7 +83,7 @@ public sealed partial class StateFile
     /// <param name="write">Must be idempotent.</param>
     private void SpendReserve(StateJournal? journal, Action write)
     {
-        for (long bytes = LeastSpentBytes; ; bytes *= 4)
+        for (long bytes = MinSpentBytes; ; bytes *= 4)
         {
             try
             {
@@ -104,7 +104,7 @@ public sealed partial class StateFile
     }
 
     /// <summary>Frees the journal's space, best effort: an applied or incomplete journal changes nothing.</summary>
-    private void GiveJournalBack(bool syncs = false)
+    private void TruncateJournal(bool syncs = false)
     {
         _hasReserve = false;
         try

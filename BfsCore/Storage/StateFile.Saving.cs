@@ -147,15 +147,15 @@ public sealed unsafe partial class StateFile
     {
         ThrowIfFailed();
         ImageSave save = _save!;
-        save.Showing ??= _image.ShowFile(State.Saving, State.Dirty, page => State.CurrentPageDigest(page).IsZero)
+        save.Remapping ??= _image.ShowFile(State.Saving, State.Dirty, page => State.CurrentPageDigest(page).IsZero)
             .Concat(_digests.ShowFile(State.Saving, State.Dirty)).GetEnumerator();
-        for (; pages > 0; pages -= save.Showing.Current)
+        for (; pages > 0; pages -= save.Remapping.Current)
         {
-            if (!save.Showing.MoveNext())
+            if (!save.Remapping.MoveNext())
             {
                 (_save, _meta) = (null, save.Target);
                 State.EndSave(saved: true);
-                VoidJournal();
+                InvalidateJournal();
                 return true;
             }
         }
@@ -177,7 +177,7 @@ public sealed unsafe partial class StateFile
         else
         {
             // Its header may have reached the disk, and the next save overwrites the new pages that it relies on.
-            GiveJournalBack(syncs: true);
+            TruncateJournal(syncs: true);
         }
         throw CannotSave(save.Target, failure);
     }
@@ -192,14 +192,14 @@ public sealed unsafe partial class StateFile
     /// <returns>The number of pages written in each step.</returns>
     private IEnumerable<int> WriteNewPages(SeqNum stable)
     {
-        const int MostPages = 256;
+        const int MaxPages = 256;
         var digests = new DigestFile(_disk, State.PageCount);
         long run = 0;
         for (long page = State.Saving.Next(_meta.Used); page >= 0; page = State.Saving.Next(page + run))
         {
             run = 1;
             bool zero = IsZero(page);
-            while (page + run < State.PageCount && (zero || run < MostPages) && State.Saving.Contains(page + run)
+            while (page + run < State.PageCount && (zero || run < MaxPages) && State.Saving.Contains(page + run)
                 && IsZero(page + run) == zero)
             {
                 run++;
@@ -254,6 +254,6 @@ public sealed unsafe partial class StateFile
         public IOException? Failure { get; set; }
 
         /// <summary>The progress of the last step.</summary>
-        public IEnumerator<int>? Showing { get; set; }
+        public IEnumerator<int>? Remapping { get; set; }
     }
 }

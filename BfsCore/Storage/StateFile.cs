@@ -144,15 +144,15 @@ public sealed unsafe partial class StateFile : IDisposable
         byte[] metaBytes = disk.ReadMeta();
         StateMeta? written = StateMeta.Decode(metaBytes);
         StateMeta? found = written;
-        RefuseLater(metaBytes);
-        RefuseOthers(found, sizeBytes, options.Cluster);
+        RefuseLaterVersion(metaBytes);
+        RefuseForeignState(found, sizeBytes, options.Cluster);
         string? problem = FirstProblem(disk, metaBytes, found, sizeBytes);
         var digests = new DigestFile(disk, pages);
         if (problem == null && found != null)
         {
             found = Replay(disk, found.Value);
         }
-        StateMeta meta = (found ?? Nothing(pages)) with { Cluster = options.Cluster };
+        StateMeta meta = (found ?? UnknownContent(pages)) with { Cluster = options.Cluster };
         // Even if the length is right: the first start may have been killed before it synced.
         if (found == null || disk.Length(StatePart.Image) != sizeBytes)
         {
@@ -197,7 +197,7 @@ public sealed unsafe partial class StateFile : IDisposable
     public void ForgetSaved()
     {
         BfsAssert.That(!State.IsTrusted && _save == null);
-        _meta = Nothing(_meta.Pages) with { Used = _meta.Used, Cluster = _meta.Cluster };
+        _meta = UnknownContent(_meta.Pages) with { Used = _meta.Used, Cluster = _meta.Cluster };
         _pending = null;
     }
 
@@ -208,7 +208,7 @@ public sealed unsafe partial class StateFile : IDisposable
         _disk.Dispose();
     }
 
-    private static void RefuseLater(ReadOnlySpan<byte> meta)
+    private static void RefuseLaterVersion(ReadOnlySpan<byte> meta)
     {
         uint version = StateMeta.VersionOf(meta);
         if (version > StateMeta.Version)
@@ -219,7 +219,7 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <summary>Refuses intact files of another size or cluster, without touching them.</summary>
-    private static void RefuseOthers(StateMeta? meta, long sizeBytes, Digest cluster)
+    private static void RefuseForeignState(StateMeta? meta, long sizeBytes, Digest cluster)
     {
         if (meta is { } m && m.Pages != sizeBytes / PagedState.PageBytes)
         {
@@ -286,18 +286,18 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <summary>Metadata for an image of unknown content.</summary>
-    private static StateMeta Nothing(long pages) => new(pages, default, default, CleanStop: false, Used: pages);
+    private static StateMeta UnknownContent(long pages) => new(pages, default, default, CleanStop: false, Used: pages);
 
     /// <summary>
     /// Removes what an interrupted save left beyond the used range. A file system without holes has zeros there.
     /// </summary>
     private static void PunchUnused(IStateDisk disk, StatePart part, long from, long to)
     {
-        const int MostBytes = 1 << 20;
+        const int MaxBytes = 1 << 20;
         byte[] piece = [];
         while (from < to && disk.TryNextData(part, from, out long start, out long end) && start < to)
         {
-            int length = (int)Math.Min(MostBytes, Math.Min(end, to) - start);
+            int length = (int)Math.Min(MaxBytes, Math.Min(end, to) - start);
             piece = piece.Length < length ? new byte[length] : piece;
             if (!ReadsAsZeros(disk, part, start, piece.AsSpan(0, length)))
             {
@@ -350,7 +350,7 @@ public sealed unsafe partial class StateFile : IDisposable
     /// <summary>The image's intended content is known only if it was blank.</summary>
     private void Distrust(bool wasBlank)
     {
-        _meta = Nothing(_meta.Pages) with { Cluster = _meta.Cluster };
+        _meta = UnknownContent(_meta.Pages) with { Cluster = _meta.Cluster };
         State.GiveUpDamaged();
         State.Distrust();
         if (wasBlank)

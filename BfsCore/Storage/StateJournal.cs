@@ -69,10 +69,10 @@ internal sealed class StateJournal
     /// Invalidates the journal on disk. Its blocks are retained unless they are many, because overwriting is cheaper
     /// than allocating.
     /// </summary>
-    public static void Void(IStateDisk disk, long mostKeptBytes)
+    public static void Void(IStateDisk disk, long maxRetainedBytes)
     {
         long length = disk.Length(StatePart.Journal);
-        if (length > mostKeptBytes)
+        if (length > maxRetainedBytes)
         {
             disk.Resize(StatePart.Journal, 0);
         }
@@ -144,7 +144,7 @@ internal sealed class StateJournal
             }
             if (hasDigests)
             {
-                NoteDigests(digests, families!, first, run);
+                WriteDigests(digests, families!, first, run);
             }
             first += run;
         }
@@ -157,7 +157,7 @@ internal sealed class StateJournal
     }
 
     /// <param name="run">The number of adjacent entries, which are all zero or all non-zero.</param>
-    private void NoteDigests(DigestFile file, PageSet families, int first, int run)
+    private void WriteDigests(DigestFile file, PageSet families, int first, int run)
     {
         if (DigestOf(first).IsZero)
         {

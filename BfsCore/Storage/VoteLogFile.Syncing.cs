@@ -25,7 +25,7 @@ public sealed partial class VoteLogFile
         // On a full copy-on-write file system, each block can be written only once.
         if (KeptBytes > ReserveBytes)
         {
-            _parts[_current].WriteAhead();
+            _parts[_current].ZeroAhead();
         }
         _toSync = _parts[_current];
         long number = Interlocked.Increment(ref _requested);

@@ -13,7 +13,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     public const long ReserveBytes = 24L << 20;
 
     /// <summary>Exceeds the batches between two checkpoints, except during bulk writes.</summary>
-    private const long SmallBytes = 16L << 20;
+    private const long ShortLogBytes = 16L << 20;
 
     /// <summary>The most that each file retains while the replica is idle.</summary>
     public const long UsualBytes = 96L << 20;
@@ -29,11 +29,11 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     private readonly VoteLogPart[] _parts = new VoteLogPart[2];
     private Guid _boot;
     private int _current;
-    private int _before;
+    private int _previous;
 
     // The new generation, while appends go to both.
-    private VoteLogPart? _beside;
-    private IOException? _besideFailure;
+    private VoteLogPart? _rotatingInto;
+    private IOException? _rotationFailure;
 
     // The latest generation whose initial records are known to be durable.
     private ulong _syncedGeneration;
@@ -117,7 +117,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         IsOfEarlierBoot = current.Header.Boot != _boot;
         WasRotating = torn || _parts.Any(p => p.Header.IsOverwritten);
         MayHaveLostItsEnd = torn || _parts.Any(p => p.IsDamaged) || current.Header.MayLackItsEnd(_boot);
-        _before = _current;
+        _previous = _current;
         if (current.Generation == 0)
         {
             current.Begin(NextGeneration());
@@ -166,7 +166,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     public void Append()
     {
         ReadOnlySpan<byte> record = _parts[_current].Append();
-        if (_beside is { } beside)
+        if (_rotatingInto is { } beside)
         {
             try
             {
@@ -176,17 +176,17 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
             catch (IOException e)
             {
                 // The valid generation has the record. The rotation fails and must be retried.
-                (_beside, _besideFailure) = (null, e);
+                (_rotatingInto, _rotationFailure) = (null, e);
             }
         }
     }
 
     public void Begin()
     {
-        BfsAssert.That(_beside == null);
-        _before = _current;
+        BfsAssert.That(_rotatingInto == null);
+        _previous = _current;
         VoteLogPart old = _parts[_current];
-        bool isRecent = Durability == Durability.Memory && old.Bytes >= SmallBytes;
+        bool isRecent = Durability == Durability.Memory && old.Bytes >= ShortLogBytes;
         if (old.Generation != Volatile.Read(ref _syncedGeneration) && !isRecent)
         {
             old.Sync();
@@ -195,7 +195,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         VoteLogPart part = _parts[1 - _current];
         part.Invalidate();
         part.Begin(NextGeneration());
-        part.Shorten(KeptBytes);
+        part.Truncate(KeptBytes);
         _current = 1 - _current;
     }
 
@@ -204,29 +204,29 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     {
         foreach (VoteLogPart part in _parts)
         {
-            part.Shorten(UsualBytes);
+            part.Truncate(UsualBytes);
         }
     }
 
     public void KeepBoth()
     {
-        (_beside, _besideFailure) = (_parts[_current], null);
-        _current = _before;
+        (_rotatingInto, _rotationFailure) = (_parts[_current], null);
+        _current = _previous;
     }
 
     public void Switch()
     {
-        BfsAssert.That(_beside != null || _besideFailure != null);
-        _beside = null;
-        if (_besideFailure is { } failure)
+        BfsAssert.That(_rotatingInto != null || _rotationFailure != null);
+        _rotatingInto = null;
+        if (_rotationFailure is { } failure)
         {
-            _besideFailure = null;
+            _rotationFailure = null;
             throw failure;
         }
         _parts[1 - _current].MakeValid(_boot);
         // If the new file is lost or damaged, the old one must not pass for the whole log.
         MarkEndAsLost(_parts[_current]);
-        _before = _current = 1 - _current;
+        _previous = _current = 1 - _current;
         if (Durability == Durability.Disk)
         {
             // The next rotation requires this generation to be durable.
@@ -236,8 +236,8 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
 
     public void Abandon()
     {
-        (_beside, _besideFailure) = (null, null);
-        _current = _before;
+        (_rotatingInto, _rotationFailure) = (null, null);
+        _current = _previous;
     }
 
     /// <summary>Stamps the log with the current boot, after it has been replayed.</summary>

@@ -19,10 +19,10 @@ internal sealed class VoteLogPart : IDisposable
     private const long StepBytes = 4L << 20;
 
     /// <summary>Far more than is logged between two checkpoints.</summary>
-    private const long MostBytes = 2L << 30;
+    private const long MaxBytes = 2L << 30;
 
-    /// <summary>See <see cref="WriteAhead"/>.</summary>
-    private const int AheadBytes = 512 * 1024;
+    /// <summary>See <see cref="ZeroAhead"/>.</summary>
+    private const int ZeroAheadBytes = 512 * 1024;
 
     private static readonly byte[] s_zeros = new byte[8 * PageBytes];
 
@@ -32,9 +32,9 @@ internal sealed class VoteLogPart : IDisposable
     private byte[] _pages = new byte[2 * PageBytes];
 
     /// <summary>The tail page's offset in {_pages}, after the last record's other pages.</summary>
-    private int _begunAt;
+    private int _tailPageAt;
     private int _reserved;
-    private long _keptBytes;
+    private long _retainedBytes;
 
     // How far this process has written the file in any generation, and the log's end at the last sync.
     private long _writtenTo;
@@ -137,8 +137,8 @@ internal sealed class VoteLogPart : IDisposable
             Extend(end);
         }
         int begun = (int)(End % PageBytes), at = begun + RecordHeaderBytes;
-        _pages.AsSpan(_begunAt, begun).CopyTo(_pages);
-        _begunAt = 0;
+        _pages.AsSpan(_tailPageAt, begun).CopyTo(_pages);
+        _tailPageAt = 0;
         if (_pages.Length < at + bytes + PageBytes)
         {
             Array.Resize(ref _pages, 2 * (at + bytes + PageBytes));
@@ -161,7 +161,7 @@ internal sealed class VoteLogPart : IDisposable
         _file.Write(End - begun, _pages.AsSpan(0, whole));
         _writtenTo = Math.Max(_writtenTo, End - begun + whole);
         _next = next;
-        _begunAt = (begun + VoteLogPosition.SizeOf(_reserved)) / PageBytes * PageBytes;
+        _tailPageAt = (begun + VoteLogPosition.SizeOf(_reserved)) / PageBytes * PageBytes;
         return record;
     }
 
@@ -170,7 +170,7 @@ internal sealed class VoteLogPart : IDisposable
 
     /// <summary>Starts a generation in an invalidated file. It becomes valid with <see cref="MakeValid"/>.</summary>
     public void Begin(ulong generation) =>
-        (Generation, _next, _begunAt) = (generation, VoteLogPosition.First(generation), 0);
+        (Generation, _next, _tailPageAt) = (generation, VoteLogPosition.First(generation), 0);
 
     /// <summary>Writes the header. The records appended so far are the generation's initial ones.</summary>
     public void MakeValid(Guid boot) => WriteHeader(new VoteLogHeader(Generation, boot, IsClean: false, End));
@@ -192,16 +192,16 @@ internal sealed class VoteLogPart : IDisposable
     /// of the file system's journal, which takes longer than the block itself. When syncs are small, one of them pays
     /// that for many later ones.
     /// </summary>
-    public void WriteAhead()
+    public void ZeroAhead()
     {
         long added = End - _endAtSync;
         _endAtSync = End;
         long from = Math.Max(_writtenTo, (End + PageBytes - 1) / PageBytes * PageBytes);
-        if (added is <= 0 or > AheadBytes / 4 || from >= End + added)
+        if (added is <= 0 or > ZeroAheadBytes / 4 || from >= End + added)
         {
             return;
         }
-        _writtenTo = Math.Min(from + AheadBytes, Length);
+        _writtenTo = Math.Min(from + ZeroAheadBytes, Length);
         try
         {
             WriteZeros(from, _writtenTo);
@@ -220,10 +220,10 @@ internal sealed class VoteLogPart : IDisposable
 
     /// <summary>Truncates unused space beyond a size.</summary>
     /// <param name="bytes">The size to retain, and up to which the file later grows in large steps.</param>
-    public void Shorten(long bytes)
+    public void Truncate(long bytes)
     {
-        _keptBytes = bytes;
-        long length = InSteps(Math.Max(bytes, End + RecordHeaderBytes));
+        _retainedBytes = bytes;
+        long length = RoundUpToStep(Math.Max(bytes, End + RecordHeaderBytes));
         if (Length > length)
         {
             _file.Resize(length);
@@ -234,7 +234,7 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>Grows by more than is needed, because each allocation may wait for the file system's journal.</summary>
     private void Extend(long end)
     {
-        long most = Math.Min(_keptBytes, Length * 3 / 2);
+        long most = Math.Min(_retainedBytes, Length * 3 / 2);
         if (most > end)
         {
             TryGrow(most);
@@ -260,11 +260,11 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>Preallocates, so that a full disk fails before anything relies on the record.</summary>
     private void Grow(long bytes)
     {
-        long length = InSteps(bytes);
-        if (length > MostBytes)
+        long length = RoundUpToStep(bytes);
+        if (length > MaxBytes)
         {
             throw new StateFileException(
-                $"the vote log has reached {MostBytes >> 20} MiB: no checkpoint became stable for too long");
+                $"the vote log has reached {MaxBytes >> 20} MiB: no checkpoint became stable for too long");
         }
         try
         {
@@ -287,5 +287,5 @@ internal sealed class VoteLogPart : IDisposable
 
     public void Dispose() => _file.Dispose();
 
-    private static long InSteps(long bytes) => (bytes + StepBytes - 1) / StepBytes * StepBytes;
+    private static long RoundUpToStep(long bytes) => (bytes + StepBytes - 1) / StepBytes * StepBytes;
 }

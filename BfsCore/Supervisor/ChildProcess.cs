@@ -33,12 +33,12 @@ internal sealed class ChildProcess : IDisposable
     /// <param name="program">A .NET assembly, run by the same runtime as this process.</param>
     /// <param name="arguments">Its arguments.</param>
     /// <param name="onLine">Called with each line that it writes.</param>
-    /// <param name="waitsMostly">
+    /// <param name="isMostlyIdle">
     /// The process is mostly idle. It starts a third faster without tiered compilation.
     /// </param>
     /// <exception cref="IOException">It cannot be started.</exception>
     public static ChildProcess Start(string program, IEnumerable<string> arguments, Action<string> onLine,
-        bool waitsMostly)
+        bool isMostlyIdle)
     {
         var start = new ProcessStartInfo(Environment.ProcessPath!)
         {
@@ -46,7 +46,7 @@ internal sealed class ChildProcess : IDisposable
             RedirectStandardOutput = true,
             WorkingDirectory = "/"
         };
-        start.Environment["DOTNET_TieredCompilation"] = waitsMostly ? "0" : "1";
+        start.Environment["DOTNET_TieredCompilation"] = isMostlyIdle ? "0" : "1";
         // The runtime's diagnostics socket would give the private key to any process of this user.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
         foreach (string argument in (string[])[program, .. arguments])
@@ -97,8 +97,8 @@ internal sealed class ChildProcess : IDisposable
     public void Kill() => _process.Kill();
 
     /// <summary>Waits for its exit; false after the timeout.</summary>
-    public async Task<bool> EndsWithinAsync(TimeSpan patience) =>
-        await Task.WhenAny(Ended, Task.Delay(patience)).ConfigureAwait(false) == Ended;
+    public async Task<bool> EndsWithinAsync(TimeSpan timeout) =>
+        await Task.WhenAny(Ended, Task.Delay(timeout)).ConfigureAwait(false) == Ended;
 
     public void Dispose() => _process.Dispose();
 

@@ -33,7 +33,7 @@ internal interface IMonitoredReplica
 
     /// <summary>Tells the replica to save and exit, before a restart.</summary>
     /// <returns>False if it had to be killed, or could not save.</returns>
-    Task<bool> SaveAndEndAsync(TimeSpan patience);
+    Task<bool> SaveAndEndAsync(TimeSpan timeout);
 
     void Send(ControlLine line);
 

@@ -161,7 +161,7 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         {
             throw new IOException(
                 $"{Path.Combine(MonitorDirectory, name)} is {problem}, and so is the replica's own copy: "
-                + "stop the replica and start it again, which installs the program anew");
+                + "stop the replica and start it again, which reinstalls the program");
         }
         CopyVerified(ProgramDirectory, MonitorDirectory, name, manifest.Files[name]);
         Sync(MonitorDirectory, [name]);

@@ -20,7 +20,7 @@ internal static class KeyHolderProgram
     private const int SetDumpable = 4;
 
     /// <summary>How long to wait for a predecessor whose replica has just exited.</summary>
-    private static readonly TimeSpan LockPatience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan LockTimeout = TimeSpan.FromSeconds(10);
 
     public static void Run(ClusterDirectory directory, ReplicaId id, ILogger logger)
     {
@@ -63,7 +63,7 @@ internal static class KeyHolderProgram
             {
                 return taken;
             }
-            if (watch.Elapsed > LockPatience)
+            if (watch.Elapsed > LockTimeout)
             {
                 throw new ReplicaStartException(
                     $"a key holder runs already as process {ProcessLock.HolderOf(path)} ({path})");

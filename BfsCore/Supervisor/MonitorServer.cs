@@ -12,7 +12,7 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
     private const int MaxCommandBytes = 4096;
     private const int MaxConnections = 16;
 
-    private static readonly TimeSpan CommandPatience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan CommandTimeout = TimeSpan.FromSeconds(5);
 
     private readonly SemaphoreSlim _connections = new(MaxConnections);
 
@@ -33,7 +33,7 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
             // Drain the connections.
             for (int i = 1; i < MaxConnections; i++)
             {
-                await _connections.WaitAsync(CommandPatience).ConfigureAwait(false);
+                await _connections.WaitAsync(CommandTimeout).ConfigureAwait(false);
             }
         }
     }
@@ -47,13 +47,13 @@ internal sealed class MonitorServer(RecoveryMonitor monitor, Socket listener, IL
             using (socket)
             {
                 await using var stream = new NetworkStream(socket);
-                using var patience = new CancellationTokenSource(CommandPatience);
-                string? line = await new BoundedLines(stream, MaxCommandBytes).ReadAsync(patience.Token)
+                using var timeout = new CancellationTokenSource(CommandTimeout);
+                string? line = await new BoundedLines(stream, MaxCommandBytes).ReadAsync(timeout.Token)
                     .ConfigureAwait(false);
                 MonitorCommand? command = line is null ? null : RecoveryJson.TryParse<MonitorCommand>(line);
                 // Serialises writers. A client that does not read times out.
                 var answers = new Lock();
-                socket.SendTimeout = (int)CommandPatience.TotalMilliseconds;
+                socket.SendTimeout = (int)CommandTimeout.TotalMilliseconds;
                 void Say(MonitorLine answer)
                 {
                     lock (answers)

@@ -24,7 +24,7 @@ internal sealed class RecoveryMonitor : IDisposable
     private const int MaxRestarts = 5;
 
     private static readonly TimeSpan RestartWindow = TimeSpan.FromMinutes(10);
-    private static readonly TimeSpan FullDiskPatience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan FullDiskTimeout = TimeSpan.FromMinutes(1);
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(25);
@@ -36,7 +36,7 @@ internal sealed class RecoveryMonitor : IDisposable
     private readonly IMonitoredReplica _replica;
     private readonly ProgramVerifier? _verifier;
     private readonly RestartCheck _check;
-    private readonly SemaphoreSlim _one = new(1);
+    private readonly SemaphoreSlim _busy = new(1);
     private readonly CancellationTokenSource _stopping = new();
     private readonly Queue<long> _restarts = [];
     private volatile RecoveryRun? _run;
@@ -91,7 +91,7 @@ internal sealed class RecoveryMonitor : IDisposable
     /// <exception cref="MonitorException">It runs already, or does not start.</exception>
     public async Task<int> StartAsync(Action<MonitorLine> say, bool vote = false)
     {
-        bool joins = !await _one.WaitAsync(0).ConfigureAwait(false);
+        bool joins = !await _busy.WaitAsync(0).ConfigureAwait(false);
         if (joins && await StartedByRecoveryAsync(say).ConfigureAwait(false) is { } recovering)
         {
             return recovering;
@@ -123,14 +123,14 @@ internal sealed class RecoveryMonitor : IDisposable
             _check.NoteStart();
             if (unfinished)
             {
-                say(new MonitorLine { Text = $"replica {_id.Value} goes on with a recovery that was cut short" });
+                say(new MonitorLine { Text = $"replica {_id.Value} resumes an interrupted recovery" });
                 _ = Task.Run(() => ContinueAsync(new RecoveryCause("unfinished", null)));
             }
             return _replica.Pid ?? throw new MonitorException($"replica {_id.Value} did not start");
         }
         finally
         {
-            _one.Release();
+            _busy.Release();
         }
     }
 
@@ -140,7 +140,7 @@ internal sealed class RecoveryMonitor : IDisposable
     {
         _interrupting = true;
         _runStop?.Cancel();
-        await _one.WaitAsync().ConfigureAwait(false);
+        await _busy.WaitAsync().ConfigureAwait(false);
         try
         {
             await _replica.StopAsync().ConfigureAwait(false);
@@ -152,7 +152,7 @@ internal sealed class RecoveryMonitor : IDisposable
             {
                 await _stopping.CancelAsync().ConfigureAwait(false);
             }
-            _one.Release();
+            _busy.Release();
         }
     }
 
@@ -174,7 +174,7 @@ internal sealed class RecoveryMonitor : IDisposable
         {
             throw new MonitorException($"replica {_id.Value} has ended: {_problem}");
         }
-        if (_run is not null || !await _one.WaitAsync(0).ConfigureAwait(false))
+        if (_run is not null || !await _busy.WaitAsync(0).ConfigureAwait(false))
         {
             throw new MonitorException($"replica {_id.Value} is recovering, starting or stopping already");
         }
@@ -203,7 +203,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         finally
         {
-            _one.Release();
+            _busy.Release();
         }
     }
 
@@ -281,7 +281,7 @@ internal sealed class RecoveryMonitor : IDisposable
 
     public void Dispose()
     {
-        _one.Dispose();
+        _busy.Dispose();
         _stopping.Dispose();
     }
 
@@ -309,7 +309,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
     }
 
-    /// <summary>Waits for the holder of {_one}; during a recovery, only until the replica participates.</summary>
+    /// <summary>Waits for the holder of {_busy}; during a recovery, only until the replica participates.</summary>
     /// <returns>The process that the recovery has started; null if the caller now holds the semaphore.</returns>
     private async Task<int?> StartedByRecoveryAsync(Action<MonitorLine> say)
     {
@@ -329,7 +329,7 @@ internal sealed class RecoveryMonitor : IDisposable
                 }
             }
         }
-        while (!await _one.WaitAsync(PollInterval).ConfigureAwait(false));
+        while (!await _busy.WaitAsync(PollInterval).ConfigureAwait(false));
         return null;
     }
 
@@ -341,7 +341,7 @@ internal sealed class RecoveryMonitor : IDisposable
 
     private async Task ContinueAsync(RecoveryCause cause)
     {
-        await _one.WaitAsync().ConfigureAwait(false);
+        await _busy.WaitAsync().ConfigureAwait(false);
         try
         {
             using ProcessLock? turn = TakeTurn();
@@ -353,7 +353,7 @@ internal sealed class RecoveryMonitor : IDisposable
         }
         finally
         {
-            _one.Release();
+            _busy.Release();
         }
     }
 
@@ -481,11 +481,11 @@ internal sealed class RecoveryMonitor : IDisposable
             {
                 if (mayBeFull)
                 {
-                    await AwaitRoomAsync().ConfigureAwait(false);
+                    await AwaitFreeSpaceAsync().ConfigureAwait(false);
                 }
                 if (!_replica.IsRunning)
                 {
-                    _logger.LogWarning("monitor: starts replica {Id} again", _id.Value);
+                    _logger.LogWarning("monitor: restarting replica {Id}", _id.Value);
                     await StartAsync(_ => { }).ConfigureAwait(false);
                 }
                 return;
@@ -507,7 +507,7 @@ internal sealed class RecoveryMonitor : IDisposable
     /// Waits for free space, but not for ever, as the replica may need less by now. Also rate-limits a replica that
     /// fails for another reason.
     /// </summary>
-    private async Task AwaitRoomAsync()
+    private async Task AwaitFreeSpaceAsync()
     {
         var host = new HostSpace(_directory, _config, _id);
         var waited = Stopwatch.StartNew();
@@ -515,7 +515,7 @@ internal sealed class RecoveryMonitor : IDisposable
         {
             await Task.Delay(RetryInterval, Stopping).ConfigureAwait(false);
         }
-        while (waited.Elapsed < FullDiskPatience && (host.FreeBytes < HostSpace.LeastBytes || !MayRestart()));
+        while (waited.Elapsed < FullDiskTimeout && (host.FreeBytes < HostSpace.LeastBytes || !MayRestart()));
     }
 
     private bool MayRestart()

@@ -31,10 +31,10 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
     /// <summary>The recovery times out after this multiple of the alarm time.</summary>
     private const int GiveUpAlarms = 10;
 
-    private static readonly TimeSpan SavePatience = TimeSpan.FromSeconds(20);
-    private static readonly TimeSpan DescribePatience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan SaveTimeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan DescribeTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(25);
-    private static readonly TimeSpan AnswerPatience = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(500);
 
     private readonly Stopwatch _watch = Stopwatch.StartNew();
     private readonly List<PhaseTime> _phases = [];
@@ -130,11 +130,11 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
             return;
         }
         Begin(SaveState);
-        bool saved = await replica.SaveAndEndAsync(SavePatience).ConfigureAwait(false);
+        bool saved = await replica.SaveAndEndAsync(SaveTimeout).ConfigureAwait(false);
         _record = _record with { StateSaved = saved };
         if (!saved)
         {
-            Report($"replica {id.Value} did not save its state when it was told to, and was ended by force");
+            Report($"replica {id.Value} did not save its state when it was told to, and was killed");
         }
         End();
     }
@@ -229,7 +229,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
                 throw new MonitorException($"replica {id.Value} has ended while it recovered");
             }
             CheckTime();
-            if (await MonitorClient.AskAsync(config.Replicas[id.Value], AnswerPatience)
+            if (await MonitorClient.AskAsync(config.Replicas[id.Value], AnswerTimeout)
                 .ConfigureAwait(false) is { } answer && answer.Pid == pid)
             {
                 report = answer.Recovery;
@@ -305,7 +305,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
         if (pages.Length > 0)
         {
             replica.Send(new ControlLine { Kind = ControlLine.Describe, Pages = pages });
-            await Task.WhenAny(described, Task.Delay(DescribePatience)).ConfigureAwait(false);
+            await Task.WhenAny(described, Task.Delay(DescribeTimeout)).ConfigureAwait(false);
             texts = described.IsCompletedSuccessfully ? await described.ConfigureAwait(false) : [];
         }
         lock (_lock)

@@ -13,7 +13,7 @@ namespace BfsCore.Hosting.Replicas;
 internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id, ServiceDefinition service,
     ILogger logger, Action running) : IMonitoredReplica, IControlChannel, IDisposable
 {
-    private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(100);
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(100);
 
     /// <summary>The replicas running in this process: POSIX locks exclude only other processes.</summary>
     private static readonly HashSet<string> s_running = [];
@@ -92,7 +92,7 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
         return await _running.Task.ConfigureAwait(false);
     }
 
-    public async Task<bool> SaveAndEndAsync(TimeSpan patience)
+    public async Task<bool> SaveAndEndAsync(TimeSpan timeout)
     {
         // A thread cannot be killed, so there is no timeout.
         _ending = true;
@@ -107,9 +107,9 @@ internal sealed class ReplicaInProcess(ClusterDirectory directory, ReplicaId id,
         {
             _replica?.Stop();
         }
-        if (await Task.WhenAny(_ended, Task.Delay(StopPatience)).ConfigureAwait(false) != _ended)
+        if (await Task.WhenAny(_ended, Task.Delay(StopTimeout)).ConfigureAwait(false) != _ended)
         {
-            throw new MonitorException($"replica {id.Value} has not stopped after {StopPatience.TotalSeconds:F0} s");
+            throw new MonitorException($"replica {id.Value} has not stopped after {StopTimeout.TotalSeconds:F0} s");
         }
         if (await _ended.ConfigureAwait(false) != 0)
         {

@@ -10,7 +10,7 @@ namespace BfsCore.Hosting.Replicas;
 internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConfig config, ReplicaId id,
     InstalledProgram program, ILogger logger) : IMonitoredReplica
 {
-    private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(100);
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(100);
 
     private ChildProcess? _holder;
     private ChildProcess? _replica;
@@ -47,7 +47,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
             arguments.Add("--vote");
         }
         ChildProcess replica = _replica = ChildProcess.Start(program.ProgramEntry, arguments, OnReplicaLine,
-            waitsMostly: false);
+            isMostlyIdle: false);
         _holder?.Send(KeyHolderProgram.Allow + replica.Pid.ToString(CultureInfo.InvariantCulture));
         _ = WatchAsync(replica);
         await AwaitAsync(_booted.Task, replica).ConfigureAwait(false);
@@ -59,11 +59,11 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         return await _running.Task.ConfigureAwait(false);
     }
 
-    public async Task<bool> SaveAndEndAsync(TimeSpan patience)
+    public async Task<bool> SaveAndEndAsync(TimeSpan timeout)
     {
         _ending = true;
         _replica!.Send(RecoveryJson.Write(new ControlLine { Kind = ControlLine.Save }));
-        if (await _replica.EndsWithinAsync(patience).ConfigureAwait(false))
+        if (await _replica.EndsWithinAsync(timeout).ConfigureAwait(false))
         {
             return await _replica.Ended.ConfigureAwait(false) == 0;
         }
@@ -83,10 +83,10 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         {
             _ending = true;
             _replica!.Terminate();
-            if (!await _replica.EndsWithinAsync(StopPatience).ConfigureAwait(false))
+            if (!await _replica.EndsWithinAsync(StopTimeout).ConfigureAwait(false))
             {
                 throw new MonitorException($"replica {id.Value} (process {_replica.Pid}) has not stopped after "
-                    + $"{StopPatience.TotalSeconds:F0} s");
+                    + $"{StopTimeout.TotalSeconds:F0} s");
             }
             code = await _replica.Ended.ConfigureAwait(false);
         }
@@ -123,7 +123,7 @@ internal sealed class ReplicaInProcesses(ClusterDirectory directory, ClusterConf
         {
             _holder?.Dispose();
             _holder = ChildProcess.Start(program.MonitorEntry, ["keyholder", .. Common], _ => { },
-                waitsMostly: true);
+                isMostlyIdle: true);
         }
     }
 

@@ -7,10 +7,10 @@ namespace BfsCore.Hosting.Recovery;
 internal sealed class WatchdogTimer(ClusterConfig config, ReplicaId id, TimeProvider time)
 {
     /// <summary>A clock step is noticed within this time.</summary>
-    private static readonly TimeSpan LongestDelay = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(10);
 
     /// <summary>A wall clock that gains more than this during one delay was stepped forward.</summary>
-    private static readonly TimeSpan LeastJump = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MinJump = TimeSpan.FromSeconds(1);
 
     /// <returns>False at once if there is no watchdog.</returns>
     public async Task<bool> AwaitTurnAsync(CancellationToken cancellation)
@@ -20,11 +20,11 @@ internal sealed class WatchdogTimer(ClusterConfig config, ReplicaId id, TimeProv
         while (WatchdogSchedule.Next(config, id, now) is { } turn)
         {
             (DateTime before, long asleep) = (now, time.GetTimestamp());
-            await Task.Delay(turn - now < LongestDelay ? turn - now + TimeSpan.FromMilliseconds(1) : LongestDelay, time,
+            await Task.Delay(turn - now < MaxDelay ? turn - now + TimeSpan.FromMilliseconds(1) : MaxDelay, time,
                 cancellation).ConfigureAwait(false);
             now = time.GetUtcNow().UtcDateTime;
             // A jump passes the turns of all replicas at once, and they must not recover together.
-            bool jumped = now - before - time.GetElapsedTime(asleep) > LeastJump;
+            bool jumped = now - before - time.GetElapsedTime(asleep) > MinJump;
             if ((now >= turn && !jumped) || time.GetElapsedTime(began).TotalSeconds >= 2.0 * config.WatchdogSeconds)
             {
                 return true;
