@@ -32,6 +32,9 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
     /// <summary>The protocol version that the replica announces, to pose as a later build. For tests only.</summary>
     public const string TestVersionVariable = "BFS_TEST_VERSION";
 
+    /// <summary>The protocol version from which commands send their membership queries encrypted.</summary>
+    private const int MemberEnvelopeVersion = 8;
+
     private const long PeerSilenceMicros = 3_500_000;
 
     private static readonly TimeSpan KeyHolderTimeout = TimeSpan.FromSeconds(20);
@@ -192,7 +195,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
             _loop.AddReader(_transport.OtherFamilyDescriptor, () => _transport.Receive(this));
         }
         // While the replicas are being upgraded, commands of earlier releases can still follow the members.
-        _transport.Channels?.AnswersInPlain = () => _replica?.VersionInForce is > 0 and < 8;
+        _transport.Channels?.AnswersInPlain = () => _replica?.VersionInForce is > 0 and < MemberEnvelopeVersion;
         if (_transport.MulticastDescriptor >= 0)
         {
             _loop.AddReader(_transport.MulticastDescriptor, () => _transport.ReceiveFromReplicas(this));

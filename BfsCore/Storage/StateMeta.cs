@@ -21,6 +21,8 @@ internal readonly record struct StateMeta(
     private const int ClusterOffset = 64;
     private const int UsedOffset = 96;
     private const int ChecksumBytes = 32;
+    private const int FormatWithCluster = 2;
+    private const int FormatWithUsed = 3;
 
     /// <summary>The size of each format version, from 1. The version covers all files of a state.</summary>
     private static readonly int[] SizesBytes = [96, 128, SizeBytes];
@@ -70,8 +72,8 @@ internal readonly record struct StateMeta(
         uint flags = BinaryPrimitives.ReadUInt32LittleEndian(bytes[12..]);
         long pages = BinaryPrimitives.ReadInt64LittleEndian(bytes[16..]);
         long checkpoint = BinaryPrimitives.ReadInt64LittleEndian(bytes[24..]);
-        Digest cluster = format >= 2 ? Digest.Read(bytes[ClusterOffset..]) : default;
-        long used = format >= 3 ? BinaryPrimitives.ReadInt64LittleEndian(bytes[UsedOffset..]) : pages;
+        Digest cluster = format >= FormatWithCluster ? Digest.Read(bytes[ClusterOffset..]) : default;
+        long used = format >= FormatWithUsed ? BinaryPrimitives.ReadInt64LittleEndian(bytes[UsedOffset..]) : pages;
         bool valid = flags <= 1 && pages >= 1 && checkpoint >= 0 && used >= 0 && used <= pages;
         return valid
             ? new StateMeta(pages, new SeqNum(checkpoint), Digest.Read(bytes[32..]), flags == 1, used, cluster) : null;
