@@ -9,7 +9,7 @@ public sealed partial class StateFile
     public const long ReserveBytes = 24 << 20;
 
     /// <summary>The most that the journal retains while the replica is idle.</summary>
-    public const long IdleJournalBytes = 128 << 20;
+    public const long UsualJournalBytes = 128 << 20;
 
     /// <summary>
     /// <see cref="JournalBytes"/> on a disk with free space; see <see cref="VoteLogFile.BusyBytes"/>.
@@ -30,7 +30,7 @@ public sealed partial class StateFile
     /// <summary>Truncates the space that only large saves need. Must not be called during a save.</summary>
     internal void GiveBack()
     {
-        if (_disk.Length(StatePart.Journal) > IdleJournalBytes)
+        if (_disk.Length(StatePart.Journal) > UsualJournalBytes)
         {
             TruncateJournal();
             KeepReserve();
