@@ -55,6 +55,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     public static DokanFrontEnd Over(EventLoop loop, IFileOperations operations, Caller user, RelayOptions options,
         Action<string> warn)
     {
+        user = EffectiveUser.Of(user, options.Rights);
         using var identity = WindowsIdentity.GetCurrent();
         SecurityIdentifier owner = identity.User!;
         var requestors = new Requestors(owner);

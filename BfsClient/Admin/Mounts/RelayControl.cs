@@ -65,7 +65,7 @@ internal sealed class RelayControl : IDisposable
         _answering.Dispose();
     }
 
-    private static string NameOf(int pid) => string.Create(CultureInfo.InvariantCulture, $"bfs-relay-{pid}");
+    internal static string NameOf(int pid) => string.Create(CultureInfo.InvariantCulture, $"bfs-relay-{pid}");
 
     private void Serve()
     {
@@ -75,9 +75,15 @@ internal sealed class RelayControl : IDisposable
             {
                 _pipe.WaitForConnection();
                 _answering.Wait();
-                Answer();
-                _answering.Release();
-                _pipe.Disconnect();
+                try
+                {
+                    Answer();
+                }
+                finally
+                {
+                    _answering.Release();
+                    _pipe.Disconnect();
+                }
             }
             catch (Exception e) when (e is IOException or SocketException or ObjectDisposedException
                 or InvalidOperationException)
