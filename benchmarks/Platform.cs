@@ -1,2 +1,2 @@
-// The servers, the drives and what they are compared with are Linux's.
+// The servers, the drives and the peer systems run on Linux only.
 [assembly: System.Runtime.Versioning.SupportedOSPlatform("linux")]

@@ -3,11 +3,11 @@ using BfsSim.Attacks;
 
 namespace BfsBench;
 
-/// <summary>Somebody faulty in a cluster of the benchmark's own.</summary>
-/// <param name="Name">In figures and arguments.</param>
-/// <param name="What">What it does, for people.</param>
-/// <param name="Asked">What honest clients must get done beside it, over what they get done without it.</param>
-/// <param name="Known">What is known of others, from Clement et al., "Making Byzantine Fault Tolerant Systems Tolerate
+/// <summary>A faulty client or replica in the benchmark's own cluster.</summary>
+/// <param name="Name">Its name in figures and arguments.</param>
+/// <param name="What">A human-readable description.</param>
+/// <param name="Asked">The target for correct clients' throughput during the attack, relative to without it.</param>
+/// <param name="Known">Other systems' results, from Clement et al., "Making Byzantine Fault Tolerant Systems Tolerate
 /// Byzantine Faults" (NSDI 2009).</param>
 internal sealed record Attack(string Name, string What, double Asked, string Known)
 {

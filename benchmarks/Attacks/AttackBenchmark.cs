@@ -4,16 +4,15 @@ using BfsCore;
 namespace BfsBench;
 
 /// <summary>
-/// What somebody faulty costs the others: honest clients work in a cluster, first alone, then beside the attack, and
-/// the ratio of what they get done is the figure. Each attack has a cluster of its own, as it may be remembered there;
-/// attacks take turns.
+/// Measures correct clients' throughput during an attack, relative to their throughput before it. Each attack gets a
+/// new cluster, because replicas remember penalties.
 /// </summary>
 internal static class AttackBenchmark
 {
-    /// <summary>Honest clients, each with one operation under way.</summary>
+    /// <summary>Correct clients, each with one operation in flight.</summary>
     private const int Clients = 10;
 
-    /// <summary>Counters that they change: those that an attacker may have kept.</summary>
+    /// <summary>The number of counters that the clients change, and that an attacker may have cached.</summary>
     public const int Contended = 2;
 
     private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(4);
@@ -67,7 +66,7 @@ internal static class AttackBenchmark
     }
 
     /// <summary>
-    /// The process of a faulty client; its arguments name the cluster's directory, with which it goes in any case.
+    /// A faulty client's process. Its arguments name the cluster directory, so cleanup always kills it.
     /// </summary>
     private sealed class LiarProcess : IDisposable
     {

@@ -5,8 +5,8 @@ using BfsCore;
 namespace BfsBench;
 
 /// <summary>
-/// Sockets of an attacker's own in place of the replicas', which take a few datagrams and no more. On a machine of its
-/// own it would not take the others' processors; here it is to take them also before it attacks.
+/// Dummy sockets that stand in for the replicas and never read. The attacker shares the processors, so it attacks these
+/// during the baseline, to use the same CPU time in both measurements.
 /// </summary>
 internal sealed class DeafReplicas : IDisposable
 {

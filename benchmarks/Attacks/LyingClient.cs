@@ -12,17 +12,17 @@ namespace BfsBench;
 /// </summary>
 internal sealed class LyingClient : IMessageHandler
 {
-    /// <summary>It ends by then, whatever becomes of the benchmark.</summary>
-    private const int MostSeconds = 120;
+    /// <summary>The process exits after this time, even if the benchmark has died.</summary>
+    private const int MaxSeconds = 120;
 
     private readonly ClientAttack _attack;
     private readonly UdpTransport _transport;
 
     private LyingClient(ClientAttack attack, UdpTransport transport) => (_attack, _transport) = (attack, transport);
 
-    /// <summary>What the process runs. It attacks the cluster once it is told to, by a line.</summary>
-    /// <param name="path">The cluster's directory.</param>
-    /// <param name="client">Whose keys it has: a place among the clients.</param>
+    /// <summary>The process's entry point. It starts to attack when it reads a line.</summary>
+    /// <param name="path">The cluster directory.</param>
+    /// <param name="client">The index of the client whose keys it uses.</param>
     public static int Run(string path, int client, string name)
     {
         var directory = new ClusterDirectory(path);
@@ -59,10 +59,10 @@ internal sealed class LyingClient : IMessageHandler
         _transport.Flush();
         long started = loop.Now.MonotonicMicros, acted = 0;
         int parent = Posix.ParentProcess();
-        while (!until() && Posix.ParentProcess() == parent && acted < MostSeconds * 1000L)
+        while (!until() && Posix.ParentProcess() == parent && acted < MaxSeconds * 1000L)
         {
             WaitFor(loop, TimeSpan.FromMilliseconds(1));
-            // One that was not run for a while does not make up for it at once.
+            // Ticks missed while descheduled are skipped, not made up in a burst.
             long milli = (loop.Now.MonotonicMicros - started) / 1000;
             for (acted = Math.Max(acted, milli - 10); acted < milli;)
             {

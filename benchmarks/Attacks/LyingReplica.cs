@@ -27,12 +27,12 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
     private const ushort Tag = 0x7f81;
 
     /// <summary>
-    /// A primary is left when it brings less than half of what was possible once (<see cref="PrimaryWatch"/>). This one
-    /// brings a little more, as far as it can tell.
+    /// A primary is replaced below half of the best throughput (<see cref="PrimaryWatch"/>). This one aims just above
+    /// that.
     /// </summary>
     private const double SlowShare = 0.55;
 
-    /// <summary>What it did before it lies is counted over so long.</summary>
+    /// <summary>The window over which the baseline throughput is measured.</summary>
     private const long CountedMicros = 1_000_000;
 
     private readonly Queue<(long DueMicros, byte[] Message)> _late = new();
@@ -48,7 +48,7 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
 
     private bool IsMute => _lies && lie == Mute;
 
-    /// <summary>To be called before anything else: the engine sends through this.</summary>
+    /// <summary>Must be called first: the engine sends through this wrapper.</summary>
     public LyingReplica Around(Replica engine)
     {
         _engine = engine;
@@ -56,7 +56,7 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
         return this;
     }
 
-    /// <summary>What the greedy one asks for it asks in vain until it lies.</summary>
+    /// <summary>The greedy replica's requests go to dummy sockets until the attack starts.</summary>
     private void Ask(int to, byte[] message) =>
         (_lies ? transport : inVain).SendToReplica(new ReplicaId(to), message);
 
@@ -117,7 +117,7 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
         }
         if (lie == Greedy && now.MonotonicMicros / 1000 > _milli)
         {
-            // One that was not run for a while does not make up for it.
+            // Ticks missed while descheduled are skipped.
             _milli = now.MonotonicMicros / 1000;
             _greedy.Act(_milli);
             inVain.Flush();
@@ -147,7 +147,7 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
 
     public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message)
     {
-        // Nor does a slow one send again what it has not sent yet.
+        // A slow primary must not retransmit what it is still delaying.
         bool isEarly = _lies && lie == Slow && PrePrepare.TryParse(message, config.Format, out _);
         if (!IsMute && !isEarly)
         {

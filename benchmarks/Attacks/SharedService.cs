@@ -5,9 +5,8 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsBench;
 
 /// <summary>
-/// Counters that clients share, each a part of the state of its own, as the inodes of a drive are: what one client
-/// changes another may have kept under a lease. An operation is 'r' or 'w' and a counter's number; the result is its
-/// value.
+/// Shared counters, each a separate part of the state like a drive's inodes, so one client's write invalidates what
+/// another has cached under a lease. An operation is 'r' or 'w' and a counter's number; the result is its value.
 /// </summary>
 internal sealed class SharedService : IService
 {

@@ -10,10 +10,10 @@ using BfsReplica.Snfsd;
 
 namespace BfsBench;
 
-/// <summary>Servers of a simple service as processes of their own, in a temporary cluster, on loopback.</summary>
+/// <summary>A temporary cluster of a simple service on loopback, with one process per server.</summary>
 internal sealed class BenchCluster : IDisposable
 {
-    /// <summary>Bytes after which a server's log begins anew.</summary>
+    /// <summary>The size at which a server's log is rotated.</summary>
     private const long LogBytes = 16 << 20;
 
     private const string FileServiceName = "files";
@@ -52,12 +52,12 @@ internal sealed class BenchCluster : IDisposable
             {
                 _servers.Add(Launch(i));
             }
-            // Clients that find only some of them are measured with what that costs.
+            // Wait for all servers: a missing one would distort the measurement.
             _servers.ForEach(s => s.StandardOutput.ReadLine());
         }
         catch
         {
-            // What comes next may need the disk that was too small for this.
+            // Free the disk space for the next benchmark.
             Dispose();
             throw;
         }
@@ -96,10 +96,10 @@ internal sealed class BenchCluster : IDisposable
         return Launch(["serve", "--cluster", Directory.Path, "--id", $"{id}", "--service", _service, .. options]);
     }
 
-    /// <summary>Starts this program once more, as another part of the benchmark.</summary>
+    /// <summary>Starts another instance of this program in the given role.</summary>
     public static Process Launch(params string[] arguments)
     {
-        // This process may be another program that uses the benchmarks, as that of the tests.
+        // The current process may be the test host rather than the benchmark program.
         bool isHost = System.IO.Path.GetFileNameWithoutExtension(Environment.ProcessPath) == "dotnet";
         var start = new ProcessStartInfo(isHost ? Environment.ProcessPath! : "dotnet",
             [typeof(BenchCluster).Assembly.Location])
@@ -109,31 +109,33 @@ internal sealed class BenchCluster : IDisposable
             RedirectStandardOutput = true,
         };
         Array.ForEach(arguments, start.ArgumentList.Add);
-        // Servers are killed, and would leave the runtime's pipes for debuggers in the directory for temporary files.
+        // Killed servers would leave the runtime's diagnostic pipes in the temporary directory.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
         CleanUp.StayIfEnding();
         return Process.Start(start) ?? throw new InvalidOperationException("a server process could not be started");
     }
 
-    /// <summary>Ends a server without warning, and starts it again with nothing.</summary>
+    /// <summary>Kills a server, and restarts it with an empty state.</summary>
     public Process Replace(int id)
     {
         Kill(id);
         return Start(id);
     }
 
-    /// <summary>Ends a server without warning.</summary>
+    /// <summary>Kills a server.</summary>
     public void Kill(int id) => End(_servers[id]);
 
-    /// <summary>Starts a server again that was ended, with nothing; its first line says that it has begun.</summary>
+    /// <summary>
+    /// Restarts a killed server with an empty state. Its first output line signals that it is running.
+    /// </summary>
     public Process Start(int id)
     {
-        // Not the counters: they must not go back (§4.2).
+        // Keep the counters, which must never decrease (§4.2).
         Array.ForEach(System.IO.Directory.GetFiles(Directory.Replica(new ReplicaId(id)), "votes.*"), File.Delete);
         return _servers[id] = Launch(id);
     }
 
-    /// <summary>What a server process runs, until it is ended.</summary>
+    /// <summary>The entry point of a server process.</summary>
     public static int Serve(string path, int id, string service, bool probe, string? lie)
     {
         if (service == HostedServer.Name)
@@ -166,9 +168,9 @@ internal sealed class BenchCluster : IDisposable
         {
             replica.StateTransferred = report => Console.WriteLine(
                 $"transferred {report.Checkpoint.Value} {report.Fetched} {report.Micros}");
-            // The log of a real replica begins anew with each saved image; here nothing is saved, and it must not grow.
-            // It is so short that warming up has written all its blocks once: the first time takes twice as long. And
-            // who fetched a state votes for no checkpoint until that is saved.
+            // A real replica rotates its log when it saves an image. Nothing is saved here, so rotate it by size. The
+            // log is short enough for the warm-up to allocate all its blocks, whose first write takes twice as long.
+            // Also, a replica that fetched a state announces no checkpoint until that counts as saved.
             replica.CheckpointBecameStable = _ =>
             {
                 if (votes.Bytes > LogBytes || replica.ImageNeeded)
@@ -179,7 +181,7 @@ internal sealed class BenchCluster : IDisposable
         }
         _ = new ServerOnLoop(loop, transport, engine is not Replica inner ? engine
             : probe ? new ViewChangeProbe(inner, transport) : liar?.Around(inner) ?? engine);
-        // A server whose benchmark was killed ends by itself.
+        // Exit if the benchmark is killed.
         int parent = Posix.ParentProcess();
         void StopIfAlone()
         {

@@ -9,16 +9,16 @@ using BfsCore.Replication;
 namespace BfsBench;
 
 /// <summary>
-/// A server that answers every datagram with one as long as the reply to a null operation, and does nothing else. To
-/// one that asks for an order the servers first exchange as many and as long datagrams as a PRE-PREPARE and its
-/// PREPAREs are (§2.3.3), and each answers when it has as many of them as a prepared certificate needs.
+/// A server that only answers each datagram with one the size of a null reply. For an ordered request, the servers
+/// first exchange datagrams that match a PRE-PREPARE and its PREPAREs in number and size (§2.3.3), and each replies
+/// when it has as many as a prepared certificate needs.
 /// </summary>
 internal sealed class EchoServer(ClusterConfig config, INetwork network) : IServerEngine
 {
     /// <summary>The service that makes a server process one of these.</summary>
     public const string Name = "echo";
 
-    /// <summary>Where a datagram says of which round it is, and a proposal who is to be answered.</summary>
+    /// <summary>The offsets of a datagram's round, and of a proposal's client address.</summary>
     private const int RoundAt = MessageHeader.SizeBytes;
     private const int ClientAt = RoundAt + sizeof(long);
 
@@ -31,7 +31,7 @@ internal sealed class EchoServer(ClusterConfig config, INetwork network) : IServ
 
     public long NextDeadlineMicros => long.MaxValue;
 
-    /// <summary>As a replica: what it has executed waits for commits, which come with the next proposal.</summary>
+    /// <summary>Mimics a replica, which expects the commits that arrive with the next proposal.</summary>
     public bool ExpectsMessages { get; private set; }
 
     public void Start(Instant now)
@@ -76,9 +76,7 @@ internal sealed class EchoServer(ClusterConfig config, INetwork network) : IServ
     {
     }
 
-    /// <summary>
-    /// As the primary, begins a round: of a request with so many bytes, whose client the others answer.
-    /// </summary>
+    /// <summary>Starts a round as the primary, for a request of the given size.</summary>
     private void Propose(long round, SourceAddress client, int requestBytes)
     {
         Reach(round);
@@ -96,7 +94,7 @@ internal sealed class EchoServer(ClusterConfig config, INetwork network) : IServ
     public static byte[] NewRequest(ClusterConfig config, bool readOnly) =>
         Datagram(MessageTag.Request, Request.SizeFor(new NullOperation(0, 0, readOnly).Bytes.Length, config.Format));
 
-    /// <summary>Says in a datagram of which round it is; those below zero want no order.</summary>
+    /// <summary>Writes the round into a datagram. A negative round means unordered.</summary>
     public static byte[] Of(byte[] datagram, long round)
     {
         BinaryPrimitives.WriteInt64LittleEndian(datagram.AsSpan(RoundAt), round);
@@ -127,13 +125,13 @@ internal sealed class EchoServer(ClusterConfig config, INetwork network) : IServ
 }
 
 /// <summary>
-/// Sends datagrams as long as a null operation's request, waits for as many answers as the operation needs, and so on:
-/// what processes, sockets and loops alone take for it. Read-only ones go to so many servers, others to the primary.
+/// Sends datagrams the size of a null request, and waits for as many replies as the operation needs. This measures the
+/// cost of processes, sockets and event loops alone. Ordered requests go to the primary.
 /// </summary>
 internal sealed class EchoClient : ILoopClient, IMessageHandler, IDisposable
 {
     /// <summary>A lost datagram must not end the measurement.</summary>
-    private const long PatienceMicros = 100_000;
+    private const long TimeoutMicros = 100_000;
 
     private readonly EventLoop _loop = new();
     private readonly UdpTransport _transport;
@@ -157,7 +155,7 @@ internal sealed class EchoClient : ILoopClient, IMessageHandler, IDisposable
         _loop.AddClient(this);
     }
 
-    /// <summary>The median, microseconds, after as long a time for warming up.</summary>
+    /// <summary>The median latency in microseconds, after a warm-up of equal length.</summary>
     public double MedianMicros(TimeSpan time)
     {
         Send();
@@ -167,7 +165,7 @@ internal sealed class EchoClient : ILoopClient, IMessageHandler, IDisposable
         return Statistics.Median(_latencies);
     }
 
-    public long NextDeadlineMicros => _sentMicros + PatienceMicros;
+    public long NextDeadlineMicros => _sentMicros + TimeoutMicros;
 
     public bool ExpectsInput => true;
 

@@ -3,16 +3,16 @@ using System.Net.Sockets;
 
 namespace BfsBench;
 
-/// <summary>UDP ports of loopback that nobody uses.</summary>
+/// <summary>Finds unused UDP ports on loopback.</summary>
 internal static class FreePorts
 {
-    // Above the ports of drives, below those that the kernel gives to whoever asks for any.
+    // Above the ports of drives, and below the kernel's ephemeral range.
     private const int First = 27_000;
     private const int Last = 32_700;
 
     private static int s_next = First + (Environment.ProcessId % 500 * 10);
 
-    /// <summary>The first of so many in a row.</summary>
+    /// <summary>Returns the first of the given number of consecutive ports.</summary>
     public static int Find(int count)
     {
         for (int tries = 0; tries < Last - First; tries++)

@@ -16,8 +16,8 @@ internal sealed record LoadResult(double OperationsPerSecond, double MedianLaten
 }
 
 /// <summary>
-/// Closed-loop clients, each with a key, a socket and one or more operations under way, all in this process on one
-/// loop; the first part of a run warms up and is not counted.
+/// Closed-loop clients on one event loop in this process, each with its own key and socket and one or more operations
+/// in flight. The warm-up of a run is not counted.
 /// </summary>
 internal sealed class Load : IDisposable
 {
@@ -26,8 +26,8 @@ internal sealed class Load : IDisposable
     private readonly List<OneClient> _clients = [];
     private readonly List<IDisposable> _owned = [];
 
-    /// <param name="operations">That each client has under way.</param>
-    /// <param name="first">The first of them; no two loads have the same client.</param>
+    /// <param name="operations">Operations in flight per client.</param>
+    /// <param name="first">The index of the first client; loads must not share clients.</param>
     public Load(BenchCluster cluster, int clients, int operations = 1, int first = 0)
     {
         _cluster = cluster;
@@ -69,11 +69,11 @@ internal sealed class Load : IDisposable
             (clientCpuAfter - clientCpu) / Math.Max(1, done), _clients.Sum(c => c.Client.Retransmissions) - sentAgain);
     }
 
-    /// <summary>All clients invoke one operation after the other, from now on.</summary>
+    /// <summary>Makes all clients invoke operations back to back.</summary>
     public void Begin(Func<(byte[] Operation, bool ReadOnly)> operations) =>
         _loop.Post(() => _clients.ForEach(c => c.Begin(operations)));
 
-    /// <summary>Ends that, and waits for what is under way.</summary>
+    /// <summary>Stops invoking, and waits for the operations in flight.</summary>
     public void Finish()
     {
         _clients.ForEach(c => c.Finish());
@@ -91,9 +91,7 @@ internal sealed class Load : IDisposable
         return done;
     }
 
-    /// <summary>
-    /// The longest that an operation took which completed since the last call, microseconds; 0 when there was none.
-    /// </summary>
+    /// <summary>The maximum latency since the last call, in microseconds; 0 if no operation completed.</summary>
     public double TakeLongestMicros()
     {
         double longest = _clients.SelectMany(c => c.Latencies).DefaultIfEmpty().Max();
@@ -122,8 +120,9 @@ internal sealed class Load : IDisposable
     {
         private readonly EventLoop _loop;
 
-        /// <summary>For each operation that may be under way, by its tag: when it was sent, and what sends the
-        /// next.</summary>
+        /// <summary>
+        /// Indexed by the tag of an operation in flight: its send time, and the action that sends the next one.
+        /// </summary>
         private readonly long[] _sent;
         private readonly Action[] _next;
         private Func<(byte[] Operation, bool ReadOnly)> _operations = null!;
@@ -165,7 +164,7 @@ internal sealed class Load : IDisposable
         {
             Latencies.Add(Stopwatch.GetElapsedTime(_sent[tag]).TotalMicroseconds);
             _underWay--;
-            // Not from within the reply's handling: the slot is still busy there.
+            // Deferred, because the slot is still busy during the reply handler.
             _loop.Defer(_next[tag]);
         }
     }

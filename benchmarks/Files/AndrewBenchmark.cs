@@ -10,7 +10,7 @@ namespace BfsBench;
 /// <param name="name">How its figures begin.</param>
 internal sealed class AndrewBenchmark(string name, int copies) : IFileWorkload
 {
-    /// <summary>Of each turn; the last of the figures is their sum.</summary>
+    /// <summary>The phases of a turn; the last figure is their sum.</summary>
     public static readonly string[] Phases = ["1-mkdir", "2-copy", "3-stat", "4-read", "5-compile"];
 
     private const int BufferBytes = 64 * 1024;
@@ -20,7 +20,7 @@ internal sealed class AndrewBenchmark(string name, int copies) : IFileWorkload
 
     public string Name => name;
 
-    /// <summary>However many runs there are, it takes part in the first only.</summary>
+    /// <summary>Runs only in the first run.</summary>
     public bool Once { get; init; }
 
     public string Description => $"{name}: {copies} copies of a tree of {SourceTree.Files.Count} source files, "
@@ -28,7 +28,7 @@ internal sealed class AndrewBenchmark(string name, int copies) : IFileWorkload
 
     public string? WhyNot() => ChildProgram.Find("gcc") is null ? "gcc is missing (package gcc)" : null;
 
-    /// <summary>Only on those that its time is held against: compiling takes long, and as long on the others.</summary>
+    /// <summary>Runs only on the main systems: compiling is slow, and takes the same time on the others.</summary>
     public bool ComparedOnly { get; init; }
 
     public bool TakesPart(string system, int run) =>
@@ -64,8 +64,7 @@ internal sealed class AndrewBenchmark(string name, int copies) : IFileWorkload
         int turn = 0;
         for (int phase = 0; phase < phases.Length; phase++)
         {
-            // Compiling takes long enough for the machine to change meanwhile: there the directories take turns at each
-            // copy.
+            // Compiling takes long enough for the machine's speed to drift, so the systems alternate after each copy.
             int atOnce = phase == phases.Length - 1 ? 1 : count;
             for (int first = 0; first < count; first += atOnce)
             {
@@ -138,7 +137,7 @@ internal sealed class AndrewBenchmark(string name, int copies) : IFileWorkload
     private static void Compile(string tree) =>
         ChildProgram.Run(new ProcessStartInfo("sh", [SourceTree.BuildScript]) { WorkingDirectory = tree });
 
-    /// <summary>What was compiled does what it does everywhere.</summary>
+    /// <summary>Checks that the compiled program prints the same output on every system.</summary>
     private void Check(string tree)
     {
         string printed = ChildProgram.Run(Path.Combine(tree, SourceTree.Program)).Trim();

@@ -4,9 +4,9 @@ using System.Text.RegularExpressions;
 
 namespace BfsBench;
 
-/// <summary>dbench: four clients repeat what a file server was once asked for; megabytes per second of all.</summary>
-/// <param name="seconds">In the first few GlusterFS is more than twice as fast as later.</param>
-/// <param name="once">And only on those systems that others are compared with.</param>
+/// <summary>dbench: four clients replay a file server's trace. The figure is their total MB/s.</summary>
+/// <param name="seconds">GlusterFS is more than twice as fast in the first few seconds as later.</param>
+/// <param name="once">Run once, and only on the main systems.</param>
 internal sealed partial class DbenchProgram(int seconds, bool once) : IFileWorkload
 {
     private const int Clients = 4;
@@ -21,7 +21,7 @@ internal sealed partial class DbenchProgram(int seconds, bool once) : IFileWorkl
 
     public bool TakesPart(string system, int run) => !once || (run == 0 && SystemNames.Compared.Contains(system));
 
-    /// <summary>Its own warming up is a fifth of its time.</summary>
+    /// <summary>dbench adds its own warm-up of a fifth of its time.</summary>
     public void WarmUp(string directory) => Work(directory, WarmUpSeconds);
 
     public void Run(Place place, Results results)

@@ -1,10 +1,9 @@
 namespace BfsBench;
 
 /// <summary>
-/// Workloads on file systems that take turns: in each run every system is started, warmed up, measured and stopped, in
-/// every second run in the opposite order. So what is compared is measured one soon after the other, and each is the
-/// first as often. BFS runs at the same time as those that say what a part of it costs, and they take turns at each
-/// workload: a machine is not equally fast from one minute to the next.
+/// Runs workloads on file systems in turns. In each run, every system is started, warmed up, measured and stopped;
+/// every second run reverses the order, so each system is first equally often. BFS and its baselines run at the same
+/// time and alternate within each workload, because the machine's speed drifts from minute to minute.
 /// </summary>
 internal static class FileBenchmark
 {
@@ -37,7 +36,7 @@ internal static class FileBenchmark
         });
     }
 
-    /// <summary>Which systems have their turn, in which run; those of one turn run at the same time.</summary>
+    /// <summary>The turns of each run. The systems of one turn run at the same time.</summary>
     public static IEnumerable<(int Run, T[] Systems)> Turns<T>(IReadOnlyList<T> systems, Func<T, string> name, int runs)
     {
         T[][] turns = [.. systems.GroupBy(s => RunsBesideBfs(name(s)) ? SystemNames.Bfs : name(s))
@@ -50,12 +49,10 @@ internal static class FileBenchmark
     private static bool RunsBesideBfs(string system) =>
         system is SystemNames.BfsNoRings or SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local;
 
-    /// <summary>
-    /// These are nearly as fast as each other. The others are not, and in quick runs one turn of them is enough.
-    /// </summary>
+    /// <summary>These systems are close in speed. For the others, one turn is enough in quick runs.</summary>
     private static bool IsClose(string system) => system is SystemNames.Bfs or SystemNames.NoRep;
 
-    /// <summary>MooseFS is there for the tree of small files alone.</summary>
+    /// <summary>MooseFS takes part only in the tree workload.</summary>
     private static bool TakesPart(string system, IFileWorkload workload, int run) =>
         workload.TakesPart(system, run) && (system != SystemNames.MooseFs || workload is TreeOfFiles);
 
@@ -95,9 +92,9 @@ internal static class FileBenchmark
     }
 
     /// <summary>
-    /// Starts systems one after the other, does the work when all run, and stops each of them, whatever fails.
+    /// Starts the systems in order, does the work while all are running, and stops each even after a failure.
     /// </summary>
-    /// <param name="started">Where those of them are that run already.</param>
+    /// <param name="started">The systems that are already running.</param>
     internal static void OnAll(IFileSystemUnderTest[] systems, Place[] started, Action<Place[]> work)
     {
         if (started.Length == systems.Length)

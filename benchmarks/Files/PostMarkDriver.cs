@@ -3,17 +3,17 @@ using System.Diagnostics;
 namespace BfsBench;
 
 /// <summary>
-/// PostMark's operations once more, made here, one at a time: how long each kind takes. Half of all transactions create
-/// or delete a file, and each also reads one or appends to one.
+/// Reimplements PostMark's operations to time each kind. Half of the transactions create or delete a file, and each
+/// also reads or appends to one.
 /// </summary>
 internal sealed class PostMarkDriver(PostMarkSize size) : IFileWorkload
 {
-    /// <summary>As the thesis mounts (§8.6.1).</summary>
+    /// <summary>The block size of the thesis's mounts (§8.6.1).</summary>
     private const int BlockBytes = 4096;
 
     private static readonly string[] Kinds = ["create", "delete", "read", "append"];
 
-    private readonly byte[] _buffer = new byte[PostMarkSize.MostBytes];
+    private readonly byte[] _buffer = new byte[PostMarkSize.MaxBytes];
 
     public string Name => "postmark-operations";
 
@@ -50,7 +50,7 @@ internal sealed class PostMarkDriver(PostMarkSize size) : IFileWorkload
         for (int i = 0; i < work.Files; i++)
         {
             files.Add(NewName());
-            Create(files[^1], random.Next(PostMarkSize.LeastBytes, PostMarkSize.MostBytes + 1));
+            Create(files[^1], random.Next(PostMarkSize.MinBytes, PostMarkSize.MaxBytes + 1));
         }
         List<double>[] micros = [[], [], [], []];
         for (int i = 0; i < work.Transactions; i++)
@@ -68,7 +68,7 @@ internal sealed class PostMarkDriver(PostMarkSize size) : IFileWorkload
             if (random.Next(2) == 0 || files.Count < 2)
             {
                 files.Add(NewName());
-                int bytes = random.Next(PostMarkSize.LeastBytes, PostMarkSize.MostBytes + 1);
+                int bytes = random.Next(PostMarkSize.MinBytes, PostMarkSize.MaxBytes + 1);
                 micros[0].Add(Time(() => Create(files[^1], bytes)));
             }
             else

@@ -5,8 +5,8 @@ using System.Text;
 namespace BfsBench;
 
 /// <summary>
-/// PostMark itself (§8.6.1), with its commands on standard input. It counts whole seconds; so its transactions are
-/// timed here, by what it prints when they begin and end.
+/// Runs PostMark (§8.6.1), with its commands on standard input. It reports only whole seconds, so the transactions are
+/// timed here from its output.
 /// </summary>
 internal sealed class PostMarkProgram(PostMarkSize size) : IFileWorkload
 {
@@ -16,7 +16,7 @@ internal sealed class PostMarkProgram(PostMarkSize size) : IFileWorkload
     public string Name => "postmark";
 
     public string Description =>
-        $"postmark: {size.Files} files of {PostMarkSize.LeastBytes} to {PostMarkSize.MostBytes} bytes in "
+        $"postmark: {size.Files} files of {PostMarkSize.MinBytes} to {PostMarkSize.MaxBytes} bytes in "
         + $"{size.Directories} directories, {size.Transactions} transactions.";
 
     public string? WhyNot() =>
@@ -39,7 +39,7 @@ internal sealed class PostMarkProgram(PostMarkSize size) : IFileWorkload
             set location {directory}
             set number {size.Files}
             set transactions {size.Transactions}
-            set size {PostMarkSize.LeastBytes} {PostMarkSize.MostBytes}
+            set size {PostMarkSize.MinBytes} {PostMarkSize.MaxBytes}
             set subdirectories {size.Directories}
             run
             quit
@@ -48,7 +48,7 @@ internal sealed class PostMarkProgram(PostMarkSize size) : IFileWorkload
         var output = new StringBuilder();
         double? begun = null, ended = null;
         long start = Stopwatch.GetTimestamp();
-        // Without a buffer, or all of it would come at the end.
+        // Unbuffered, or all output would arrive at the end.
         string? problem = ChildProgram.RunReading(new ProcessStartInfo("stdbuf", ["-o0", "postmark"]), commands, text =>
         {
             output.Append(text);

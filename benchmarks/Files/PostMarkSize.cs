@@ -3,8 +3,8 @@ namespace BfsBench;
 /// <summary>How much PostMark does; the thesis' settings are 1 (§8.6.1).</summary>
 internal readonly record struct PostMarkSize(double Scale)
 {
-    public const int LeastBytes = 512;
-    public const int MostBytes = 16 * 1024;
+    public const int MinBytes = 512;
+    public const int MaxBytes = 16 * 1024;
 
     private const int ThesisFiles = 10_000;
     private const int ThesisTransactions = 100_000;

@@ -4,15 +4,15 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsBench;
 
 /// <summary>
-/// A file of scattered bytes is removed while two other programs write: one waits for the replicas, as closing a large
-/// file does, and one for their disks too. The local directory is on that disk.
+/// Removes a file of scattered bytes while two other programs write: one waits for the replicas, as when closing a
+/// large file, and the other also for their disks. The local directory is on the same disk.
 /// </summary>
 internal sealed class RemovedFile(int bytes) : IFileWorkload
 {
     private const int BlockBytes = 4096;
     private const int ApartBytes = 16 * BlockBytes;
 
-    /// <summary>Fewer than a drive frees meanwhile.</summary>
+    /// <summary>A lower bound on the rate at which a drive frees blocks.</summary>
     private const double BlocksPerSecond = 16_000;
 
     private static readonly TimeSpan s_savingTime = TimeSpan.FromSeconds(10);
@@ -55,7 +55,7 @@ internal sealed class RemovedFile(int bytes) : IFileWorkload
     private static double LongestMillis(string directory, double seconds, bool syncs)
     {
         string path = Path.Combine(directory, syncs ? "synced" : "written");
-        // A mount answers no change of a file of this size by itself.
+        // A mount predicts no write to a file of this size.
         File.WriteAllBytes(path, new byte[4 << 20]);
         double longest = 0;
         for (var all = Stopwatch.StartNew(); all.Elapsed.TotalSeconds < seconds; Thread.Sleep(2))

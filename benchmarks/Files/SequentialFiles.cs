@@ -3,23 +3,21 @@ using System.Diagnostics;
 namespace BfsBench;
 
 /// <summary>
-/// One large file, written and read from beginning to end. Writing ends with fsync; before reading, the kernel forgets
-/// the file's pages, so that the file system is asked, and what has been read is let go as reading goes on, as by dd
-/// with iflag=nocache: otherwise a part of the time is that of the system's giving memory for the pages
-/// (<see cref="NewMemory"/>), the larger the longer after it was let go.
+/// Writes one large file sequentially with a final fsync, then reads it. Its pages are dropped before the read, so that
+/// the file system serves it, and during the read, as with dd iflag=nocache. Otherwise the time would include the
+/// allocation of fresh memory (<see cref="NewMemory"/>).
 /// </summary>
-/// <param name="once">And only on those systems that others are compared with.</param>
+/// <param name="once">Run once, and only on the main systems.</param>
 internal sealed class SequentialFiles(bool once) : IFileWorkload
 {
-    /// <summary>In quick runs too: of a smaller one NO-REP saves most after the end.</summary>
+    /// <summary>Also in quick runs: NO-REP would save most of a smaller file after the measurement.</summary>
     private const long FileBytes = 1L << 30;
 
     private const int BlockBytes = 1 << 20;
     private const int KeptBytes = 8 << 20;
 
     /// <summary>
-    /// Part of the file that is written and read before, under another name: files that servers keep have their blocks
-    /// then.
+    /// The fraction of the size that the warm-up writes and reads, so that the servers' files are already allocated.
     /// </summary>
     private const int WarmUpPart = 4;
 

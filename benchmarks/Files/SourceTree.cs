@@ -4,8 +4,8 @@ using System.Text;
 namespace BfsBench;
 
 /// <summary>
-/// The source tree of the Andrew benchmark: 70 files in five directories, as many as the original's, made by rule, the
-/// same every time. The C files compile, and the program that they make prints a number that depends on all of them.
+/// The source tree of the Andrew benchmark: 70 files in five directories, like the original, generated
+/// deterministically. The C files compile to a program that prints a number that depends on all of them.
 /// </summary>
 internal static class SourceTree
 {
@@ -210,7 +210,7 @@ internal static class SourceTree
     private static string Invariant(FormattableString text) =>
         FormattableString.Invariant(text).ReplaceLineEndings("\n");
 
-    /// <summary>A sequence of numbers that is the same every time, on every machine.</summary>
+    /// <summary>A deterministic pseudo-random sequence.</summary>
     private sealed class Numbers(ulong state)
     {
         private ulong _state = state;

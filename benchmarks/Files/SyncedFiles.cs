@@ -3,9 +3,8 @@ using System.Diagnostics;
 namespace BfsBench;
 
 /// <summary>
-/// New files of 4 KB, each brought to the disk before the next one: what databases, mail servers and editors wait for.
-/// One program alone, then many at once, whose files can share a write to the disk. The local directory of other
-/// workloads is in memory; here it is on the disk where the replicas have theirs.
+/// Creates 4 KB files with an fsync after each, as databases, mail servers and editors do: first from one program, then
+/// from many, which can use group commit. Unlike in other workloads, the local directory is on the replicas' disk.
 /// </summary>
 internal sealed class SyncedFiles(int files) : IFileWorkload
 {
@@ -13,7 +12,7 @@ internal sealed class SyncedFiles(int files) : IFileWorkload
     private const int FileBytes = 4096;
 
     /// <summary>
-    /// Kept until the program ends: an ext4 without a journal takes twice as long where files were removed lately.
+    /// Not removed until exit: ext4 without a journal takes twice as long where files were recently removed.
     /// </summary>
     private readonly Lazy<Scratch> _disk = new(() => new Scratch("disk"));
 

@@ -2,18 +2,16 @@ using System.Diagnostics;
 
 namespace BfsBench;
 
-/// <summary>
-/// A tree of small files, as programs use it: copied, packed, looked through for changes and removed.
-/// </summary>
-/// <param name="cold">Each is done right after mounting, by a new process that knows nothing of the files.</param>
+/// <summary>Copies a tree of small files, archives it, checks it for changes and removes it.</summary>
+/// <param name="cold">Remount before each step, so that all caches are empty.</param>
 internal sealed class TreeOfFiles(int copies, bool cold) : IFileWorkload
 {
     public const string Cold = "-cold";
 
-    /// <summary>Enough for the programs of a drive to be compiled.</summary>
+    /// <summary>Enough for the JIT compiler to warm up the drive's processes.</summary>
     private const int WarmCopies = 30;
 
-    /// <summary>What is done to it, and by which command, in the directory that the tree is in.</summary>
+    /// <summary>The steps and their commands, which run in the tree's parent directory.</summary>
     public static readonly (string Name, string Command)[] Work =
     [
         ("copy", "cp -r \"$SOURCE\" tree"),
@@ -26,7 +24,7 @@ internal sealed class TreeOfFiles(int copies, bool cold) : IFileWorkload
 
     private string Suffix => cold ? Cold : "";
 
-    public string Description => cold ? $"{Name}: the drive is mounted anew before each step."
+    public string Description => cold ? $"{Name}: the drive is remounted before each step."
         : $"{Name}: {copies * SourceTree.Files.Count:#,0} source files, {copies} copies of Andrew's, on a mount that "
             + "has done the same once before; git has its own files elsewhere.";
 

@@ -8,7 +8,7 @@ internal static class HostedServer
 {
     public const string Name = "hosted";
 
-    /// <summary>Until the process is ended, or is alone because its benchmark was killed.</summary>
+    /// <summary>Runs until the process is terminated or the benchmark dies.</summary>
     public static int Run(string path, int id)
     {
         int parent = Posix.ParentProcess();

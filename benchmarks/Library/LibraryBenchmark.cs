@@ -5,8 +5,8 @@ using BfsCore.Hosting;
 namespace BfsBench;
 
 /// <summary>
-/// What the library's short form costs: callers of one <see cref="ServiceClient"/> and hosted replicas, against bare
-/// replicas and as many clients of the engine, or one with as many operations under way. They take turns.
+/// Measures the overhead of the high-level API: callers of one <see cref="ServiceClient"/> with hosted replicas,
+/// against bare replicas with as many engine clients, or with one client that has as many operations in flight.
 /// </summary>
 internal static class LibraryBenchmark
 {
@@ -26,7 +26,7 @@ internal static class LibraryBenchmark
         using var one = new Load(bare, 1, operations: Callers, first: Callers);
         Output.WithProgress("library", runs + 1, onDone =>
         {
-            // Just-in-time compilers first, which take seconds; run 0 is not counted.
+            // Run 0 warms up the JIT compiler, and is not counted.
             for (int run = 0; run <= runs; run++)
             {
                 TimeSpan warmUp = TimeSpan.FromSeconds(run == 0 ? 4 : 0.25);

@@ -11,7 +11,8 @@ internal static class MicroBenchmark
 {
     public static void Run(BenchmarkSettings settings, Results results)
     {
-        IReadOnlyList<MicroGroup> groups = MicroPlan.Groups(settings.Quick);
+        IReadOnlyList<MicroGroup> groups = settings.Clients is { } clients
+            ? [.. clients.Select(MicroPlan.Basic)] : MicroPlan.Groups(settings.Quick);
         int runs = settings.Runs ?? 3;
         var times = new MicroTimes(TimeSpan.FromSeconds(settings.Quick ? 1 : 5), TimeSpan.FromSeconds(settings.Quick
             ? 0.1 : 0.25), TimeSpan.FromSeconds(settings.Quick ? 0.25 : 0.75));
@@ -35,7 +36,7 @@ internal static class MicroBenchmark
             clusters.AddRange(group.Variants.Select(v =>
                 new BenchCluster(v.Mode, group.Clients, v.Replicas, change: v.Change)));
             loads.AddRange(clusters.Select(c => new Load(c, group.Clients)));
-            // Just-in-time compilers first, which take seconds; run 0 is not counted.
+            // Warm up the JIT compiler, which takes seconds. Run 0 is not counted either.
             foreach (Load load in loads)
             {
                 load.Run(group.Operations[0].Operation.Bytes, group.Operations[0].Operation.ReadOnly, times.Compile,
@@ -78,7 +79,7 @@ internal static class MicroBenchmark
                 results.Add((latencyName ?? $"latency-{operation.Name}") + suffix, system, "us",
                     result.MedianLatencyMicros);
             }
-            // One client's throughput says nothing more; only the plots of throughput begin with it.
+            // One client's throughput adds nothing to its latency; only the throughput plots need it.
             if (latencyName is not null || (group.Clients == 1 && suffix.Length > 0))
             {
                 continue;

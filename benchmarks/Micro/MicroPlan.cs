@@ -13,8 +13,8 @@ internal readonly record struct NullOperation(int ArgumentBytes, int ResultBytes
     public byte[] Bytes => NullService.Operation(ArgumentBytes, ResultBytes, ReadOnly);
 }
 
-/// <summary>A cluster that takes part in a comparison.</summary>
-/// <param name="Suffix">Put behind the names of its figures; NO-REP's values count for every suffix.</param>
+/// <summary>A cluster configuration in a comparison.</summary>
+/// <param name="Suffix">Appended to its figures' names; NO-REP's values are recorded under every suffix.</param>
 internal sealed record MicroVariant(string Suffix, int Replicas = 4, Func<ClusterConfig, ClusterConfig>? Change = null)
 {
     public ClusterMode Mode { get; init; } = ClusterMode.Bft;
@@ -22,8 +22,8 @@ internal sealed record MicroVariant(string Suffix, int Replicas = 4, Func<Cluste
     public string System => Mode == ClusterMode.BftPk ? SystemNames.BfsPk : SystemNames.Bfs;
 }
 
-/// <summary>What is measured with so many clients, on NO-REP and variants of BFS that take turns.</summary>
-/// <param name="Operations">With the name of each one's latency, if its own is not meant.</param>
+/// <summary>The operations measured with one number of clients, on NO-REP and variants of BFS in turns.</summary>
+/// <param name="Operations">Each with an optional name for its latency figure.</param>
 internal sealed record MicroGroup(string Title, int Clients, IReadOnlyList<MicroVariant> Variants,
     IReadOnlyList<(NullOperation Operation, string? LatencyName)> Operations);
 
@@ -50,14 +50,17 @@ internal static class MicroPlan
         int[] sizes = quick ? [SmallBytes, 8192] : [SmallBytes, 64, 256, 512, 1024, 2048, 4096, 6144, 8192];
         return
         [
-            .. clients.Select(c => new MicroGroup($"{c} clients", c, SignedClients.Contains(c)
-                ? PlainAndSigned : Plain, [.. Three.Select(o => (o, (string?)null))])),
+            .. clients.Select(Basic),
             new("sizes", 1, Plain, [.. sizes.SelectMany(s => Sized("argument", s, SmallBytes, s)),
                 .. sizes.SelectMany(s => Sized("result", SmallBytes, s, s))]),
             .. Replicas(quick),
             .. Optimizations(quick),
         ];
     }
+
+    /// <summary>The thesis's three operations with the default configuration.</summary>
+    public static MicroGroup Basic(int clients) => new($"{clients} clients", clients,
+        SignedClients.Contains(clients) ? PlainAndSigned : Plain, [.. Three.Select(o => (o, (string?)null))]);
 
     private static NullOperation[] Both(int argument, int result) =>
         [new(argument, result, false), new(argument, result, true)];
@@ -76,7 +79,7 @@ internal static class MicroPlan
         }
     }
 
-    /// <summary>Each with what it is for (§8.3.3), with and without it.</summary>
+    /// <summary>Each optimization on and off, with the load that it targets (§8.3.3).</summary>
     private static IEnumerable<MicroGroup> Optimizations(bool quick)
     {
         const int many = 20;
@@ -87,8 +90,7 @@ internal static class MicroPlan
             new(name, clients, [new($"-with-{name}"), new($"-without-{name}", Change: without)], [(operation, null)]);
 
         ClusterConfig NoDigestReplies(ClusterConfig c) => c with { DigestReplyThresholdBytes = int.MaxValue };
-        // On one machine it is off for all but large requests (ClusterFounder): here it is as in the thesis, and on a
-        // network.
+        // On loopback, only large requests travel separately. Use the threshold of the thesis and of real networks.
         ClusterConfig Separation(ClusterConfig c) => c with { InlineThresholdBytes = 255 };
         MicroGroup SeparationPair(int clients) => new("separate-transmission", clients,
             [new("-with-separate-transmission", Change: Separation), new("-without-separate-transmission")],
@@ -101,11 +103,11 @@ internal static class MicroPlan
         yield return Pair("read-only", 1, new(0, 0, true), c => c with { ReadOnlyOptimization = false });
         yield return Pair("preferred-quorums", 1, new(0, 0, true), c => c with { PreferredQuorums = false });
         yield return Pair("preferred-quorums", many, new(0, 0, true), c => c with { PreferredQuorums = false });
-        // What fsync can rely on, as by default, costs those too who do not wait for it.
+        // Durability, which is on by default, also slows clients that never sync.
         static ClusterConfig InMemory(ClusterConfig c) => c with { Durability = Durability.Memory };
         yield return new("durability", many, [new("-with-durability"), new("-without-durability", Change: InMemory)],
             [(new(0, 0, false), null), (new(4096, 0, false), null)]);
-        // What the thesis does, and a drive on a network that has it may do (§6.1).
+        // The thesis uses multicast, which is optional here (§6.1).
         yield return new("multicast", 50, [new("-with-multicast", Change: Multicast), new("-without-multicast")],
             [(new(0, 0, false), null)]);
         if (!quick)

@@ -43,7 +43,7 @@ internal static class ComponentCosts
     private static double DigestMicros(int bytes)
     {
         byte[] data = new byte[bytes];
-        // Not zeros, of which the digest is known.
+        // Not zeros, whose digest is free.
         Array.Fill(data, (byte)1);
         return MedianMicros(200, () => ContentDigest.Of(data));
     }
@@ -57,7 +57,7 @@ internal static class ComponentCosts
 
     private static double MedianMicros(int times, Action action)
     {
-        // Code is compiled well only after it has run for a while.
+        // Warm up until the JIT compiler has optimized the code.
         for (long begin = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(begin) < s_warmUp;)
         {
             action();
@@ -88,7 +88,7 @@ internal static class ComponentCosts
             _other.Connect(_one.LocalEndPoint!);
         }
 
-        /// <summary>The mean of sending and receiving a datagram that waits already, so that nobody sleeps.</summary>
+        /// <summary>The mean time to send a datagram and to receive a queued one, without any sleep.</summary>
         public double HostMicros(int bytes) => MedianMicros(200, () =>
         {
             _one.Send(_buffer.AsSpan(0, bytes));

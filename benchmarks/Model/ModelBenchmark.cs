@@ -14,7 +14,7 @@ internal static class ModelBenchmark
     public const string Predicted = "predicted";
 
     /// <summary>
-    /// Clients of the throughput prediction, and the batch that so many make with four batches under way.
+    /// The number of clients in the throughput prediction, and their batch size with four batches in flight.
     /// </summary>
     private const int Clients = 20;
     private const int Batch = 5;
@@ -63,7 +63,7 @@ internal static class ModelBenchmark
         return here;
     }
 
-    /// <summary>The datagrams of operations without the operations: what takes longer is our code.</summary>
+    /// <summary>Measures an operation's datagrams alone; any further time is spent in BFS's code.</summary>
     /// <returns>The round trip to one server, microseconds.</returns>
     private static double Echo(BenchCluster noRep, BenchCluster bfs, BenchmarkSettings settings, Results results)
     {

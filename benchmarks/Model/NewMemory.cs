@@ -3,9 +3,9 @@ using System.Diagnostics;
 namespace BfsBench;
 
 /// <summary>
-/// What the system takes to give a process memory: pages that nobody had lately, and the same once more at once. A
-/// virtual machine may have to get the first from its host, which can cost more than all that is then done with them,
-/// and a file that is written to a drive needs many: in the cache of the client and of every replica.
+/// Measures the cost of page faults on fresh memory, and on memory that was just freed. A virtual machine may have to
+/// get fresh pages from its host, which can cost more than using them. Writing a file needs many, in the caches of the
+/// client and of every replica.
 /// </summary>
 internal static class NewMemory
 {

@@ -19,7 +19,7 @@ internal sealed class PerformanceModel(Surroundings at, int f)
     private readonly int _n = (3 * f) + 1;
     private readonly int _quorum = (2 * f) + 1;
 
-    /// <summary>Sends that it takes to reach so many.</summary>
+    /// <summary>The number of sends needed to reach the receivers.</summary>
     private int Sends(int receivers) => at.Multicast ? 1 : receivers;
 
     private double RequestBytes(int argument) => Request.SizeFor(argument, MessageFormat.Macs(_n));
@@ -34,7 +34,7 @@ internal sealed class PerformanceModel(Surroundings at, int f)
 
     private bool IsSeparate(int argument) => argument > at.InlineThreshold;
 
-    /// <summary>The bytes of what replicas send that do not send the result.</summary>
+    /// <summary>The size of a reply that carries only the result's digest.</summary>
     private static double OtherReplyBytes(int result) => ReplyBytes(result > DigestReplyThreshold ? 0 : result);
 
     private double Build(int argument) => at.Digest(argument + 32) + (_n * at.Mac);
@@ -102,7 +102,7 @@ internal sealed class PerformanceModel(Surroundings at, int f)
 
     private double Requests(int argument) => at.Host(RequestBytes(argument)) + Check(argument);
 
-    /// <summary>Of all results a replica sends one in n.</summary>
+    /// <summary>Each replica sends one result in n.</summary>
     private double Results(int result) => at.Digest(result) + at.Mac + (at.Host(ReplyBytes(result)) / _n)
         + (at.Host(OtherReplyBytes(result)) * (_n - 1) / _n);
 
@@ -112,8 +112,7 @@ internal sealed class PerformanceModel(Surroundings at, int f)
         + at.Digest(result);
 
     /// <summary>
-    /// Operations a second when there is always something to do (§7.4.2): what all together, or the busiest, can
-    /// compute and links carry.
+    /// Operations per second at saturation (§7.4.2), bounded by the total CPU time, the busiest node and the links.
     /// </summary>
     /// <param name="machines">Machines of clients.</param>
     public double Throughput(int argument, int result, int batch, int machines)

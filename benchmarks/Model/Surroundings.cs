@@ -14,8 +14,8 @@ internal sealed record Surroundings
     public required double HostPerByte { get; init; }
 
     /// <summary>
-    /// From the sender's system call until the receiver runs, beyond what both compute: a switch, or waking a process
-    /// up.
+    /// The time from the sender's system call until the receiver runs, excluding their CPU time: a switch, or a
+    /// wake-up.
     /// </summary>
     public required double HopFixed { get; init; }
 
@@ -40,7 +40,7 @@ internal sealed record Surroundings
     /// <summary>A message's way: a store-and-forward switch takes it off one link and puts it on another.</summary>
     public double Hop(double bytes) => HopFixed + (2 * LinkPerByte * bytes);
 
-    /// <summary>How often the time of one is taken by work that so many do at once.</summary>
+    /// <summary>The number of rounds needed when this many nodes compute at once.</summary>
     public double Rounds(int nodes) => Processors is { } p ? Math.Ceiling((double)nodes / p) : 1;
 
     /// <summary>The setup of the thesis, tables 8.1 to 8.3: 600 MHz, 100 Mb/s, multicast.</summary>

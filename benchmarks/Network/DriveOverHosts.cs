@@ -6,8 +6,8 @@ using BfsCore.Hosting;
 namespace BfsBench;
 
 /// <summary>
-/// A drive as docs/operating.md sets it up: four replicas on hosts of their own, mounted on a fifth one; a sixth one
-/// can take the place of one of them. The hosts share this machine's files, and so the cluster's directory.
+/// A drive set up as in docs/operating.md: four replicas on separate hosts, a mount on a fifth, and a sixth as a spare.
+/// The hosts share this machine's files, including the cluster directory.
 /// </summary>
 internal sealed class DriveOverHosts : IDisposable
 {
@@ -18,7 +18,7 @@ internal sealed class DriveOverHosts : IDisposable
 
     private readonly HostNetwork _network = new(SpareHost + 1);
 
-    /// <summary>Made after the network, and so gone before it: who waits for the drive then waits no more.</summary>
+    /// <summary>Disposed before the network, which releases any process that is blocked on the drive.</summary>
     private readonly Scratch _scratch = new("hosts");
 
     /// <param name="change">What is to be different in the cluster file; null for nothing.</param>
@@ -56,14 +56,14 @@ internal sealed class DriveOverHosts : IDisposable
     /// <summary>What "bfs status --json" says on the client's host.</summary>
     public JsonElement Status() => JsonDocument.Parse(Bfs(ClientHost, "status", "--json")).RootElement;
 
-    /// <summary>How often the replica that did so most often left a view.</summary>
+    /// <summary>The highest number of view changes at any replica.</summary>
     public long ViewChanges() => Status().GetProperty("replicas").EnumerateArray()
         .Max(r => r.GetProperty("viewChanges") is { ValueKind: JsonValueKind.Number } n ? n.GetInt64() : 0);
 
-    /// <summary>The client's host gets another address; the old one goes.</summary>
+    /// <summary>Replaces the address of the client's host.</summary>
     public void MoveClient() => _network.Move(ClientHost);
 
-    /// <summary>A host is lost with its key, and the spare one takes its place; returns when all is well.</summary>
+    /// <summary>Replaces a lost host and its key with the spare, and returns when the cluster is healthy.</summary>
     public void ReplaceHost(int replica)
     {
         var cluster = new ClusterDirectory(_scratch.In("home"));
@@ -94,7 +94,7 @@ internal sealed class DriveOverHosts : IDisposable
 
     public void Dispose()
     {
-        // Ends the processes and takes the mount away; nothing of the cluster is to be kept.
+        // Kills the processes and unmounts; the cluster's state is discarded.
         _scratch.Dispose();
         _network.Dispose();
     }

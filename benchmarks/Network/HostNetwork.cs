@@ -5,8 +5,8 @@ using System.Globalization;
 namespace BfsBench;
 
 /// <summary>
-/// Hosts with a network of their own, as far as programs can tell: each is a network namespace with one device of the
-/// usual MTU. They are gone at the end, with whatever still runs in them.
+/// Simulated hosts, each a network namespace with one device of the usual MTU. Disposing of them also kills their
+/// processes.
 /// </summary>
 internal sealed class HostNetwork : IDisposable
 {
@@ -38,7 +38,7 @@ internal sealed class HostNetwork : IDisposable
         }
     }
 
-    /// <summary>Why there can be none here; null if there can.</summary>
+    /// <summary>Why such a network cannot be created here; null if it can.</summary>
     public static string? WhyNot() => !Posix.IsRoot ? "only root can make network namespaces"
         : !File.Exists("/dev/net/tun") ? "there is no /dev/net/tun"
         : new[] { "ip", "nsenter" }.FirstOrDefault(p => ChildProgram.Find(p) is null) is { } missing

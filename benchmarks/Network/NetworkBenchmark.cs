@@ -4,16 +4,15 @@ using BfsCore;
 namespace BfsBench;
 
 /// <summary>
-/// A drive over four hosts, used from a fifth, as packets get lost and take their time: a large file written with fsync
-/// and read, a tree of small files copied, and whether views changed meanwhile. The same without encryption, where
-/// nothing is lost.
+/// Measures a drive on four hosts from a fifth, under packet loss and delay: writes and reads a large file, creates
+/// small files, and counts view changes. It also measures a lossless network without encryption.
 /// </summary>
 internal static class NetworkBenchmark
 {
     private const int SmallFiles = 500;
     private const int SmallFileBytes = 4_000;
 
-    /// <summary>After the network has changed, until those who use it have noticed.</summary>
+    /// <summary>Time for congestion control to adapt to a change of the network.</summary>
     private static readonly TimeSpan s_settleTime = TimeSpan.FromSeconds(2);
 
     private static readonly WireQuality[] Qualities =
@@ -79,7 +78,7 @@ internal static class NetworkLoad
     /// <summary>Seconds that each part took.</summary>
     public readonly record struct Times(double Write, double Read, double Copy);
 
-    /// <summary>Writes and reads a large file and makes many small ones; nothing is left of them.</summary>
+    /// <summary>Writes and reads a large file, creates many small ones, and removes them all.</summary>
     /// <exception cref="BenchException">What was read is not what was written.</exception>
     public static Times Run(string drive, int megabytes, int files, int fileBytes)
     {

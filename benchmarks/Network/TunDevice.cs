@@ -13,7 +13,7 @@ internal sealed unsafe partial class TunDevice : IDisposable
     private const int NameBytes = 16;
     private const short PacketsWithoutHeader = 0x1001;
     private const short Input = 1;
-    private const int PatienceMillis = 100;
+    private const int TimeoutMillis = 100;
 
     private readonly int _file;
 
@@ -46,13 +46,13 @@ internal sealed unsafe partial class TunDevice : IDisposable
             if (count <= 0)
             {
                 var wait = new Wait { File = _file, Events = Input };
-                _ = poll(&wait, 1, PatienceMillis);
+                _ = poll(&wait, 1, TimeoutMillis);
             }
             return count;
         }
     }
 
-    /// <summary>Hands a packet to the system that has the device.</summary>
+    /// <summary>Injects a packet into the namespace that has the device.</summary>
     public void Write(ReadOnlySpan<byte> packet)
     {
         fixed (byte* bytes = packet)
@@ -62,7 +62,7 @@ internal sealed unsafe partial class TunDevice : IDisposable
         }
     }
 
-    /// <summary>The device goes too.</summary>
+    /// <summary>Also removes the device.</summary>
     public void Dispose()
     {
         if (_file >= 0)

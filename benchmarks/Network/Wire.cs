@@ -13,8 +13,8 @@ internal readonly record struct WireQuality(double Loss = 0, TimeSpan RoundTrip 
 }
 
 /// <summary>
-/// What lies between the hosts of a <see cref="HostNetwork"/>: takes each packet out of the one and puts it into the
-/// other, late or never. It needs nothing but the kernel's TUN device, while tc-netem is missing in many kernels.
+/// Forwards packets between the hosts of a <see cref="HostNetwork"/>, with delay and loss. It needs only the kernel's
+/// TUN device, because many kernels lack tc-netem.
 /// </summary>
 internal sealed class Wire : IDisposable
 {
@@ -88,7 +88,7 @@ internal sealed class Wire : IDisposable
         return host >= 1 && host <= _devices.Length ? _devices[host - 1] : null;
     }
 
-    /// <summary>In the order in which they came, as all are equally late.</summary>
+    /// <summary>In arrival order, because all packets have the same delay.</summary>
     private void DeliverLate()
     {
         foreach (Late packet in _late.GetConsumingEnumerable())

@@ -17,8 +17,8 @@ internal static class Output
 
     public static void Say(string text) => Console.WriteLine(text);
 
-    /// <summary>Shows how far a piece of work is; in a file, by a line now and then.</summary>
-    /// <param name="work">Gets what it has to call after each step, with what that was.</param>
+    /// <summary>Shows progress: as a bar on a terminal, otherwise as occasional lines.</summary>
+    /// <param name="work">Receives a callback to invoke with the name of each completed step.</param>
     public static void WithProgress(string what, int steps, Action<Action<string>> work)
     {
         if (System.Console.IsOutputRedirected)

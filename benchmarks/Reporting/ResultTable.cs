@@ -33,7 +33,7 @@ internal static class ResultTable
         console.Write(table);
     }
 
-    /// <summary>A value with as many digits as one can tell apart.</summary>
+    /// <summary>Formats a value with its significant digits.</summary>
     public static string Text(double value)
     {
         double size = Math.Abs(value);

@@ -26,7 +26,7 @@ internal sealed class Results
     private readonly List<(string Benchmark, string System)> _order = [];
     private readonly List<string> _notes = [];
 
-    /// <summary>What somebody who looks at the figures has to know: sizes, and what was left out and why.</summary>
+    /// <summary>Context for the figures: sizes, and what was skipped and why.</summary>
     public IReadOnlyList<string> Notes => _notes;
 
     public void Add(string benchmark, string system, string unit, double value)
@@ -52,7 +52,7 @@ internal sealed class Results
         }
     }
 
-    /// <summary>Something did not do what it should: the figures lack it, and the whole run counts as failed.</summary>
+    /// <summary>Records a failed part. Its figures are missing, and the whole run counts as failed.</summary>
     public void Failed(string text)
     {
         AnyFailure = true;
@@ -62,7 +62,7 @@ internal sealed class Results
 
     public bool AnyFailure { get; private set; }
 
-    /// <summary>Writes down what there is, as the next hours may end early.</summary>
+    /// <summary>Saves the figures so far, in case the run is interrupted.</summary>
     public Action Keep { get; set; } = () => { };
 
     public IReadOnlyList<Figure> Figures() =>

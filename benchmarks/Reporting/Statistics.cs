@@ -1,6 +1,6 @@
 namespace BfsBench;
 
-/// <summary>What is made of several runs.</summary>
+/// <summary>Summary statistics.</summary>
 internal static class Statistics
 {
     /// <summary>The middle value; of an even number, the mean of the middle two.</summary>
@@ -13,7 +13,7 @@ internal static class Statistics
             : (sorted[middle - 1] + sorted[middle]) / 2;
     }
 
-    /// <summary>The smallest value that so large a part of all is not above.</summary>
+    /// <summary>The smallest value that is not exceeded by the given fraction of the values.</summary>
     /// <param name="part">0.9 for the ninth decile.</param>
     public static double Quantile(IEnumerable<double> values, double part)
     {
@@ -22,7 +22,7 @@ internal static class Statistics
             ? double.NaN : sorted[Math.Clamp((int)Math.Ceiling(part * sorted.Length) - 1, 0, sorted.Length - 1)];
     }
 
-    /// <summary>The line with the least squares: y = intercept + slope x.</summary>
+    /// <summary>The least-squares line: y = intercept + slope x.</summary>
     public static (double Intercept, double Slope) Line(IReadOnlyList<(double X, double Y)> points)
     {
         double meanX = points.Average(p => p.X);

@@ -14,7 +14,7 @@ internal static class BenchProgram
     private const string Serve = "serve";
     private const string AttackPart = "attack";
 
-    /// <returns>The exit code: 0, 1 when something failed, 2 when something was asked wrongly.</returns>
+    /// <returns>The exit code: 0, 1 for a failure, or 2 for wrong usage.</returns>
     public static int Run(string[] args)
     {
         var root = new RootCommand(
@@ -47,7 +47,7 @@ internal static class BenchProgram
         };
         try
         {
-            // A server has nothing to take away, and ends at once when it is told to.
+            // Servers have nothing to clean up, and exit immediately on a signal.
             return parsed.CommandResult.Command.Name is Serve or AttackPart
                 ? parsed.Invoke(how) : CleanUp.Around(() => parsed.Invoke(how));
         }

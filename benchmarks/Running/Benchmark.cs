@@ -16,11 +16,12 @@ internal enum BenchmarkOptions
     Copies = 2,
     Scale = 4,
 
-    /// <summary>It is quick or not by itself.</summary>
+    /// <summary>The benchmark has a fixed size, and no --quick.</summary>
     NoQuick = 8,
 
-    /// <summary>Its file systems' workloads have the thesis' sizes too.</summary>
+    /// <summary>The benchmark takes --thesis.</summary>
     Thesis = 16,
 
     Attacks = 32,
+    Clients = 64,
 }

@@ -6,20 +6,20 @@ internal static class BenchmarkCatalog
     public const int LargeAndrewCopies = 500;
 
     private const int DbenchSeconds = 30;
-    private const int MostSyncedFiles = 1000;
+    private const int MaxSyncedFiles = 1000;
     private const int QuickSyncedFiles = 200;
     private const int QuickDbenchSeconds = 12;
     private const int TreeCopies = 125;
     private const int QuickTreeCopies = 30;
 
-    /// <summary>The operations of our own driver against those of PostMark: enough to know their times.</summary>
+    /// <summary>The size of the per-operation driver relative to PostMark's; enough for stable medians.</summary>
     private const double DriverPart = 0.2;
     private const double QuickDriverPart = 0.1;
 
     public static IReadOnlyList<Benchmark> All { get; } =
     [
         new("micro", "Latency, throughput and CPU time of the null service, BFS against NO-REP (§8.3)",
-            BenchmarkOptions.None, [MicroBenchmark.Run]),
+            BenchmarkOptions.Clients, [MicroBenchmark.Run]),
         new("model", "The performance model of chapter 7: its parameters, predictions beside measurements, other "
             + "networks", BenchmarkOptions.None, [ModelBenchmark.Run]),
         new("checkpoint", "What a modified page costs in a checkpoint: copy and digest (§8.4.1)", BenchmarkOptions.None,
@@ -125,8 +125,8 @@ internal static class BenchmarkCatalog
     }
 
     private static SyncedFiles Synced(BenchmarkSettings settings) =>
-        new(settings.Quick ? QuickSyncedFiles : MostSyncedFiles);
+        new(settings.Quick ? QuickSyncedFiles : MaxSyncedFiles);
 
-    /// <summary>What takes long is measured only where it is compared. Who names systems wants them all.</summary>
+    /// <summary>Quick runs measure slow workloads only on the main systems, unless --systems is given.</summary>
     private static bool IsBrief(BenchmarkSettings settings) => settings is { Quick: true, Systems: null };
 }

@@ -3,10 +3,11 @@ using System.Globalization;
 
 namespace BfsBench;
 
-/// <summary>Makes a command of a benchmark: its options, its run, and what becomes of the figures.</summary>
+/// <summary>Builds the command of a benchmark, with its options and output files.</summary>
 internal static class BenchmarkCommand
 {
-    private const double MostScale = 10;
+    private const double MaxScale = 10;
+    private const int MaxClients = 200;
 
     public static Command Create(Benchmark benchmark)
     {
@@ -47,6 +48,11 @@ internal static class BenchmarkCommand
             Description = $"Only these: {string.Join(", ", Attack.All.Select(a => a.Name))}",
             HelpName = "A,B,.."
         };
+        Option<string?> clients = new("--clients")
+        {
+            Description = "Only the operations 0/0, 4/0 and 0/4, with these numbers of clients",
+            HelpName = "N,N,.."
+        };
         Option<int?> copies = new("--copies")
         {
             Description = $"How many copies of the source tree "
@@ -64,6 +70,7 @@ internal static class BenchmarkCommand
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Thesis), thesis);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Systems), systems);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Attacks), attacks);
+        AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Clients), clients);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Copies), copies);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Scale), scale);
         command.SetAction(parsed =>
@@ -76,6 +83,7 @@ internal static class BenchmarkCommand
                     SystemCatalog.All(quick: false).Select(s => s.Name)) : null,
                 Attacks = command.Options.Contains(attacks) ? Known(attacks.Name, parsed.GetValue(attacks),
                     Attack.All.Select(a => a.Name)) : null,
+                Clients = command.Options.Contains(clients) ? ClientCounts(parsed.GetValue(clients)) : null,
                 Copies = command.Options.Contains(copies) ? AtLeastOne("--copies", parsed.GetValue(copies)) : null,
                 Scale = command.Options.Contains(scale) ? PossibleScale(parsed.GetValue(scale)) : null,
             };
@@ -107,9 +115,14 @@ internal static class BenchmarkCommand
     private static int? AtLeastOne(string option, int? value) => value is null or (>= 1 and <= 10_000) ? value
         : throw new BenchException($"{option} must be from 1 to 10000, not {value}") { ExitCode = 2 };
 
-    private static double? PossibleScale(double? value) => value is null or (> 0 and <= MostScale) ? value
+    private static int[]? ClientCounts(string? text) => text?.Split(',').Select(word =>
+        int.TryParse(word, CultureInfo.InvariantCulture, out int count) && count is >= 1 and <= MaxClients ? count
+        : throw new BenchException($"--clients takes numbers from 1 to {MaxClients}, not '{word}'") { ExitCode = 2 })
+        .Distinct().ToArray();
+
+    private static double? PossibleScale(double? value) => value is null or (> 0 and <= MaxScale) ? value
         : throw new BenchException(string.Create(CultureInfo.InvariantCulture,
-            $"--scale must be above 0 and at most {MostScale}, not {value}"))
+            $"--scale must be above 0 and at most {MaxScale}, not {value}"))
         { ExitCode = 2 };
 
     private static string[]? Known(string option, string? text, IEnumerable<string> all)

@@ -15,7 +15,7 @@ internal static class BenchmarkRun
         {
             throw new BenchException("--json and --report must name different files") { ExitCode = 2 };
         }
-        // After hours of measuring it would be too late to find out.
+        // Fail now rather than after hours of measuring.
         RequireWritable("--json", json);
         RequireWritable("--report", report);
         var results = new Results();

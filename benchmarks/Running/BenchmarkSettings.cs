@@ -1,9 +1,9 @@
 namespace BfsBench;
 
-/// <summary>How much a benchmark does if nothing more is said.</summary>
+/// <summary>The default size of a benchmark.</summary>
 internal enum BenchmarkSize
 {
-    /// <summary>What a run of an hour or less has room for, on every file system.</summary>
+    /// <summary>Small enough to run on every file system within an hour.</summary>
     Usual,
 
     Quick,
@@ -12,7 +12,7 @@ internal enum BenchmarkSize
     Thesis,
 }
 
-/// <summary>What a benchmark is asked for on the command line.</summary>
+/// <summary>A benchmark's command-line settings.</summary>
 internal sealed record BenchmarkSettings
 {
     public BenchmarkSize Size { get; init; }
@@ -20,7 +20,7 @@ internal sealed record BenchmarkSettings
     /// <summary>Fewer, shorter and smaller runs.</summary>
     public bool Quick => Size == BenchmarkSize.Quick;
 
-    /// <summary>How often everything is measured; null for what the benchmark finds right.</summary>
+    /// <summary>The number of runs; null for the benchmark's default.</summary>
     public int? Runs { get; init; }
 
     /// <summary>The systems to measure; null for all.</summary>
@@ -28,6 +28,9 @@ internal sealed record BenchmarkSettings
 
     /// <summary>The attacks to measure; null for all.</summary>
     public IReadOnlyList<string>? Attacks { get; init; }
+
+    /// <summary>Restricts the micro-benchmarks to the basic operations with these numbers of clients.</summary>
+    public IReadOnlyList<int>? Clients { get; init; }
 
     /// <summary>How many copies of the source tree; null for the benchmark's own number.</summary>
     public int? Copies { get; init; }

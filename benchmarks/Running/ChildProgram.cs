@@ -3,7 +3,7 @@ using System.Text;
 
 namespace BfsBench;
 
-/// <summary>Other programs, run to their end or until the benchmark is stopped.</summary>
+/// <summary>Runs child processes, and kills them if the benchmark is interrupted.</summary>
 internal static class ChildProgram
 {
     private static readonly Lock s_lock = new();
@@ -19,7 +19,7 @@ internal static class ChildProgram
     public static string Run(string program, params string[] arguments) =>
         Run(new ProcessStartInfo(program, arguments));
 
-    /// <summary>The same, with everything else that one may want to say about it.</summary>
+    /// <summary>The same, with full control over the start.</summary>
     public static string Run(ProcessStartInfo start)
     {
         var output = new StringBuilder();
@@ -63,7 +63,7 @@ internal static class ChildProgram
         }
     }
 
-    // Together, so that what is starting when the end begins is ended too.
+    // Starts and registers the process atomically, so that a concurrent shutdown kills it too.
     private static Process StartRemembered(ProcessStartInfo start)
     {
         while (true)
@@ -86,7 +86,7 @@ internal static class ChildProgram
     public static ProcessStartInfo Detached(string program, params string[] arguments) =>
         new("setsid", [program, .. arguments]);
 
-    /// <summary>Ends what runs now.</summary>
+    /// <summary>Kills all running children.</summary>
     public static void EndAll()
     {
         lock (s_lock)
@@ -99,7 +99,7 @@ internal static class ChildProgram
                 }
                 catch (InvalidOperationException)
                 {
-                    // It has ended by itself.
+                    // The process has already exited.
                 }
             }
         }

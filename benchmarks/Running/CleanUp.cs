@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace BfsBench;
 
 /// <summary>
-/// What a run has to take away again: processes, mounts, directories. It is done when the run gets there, when it
-/// fails, and when it is told to end (Ctrl-C, Ctrl-\, SIGTERM, SIGHUP); in each case once, the last thing made first.
+/// Removes a run's processes, mounts and directories on completion, on failure, and on a signal (Ctrl-C, Ctrl-\,
+/// SIGTERM, SIGHUP). Each cleanup runs once, in reverse order of creation.
 /// </summary>
 internal static class CleanUp
 {
@@ -16,8 +16,7 @@ internal static class CleanUp
     private static bool t_ends;
 
     /// <summary>
-    /// Makes something, and remembers how to take it away: that is done when the result is disposed of, or earlier if
-    /// all ends earlier.
+    /// Creates a resource and registers its cleanup, which runs when the result is disposed of, or at shutdown.
     /// </summary>
     public static IDisposable Make(Action make, Action takeAway)
     {
@@ -37,7 +36,7 @@ internal static class CleanUp
         }
     }
 
-    /// <summary>Does some work so that nothing is left of it, however it ends.</summary>
+    /// <summary>Runs the work, and cleans up however it ends.</summary>
     public static int Around(Func<int> work)
     {
         PosixSignal[] signals = [PosixSignal.SIGINT, PosixSignal.SIGTERM, PosixSignal.SIGHUP, PosixSignal.SIGQUIT];
@@ -48,17 +47,17 @@ internal static class CleanUp
         }
         finally
         {
-            // What fails because the end has begun is not worth a message.
+            // Failures caused by the shutdown are not reported.
             StayIfEnding();
             DoAll();
             Array.ForEach(registrations, r => r.Dispose());
         }
     }
 
-    /// <summary>Once the end has begun nothing new is to be made, except by those who take away.</summary>
+    /// <summary>During shutdown, only cleanup code may create resources.</summary>
     public static bool MayMake => !s_aborting || t_ends;
 
-    /// <summary>Who may not make anything more stays here.</summary>
+    /// <summary>Blocks a thread that may no longer create resources.</summary>
     public static void StayIfEnding()
     {
         if (!MayMake)
@@ -108,7 +107,7 @@ internal static class CleanUp
 
         public void Dispose()
         {
-            // Who ends all meanwhile finds this entry, and waits here until it is done.
+            // A concurrent shutdown finds this entry, and waits here until it is done.
             lock (_once)
             {
                 if (_done)
@@ -125,7 +124,7 @@ internal static class CleanUp
                 catch (Exception e) when (e is IOException or UnauthorizedAccessException or BenchException
                     or InvalidOperationException)
                 {
-                    // The rest must be taken away nevertheless.
+                    // Continue with the remaining cleanups.
                     Console.Error.WriteLine("bfs bench: " + e.Message);
                 }
                 finally

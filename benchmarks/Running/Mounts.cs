@@ -3,7 +3,7 @@ namespace BfsBench;
 /// <summary>What is mounted now.</summary>
 internal static class Mounts
 {
-    private const int PatienceMillis = 10_000;
+    private const int TimeoutMillis = 10_000;
 
     /// <summary>Whether something is mounted on a directory.</summary>
     public static bool Has(string path) => All().Contains(path);
@@ -14,7 +14,7 @@ internal static class Mounts
     {
         for (int i = 0; !Has(path); i++)
         {
-            if (i == PatienceMillis / 10)
+            if (i == TimeoutMillis / 10)
             {
                 throw new BenchException($"{program} did not mount");
             }

@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace BfsBench;
 
 /// <summary>
-/// System calls as programs in C make them. The library's own file classes make more of them (locks, attributes), which
-/// would be measured too.
+/// Direct system calls, as a C program makes them. .NET's file classes add calls for locks and attributes, which would
+/// distort the measurement.
 /// </summary>
 internal static unsafe partial class Posix
 {
@@ -53,7 +53,7 @@ internal static unsafe partial class Posix
 
     public static void Unlink(string path) => Checked(unlink(path), "unlink", path);
 
-    /// <summary>Asks for a file's attributes, and looks at none of them.</summary>
+    /// <summary>Calls stat, and ignores the attributes.</summary>
     public static void Stat(string path)
     {
         byte* attributes = stackalloc byte[StatBytes];
@@ -65,14 +65,12 @@ internal static unsafe partial class Posix
     /// <summary>Returns when all that any program wrote is on the disk.</summary>
     public static void SyncAll() => sync();
 
-    /// <summary>
-    /// The kernel forgets the pages of a file that are on their server, so that the next read asks there.
-    /// </summary>
+    /// <summary>Drops a file's clean pages from the page cache, so that the next read goes to the server.</summary>
     /// <param name="length">Bytes from <paramref name="offset"/>; 0: to the end.</param>
     public static void DropPages(int file, long offset, long length) =>
         _ = posix_fadvise(file, offset, length, DontNeed);
 
-    /// <summary>Memory in pages of the usual size, of which the system gives each when it is first touched.</summary>
+    /// <summary>Maps anonymous memory with normal pages, which are faulted in on first touch.</summary>
     public static byte* MapMemory(nint bytes)
     {
         nint memory = Checked(mmap(0, bytes, ReadAndWrite, PrivateMemory, -1, 0), "mmap", "");
@@ -94,9 +92,8 @@ internal static unsafe partial class Posix
     public static void Kill(int process) => _ = kill(process, KillSignal);
 
     /// <summary>
-    /// Processor time that a process has used, microseconds, by its own clock (clock_getcpuclockid(3)). What /proc
-    /// tells, and with it .NET, counts ticks of 10 ms: a seventh of what a replica needs in the quarter of a second
-    /// that `--quick` measures.
+    /// A process's CPU time in microseconds, from clock_getcpuclockid(3). /proc, and therefore .NET, counts in ticks of
+    /// 10 ms, which is a seventh of what a replica uses in the quarter second that `--quick` measures.
     /// </summary>
     public static double ProcessorMicros(int process)
     {

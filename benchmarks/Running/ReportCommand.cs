@@ -3,7 +3,7 @@ using System.CommandLine;
 namespace BfsBench;
 
 /// <summary>
-/// ./bfs bench report: figures of earlier runs beside what is asked, their plots, and one page of all.
+/// ./bfs bench report: compares earlier runs with the goals, and writes their plots and an HTML page.
 /// </summary>
 internal static class ReportCommand
 {
@@ -25,12 +25,12 @@ internal static class ReportCommand
             new("--plots") { Description = "Write each plot to this directory, as an SVG file", HelpName = "DIR" };
         Option<FileInfo?> markdown = new("--markdown")
         {
-            Description = "Write the table of what is asked to this "
+            Description = "Write the table of goals to this "
             + "file, as Markdown",
             HelpName = "FILE"
         };
         var command = new Command("report",
-            "What is asked beside the figures of earlier runs, and their plots.") { files, report, plots, markdown };
+            "Compare the figures of earlier runs with the goals, and plot them.") { files, report, plots, markdown };
         command.SetAction(parsed =>
             Run([.. parsed.GetValue(files)!.Select(f => f.FullName)], parsed.GetValue(report)?.FullName,
             parsed.GetValue(plots)?.FullName, parsed.GetValue(markdown)?.FullName));
@@ -45,7 +45,7 @@ internal static class ReportCommand
         table.Print(Output.Console);
         if (table.Rows.Count == 0)
         {
-            Output.Say("none of what is asked was measured in these runs");
+            Output.Say("these runs measured none of the goals");
         }
         if (markdown is not null)
         {

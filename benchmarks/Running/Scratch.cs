@@ -4,8 +4,8 @@ using System.Text;
 namespace BfsBench;
 
 /// <summary>
-/// A directory for one run of something. When it goes, what is mounted below it and the processes that have its path
-/// among their arguments go with it, whatever has happened to those that started them.
+/// A temporary directory. Disposing of it also unmounts everything below it, and kills the processes that have its path
+/// among their arguments, even if their parents have died.
 /// </summary>
 internal sealed class Scratch : IDisposable
 {
@@ -57,7 +57,7 @@ internal sealed class Scratch : IDisposable
         Directory.Delete(Path, recursive: true);
     }
 
-    // Again and again: some start others.
+    // Repeats, because some processes start others.
     private void EndProcesses()
     {
         for (int i = 0; i < 500; i++)
@@ -85,7 +85,7 @@ internal sealed class Scratch : IDisposable
         }
     }
 
-    // Empty for those that have ended and that nobody has waited for.
+    // Empty for zombies.
     private static string CommandLine(int id)
     {
         try

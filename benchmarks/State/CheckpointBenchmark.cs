@@ -53,7 +53,7 @@ internal static class CheckpointBenchmark
             results.Add($"checkpoint-digest-{order}-{count}", SystemNames.Bfs, "us", digest);
             points.Add((count, copy + digest));
         }
-        // The slope: what one page more costs.
+        // The slope is the marginal cost of a page.
         results.Add($"checkpoint-page-{order}", SystemNames.Bfs, "us/page", Statistics.Line(points).Slope);
     }
 
@@ -77,7 +77,7 @@ internal static class CheckpointBenchmark
         public (double Copy, double Digest) Measure(int count, bool random)
         {
             long[] chosen = Choose(count, random);
-            // Cost of the writes themselves, on pages that are recorded already, comes off.
+            // Subtract the cost of the writes themselves, measured on pages that are already dirty.
             long start = Stopwatch.GetTimestamp();
             Array.ForEach(chosen, Touch);
             double first = Stopwatch.GetElapsedTime(start).TotalMicroseconds;

@@ -5,14 +5,14 @@ using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsBench;
 
-/// <summary>Operations of the file service, as the relay asks for them; somebody executes them.</summary>
+/// <summary>Encodes file operations as the relay does. A subclass executes them.</summary>
 internal abstract class FileCaller
 {
     private readonly byte[] _operation = new byte[Limits.MaxOperationBytes];
     private readonly byte[] _result = new byte[Limits.MaxResultBytes];
     private int _resultBytes;
 
-    /// <summary>What the last operation answered, behind its status.</summary>
+    /// <summary>The body of the last result.</summary>
     public ReadOnlySpan<byte> Result => _result.AsSpan(sizeof(int), _resultBytes);
 
     /// <returns>The length of the result.</returns>
@@ -46,14 +46,14 @@ internal abstract class FileCaller
         return Attributes(Execute(writer.Length, true), 0).Handle;
     }
 
-    /// <summary>The operation itself, for somebody else to invoke.</summary>
+    /// <summary>Encodes the operation without executing it.</summary>
     public byte[] LookupOperation(FileHandle parent, string name) =>
         _operation[..Begin(FileOp.Lookup, parent, name).Length];
 
-    /// <summary>Gives a file the time that it is.</summary>
+    /// <summary>Sets a file's times to now.</summary>
     public void Touch(FileHandle file) => Execute(BeginTouch(file).Length, false);
 
-    /// <summary>The operation itself, as above.</summary>
+    /// <summary>Encodes the operation without executing it.</summary>
     public byte[] TouchOperation(FileHandle file) => _operation[..BeginTouch(file).Length];
 
     private WireWriter BeginTouch(FileHandle file)
@@ -79,14 +79,14 @@ internal abstract class FileCaller
 
     public void Read(FileHandle file, long offset, int count) => Execute(BeginRead(file, offset, count).Length, true);
 
-    /// <summary>The operation itself, as above.</summary>
+    /// <summary>Encodes the operation without executing it.</summary>
     public byte[] ReadOperation(FileHandle file, long offset, int count) =>
         _operation[..BeginRead(file, offset, count).Length];
 
     public void Write(FileHandle file, long offset, ReadOnlySpan<byte> data) =>
         Execute(BeginWrite(file, offset, data).Length, false);
 
-    /// <summary>The operation itself, as above.</summary>
+    /// <summary>Encodes the operation without executing it.</summary>
     public byte[] WriteOperation(FileHandle file, long offset, ReadOnlySpan<byte> data) =>
         _operation[..BeginWrite(file, offset, data).Length];
 

@@ -9,9 +9,8 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsBench;
 
 /// <summary>
-/// The state files of replicas that have something in their drive from the start, as a stop would have left them: made
-/// for one, and copied to the others. What is not in use need not be in memory, so that there may be more of it than
-/// four replicas have memory for.
+/// Creates prefilled state files for one replica, as after a clean stop, and copies them to the others. Unused pages
+/// stay on disk, so the state may exceed the memory of four replicas.
 /// </summary>
 internal static class GrownState
 {
@@ -36,16 +35,14 @@ internal static class GrownState
         }
     }
 
-    /// <summary>A replica's, as they are.</summary>
+    /// <summary>Opens a replica's existing state files.</summary>
     public static StateFile Open(ClusterDirectory directory, ClusterConfig config, ReplicaId id) =>
         StateFile.Open(directory.Replica(id), Replica.StateBytes(config));
 
     private static string DirectoryOf(ClusterDirectory directory, int id) =>
         Directory.CreateDirectory(directory.Replica(new ReplicaId(id))).FullName;
 
-    /// <summary>
-    /// All of it is the first checkpoint, which is saved again and again, so that it does not fill the memory.
-    /// </summary>
+    /// <summary>Writes everything into the first checkpoint, and saves that repeatedly to bound the memory.</summary>
     private sealed class Filler(FileService service, StateFile file) : FileCaller
     {
         private long _time;

@@ -6,10 +6,10 @@ using BfsCore.FileProtocol;
 namespace BfsBench;
 
 /// <summary>
-/// Whether an operation costs more as there is more: bytes of state, names in a directory, files, clients. The first
-/// three are measured at the file service in this process, with its checkpoints; files once more, and clients, at the
-/// busiest of four replicas: whole operations. As long as as much is in use as before, the cost should stay; when all
-/// of it is in use, the processor's caches show too.
+/// Measures whether operations slow down as the state, a directory, the number of files or the number of clients grows.
+/// The first three are measured on the file service in this process, with its checkpoints. Files and clients are also
+/// measured end to end, at the busiest of four replicas. The cost should be constant for a fixed working set; with
+/// everything in use, CPU cache misses show too.
 /// </summary>
 internal static class GrowthBenchmark
 {
@@ -18,7 +18,7 @@ internal static class GrowthBenchmark
     private const int ActiveClients = 10;
     private const int Replicas = 4;
 
-    /// <summary>Names or blocks that are used again and again, drawn from all.</summary>
+    /// <summary>The size of the working set, in names or blocks.</summary>
     private const int PlacesInUse = 100;
 
     public static void Run(BenchmarkSettings settings, Results results)
@@ -57,7 +57,7 @@ internal static class GrowthBenchmark
         onDone(what);
     }
 
-    /// <summary>The sizes for which there is room.</summary>
+    /// <summary>The sizes that fit on the disk.</summary>
     private static int[] Fitting(string name, int[] megabytes, long free, string ofWhat, Results results)
     {
         bool Fits(int size) => size * 1.3 <= free;
@@ -91,17 +91,17 @@ internal static class GrowthBenchmark
         }
     }
 
-    /// <summary>A few clients work; how many there are besides is what changes.</summary>
+    /// <summary>A few clients are active, and the number of idle ones varies.</summary>
     private static GrownCluster WithClients(int clients, bool quick) =>
         new($"growth-clients-{clients}", new BenchCluster(ClusterMode.Bft, clients),
             [(new NullOperation(0, 0, false).Bytes, false)], quick);
 
-    /// <summary>A few clients look files up and touch them, of a few that are used again and again.</summary>
+    /// <summary>A few clients look up and touch a small working set of files.</summary>
     private static GrownCluster WithFiles(int files, bool quick) =>
         new($"growth-operation-files-{files}", WithContent(new Growth(files)), OperationsOn(files, new Random(1)),
             quick);
 
-    /// <summary>A few clients read and write blocks of 4 KB, of a few that are used again and again.</summary>
+    /// <summary>A few clients read and write a small working set of 4 KB blocks.</summary>
     private static GrownCluster WithData(int megabytes, bool quick) =>
         new($"growth-operation-state-{megabytes}", WithContent(new Growth(0, megabytes)),
             OperationsOnData(megabytes, new Random(1)), quick);
@@ -143,7 +143,7 @@ internal static class GrowthBenchmark
             _load.Run(() => _operations[_random.Next(_operations.Length)], warmUp, _measured);
     }
 
-    /// <summary>All sizes at the same time, in turn: a machine's slow minutes are not taken for growth.</summary>
+    /// <summary>Interleaves all sizes, so that drift of the machine's speed is not mistaken for growth.</summary>
     private static void InTurn(int[] sizes, Func<int, GrownCluster> make, int runs, Results results, Action onDone)
     {
         var clusters = new List<GrownCluster>();
@@ -265,9 +265,7 @@ internal static class GrowthBenchmark
             }
         });
 
-        /// <summary>
-        /// Once with a few of all places in use, which are as many whatever the size, once with all of them.
-        /// </summary>
+        /// <summary>Measures with a fixed working set, and then with all places in use.</summary>
         private void Measure(string what, long size, int places, Action<int> operation)
         {
             int[] few = [.. Enumerable.Range(0, PlacesInUse).Select(_ => _random.Next(places))];

@@ -6,8 +6,8 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsBench;
 
 /// <summary>
-/// The file service on memory in this process, asked as the relay asks it, with a checkpoint after as many batches as a
-/// replica takes one: what an operation costs a server besides the protocol.
+/// The file service on memory in this process, checkpointed as often as in a replica. It measures a server's cost per
+/// operation without the protocol.
 /// </summary>
 internal sealed class LocalVolume : FileCaller, IDisposable
 {

@@ -5,12 +5,10 @@ using BfsCore.Hosting;
 
 namespace BfsBench;
 
-/// <summary>
-/// A drive of a new cluster on this machine, made, mounted and stopped by the commands that people use.
-/// </summary>
-/// <param name="initOptions">Of "bfs cluster init".</param>
-/// <param name="change">What is to be different in the cluster file.</param>
-/// <param name="mountOptions">Those of "bfs mount -o".</param>
+/// <summary>A drive on a new local cluster, created, mounted and stopped with the ordinary commands.</summary>
+/// <param name="initOptions">Options of "bfs cluster init".</param>
+/// <param name="change">Modifies the cluster file.</param>
+/// <param name="mountOptions">Options of "bfs mount -o".</param>
 internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterConfig, ClusterConfig> change,
     string mountOptions = "async") : IFileSystemUnderTest
 {
@@ -38,7 +36,7 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
         _started = true;
         string mountPoint = _scratch.Make("drive");
         Mount();
-        // So soon after the start there is no recovery yet.
+        // Wait until scheduled recoveries have begun.
         Thread.Sleep(TimeSpan.FromSeconds(_config.Mode == ClusterMode.NoRep ? 0 : _config.WatchdogSeconds / 2));
         return mountPoint;
     }
@@ -69,7 +67,7 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
         }
         try
         {
-            // What failed earlier is to be told, not that there is nothing to stop.
+            // Do not mask an earlier failure with an error from unmounting.
             if (Mounts.Has(_scratch.In("drive")))
             {
                 Bfs("unmount", _scratch.In("drive"));

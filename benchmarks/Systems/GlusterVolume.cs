@@ -3,14 +3,14 @@ using System.Net;
 namespace BfsBench;
 
 /// <summary>
-/// A GlusterFS volume with three replicas on this machine, on loopback. The daemons run with a mount name space of
-/// their own, in which the directories that they insist on are ours: nothing of the system's is touched.
+/// A GlusterFS volume with three replicas on loopback. The daemons run in their own mount namespace, in which their
+/// fixed directories are redirected, so the system's files stay untouched.
 /// </summary>
 internal sealed class GlusterVolume : IFileSystemUnderTest
 {
     private const int ManagementPort = 24_007;
     private const string Volume = "bfs-bench";
-    private const int PatienceMillis = 20_000;
+    private const int TimeoutMillis = 20_000;
 
     private Scratch? _scratch;
     private bool _started;
@@ -69,7 +69,7 @@ internal sealed class GlusterVolume : IFileSystemUnderTest
         }
         finally
         {
-            // With it go the daemons: each has a path in there among its arguments.
+            // This also kills the daemons, whose arguments contain a path in the directory.
             _scratch.Dispose();
         }
     }
@@ -91,7 +91,7 @@ internal sealed class GlusterVolume : IFileSystemUnderTest
 
     private void StartDaemon()
     {
-        // Free when the benchmark began is not free now.
+        // The port may have been taken since the benchmark started.
         if (ManagementPortIsTaken())
         {
             throw new BenchException($"TCP port {ManagementPort} has been taken meanwhile: another glusterd runs here");
@@ -130,7 +130,7 @@ internal sealed class GlusterVolume : IFileSystemUnderTest
 
     private static void WaitUntil(string otherwise, Func<bool> condition)
     {
-        for (int i = 0; i < PatienceMillis / 100; i++)
+        for (int i = 0; i < TimeoutMillis / 100; i++)
         {
             if (condition())
             {
@@ -145,7 +145,7 @@ internal sealed class GlusterVolume : IFileSystemUnderTest
         System.Net.NetworkInformation.IPGlobalProperties.GetIPGlobalProperties()
         .GetActiveTcpListeners().Any(e => e.Port == ManagementPort);
 
-    // As the daemons look it up; the framework's answer has the addresses of all interfaces too.
+    // Resolves as the daemons do; .NET would add the addresses of all interfaces.
     private static bool HostIsLoopback()
     {
         var addresses = new System.Text.StringBuilder();

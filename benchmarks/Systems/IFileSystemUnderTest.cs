@@ -1,8 +1,8 @@
 namespace BfsBench;
 
 /// <summary>
-/// A file system that benchmarks work on. It runs only during its own turns, so that none disturbs another. Disposing
-/// of it stops it, and nothing of it is left; then it can be started again.
+/// A file system to benchmark. It runs only during its own turns, so that it disturbs no other. Disposing of it stops
+/// it and removes its data; it can then be started again.
 /// </summary>
 internal interface IFileSystemUnderTest : IDisposable
 {
@@ -17,11 +17,10 @@ internal interface IFileSystemUnderTest : IDisposable
     string Start();
 
     /// <summary>
-    /// Mounts it anew: then neither the kernel nor what serves it knows anything of its files. Null where that is not
-    /// compared.
+    /// Remounts, which empties the kernel's and the client's caches. Null if the system is not measured cold.
     /// </summary>
     Action? Remount => null;
 
-    /// <summary>Before it stops after work: figures of the system itself.</summary>
+    /// <summary>Adds the system's own figures, before it stops.</summary>
     void Report(Results results);
 }

@@ -1,8 +1,8 @@
 namespace BfsBench;
 
 /// <summary>
-/// MooseFS with three chunk servers on this machine, which keep a copy of everything each. Its servers refuse loopback
-/// addresses, so they have a network of their own.
+/// MooseFS with three local chunk servers, each with a full copy. Its servers reject loopback addresses, so they run in
+/// their own network namespace.
 /// </summary>
 internal sealed class MooseFsVolume : IFileSystemUnderTest
 {
@@ -56,7 +56,7 @@ internal sealed class MooseFsVolume : IFileSystemUnderTest
 
     public void Dispose()
     {
-        // With the directory go the servers: each has a path in there among its arguments.
+        // This also kills the servers, whose arguments contain a path in the directory.
         _scratch?.Dispose();
         _network?.Dispose();
     }

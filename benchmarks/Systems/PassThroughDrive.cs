@@ -40,7 +40,7 @@ internal sealed class PassThroughDrive : IFileSystemUnderTest
 
     public Action Remount => () =>
     {
-        // The program ends with it.
+        // Unmounting also ends the program.
         Posix.UnmountLazily(_mountPoint);
         Mount();
     };

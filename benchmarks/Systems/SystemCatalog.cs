@@ -1,6 +1,6 @@
 namespace BfsBench;
 
-/// <summary>The file systems that there are to compare. Another mode of the cluster is one more line here.</summary>
+/// <summary>The file systems to compare. Another cluster configuration needs one more line here.</summary>
 internal static class SystemCatalog
 {
     /// <summary>T_w of BFS-PR: the thesis' window of 1.5 minutes (§8.6.3), seconds.</summary>
@@ -29,7 +29,7 @@ internal static class SystemCatalog
         new MooseFsVolume(),
     ];
 
-    /// <summary>The systems that were asked for and can run here. Of others it is said why not, once, loudly.</summary>
+    /// <summary>The selected systems that can run here. Warns once about each of the others.</summary>
     public static IReadOnlyList<IFileSystemUnderTest> Usable(BenchmarkSettings settings, Results results)
     {
         var usable = new List<IFileSystemUnderTest>();

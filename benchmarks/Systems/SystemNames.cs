@@ -18,7 +18,7 @@ internal static class SystemNames
     public const string GlusterFs = "GlusterFS";
     public const string MooseFs = "MooseFS";
 
-    /// <summary>Those that say how good BFS is; the others say why.</summary>
+    /// <summary>The main systems; the others serve to explain the results.</summary>
     public static readonly string[] Compared = [Bfs, NoRep, GlusterFs];
 
     private static readonly string[] Order =

@@ -6,9 +6,9 @@ using BfsCore.State;
 namespace BfsBench;
 
 /// <summary>
-/// State transfer (§8.4.2): one of four replicas is ended and starts again with nothing, while nobody, or clients of
-/// which 10 or 50 % or all write pages at random, use the service. The rate is that of the pages fetched, from the
-/// first FETCH until the replica takes part again.
+/// State transfer (§8.4.2): one of four replicas is killed and restarts empty, while the service is idle or clients
+/// write random pages in 10, 50 or 100 % of their operations. The rate is measured from the first FETCH until the
+/// replica participates again.
 /// </summary>
 internal static class TransferBenchmark
 {
@@ -55,8 +55,8 @@ internal static class TransferBenchmark
         {
             load.RunFor(TimeSpan.FromMilliseconds(50));
         }
-        // More batches than the others keep, or the replica would get those instead of the state; a batch has one
-        // request of each client at most.
+        // Run more batches than the others retain, or the replica would catch up from their logs. A batch has at most
+        // one request per client.
         filling = false;
         load.TakeCompleted();
         for (long done = 0; done < BatchesKept * Clients;)

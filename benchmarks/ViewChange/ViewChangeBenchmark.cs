@@ -7,9 +7,9 @@ using Spectre.Console;
 namespace BfsBench;
 
 /// <summary>
-/// View changes (§8.5): the time from the sending of a replica's VIEW-CHANGE to its readiness in the new view, with all
-/// batches and the state it starts from; idle and under load, when all replicas are told to leave at about the same
-/// time. Then the primary is ended without warning: how long clients wait, at the default timeouts.
+/// View changes (§8.5): the time from a replica's VIEW-CHANGE until it is ready in the new view, with all batches and
+/// the starting state. All replicas are told to leave at about the same time, idle and under load. Also measures how
+/// long clients wait at the default timeouts when the primary is killed.
 /// </summary>
 internal static class ViewChangeBenchmark
 {
@@ -18,12 +18,10 @@ internal static class ViewChangeBenchmark
     /// <summary>As in the thesis.</summary>
     private const long StateBytes = 256L << 20;
 
-    /// <summary>View changes of each load that are not counted: code that never ran is compiled first.</summary>
+    /// <summary>View changes per load that only warm up the JIT compiler.</summary>
     private const int WarmUp = 40;
 
-    /// <summary>
-    /// Questions to the replicas, five in a second, after which those that are apart are brought together.
-    /// </summary>
+    /// <summary>Polls, at five per second, after which replicas in different views are resynchronized.</summary>
     private const int RoundsPerNudge = 25;
 
     /// <param name="WritePercent">The rest are read-only reads of a page.</param>
@@ -158,7 +156,7 @@ internal static class ViewChangeBenchmark
         value.ToString(value >= 100 ? "#,0" : "0.00", CultureInfo.InvariantCulture);
 
     /// <summary>
-    /// Ends the primary's process; the longest that a client waited, milliseconds. Then starts it again with nothing.
+    /// Kills the primary, then restarts it empty. Returns the longest client latency in milliseconds.
     /// </summary>
     private static double KillPrimary(BenchCluster cluster, ViewChangeControl control, Load clients, bool idle)
     {
@@ -175,7 +173,7 @@ internal static class ViewChangeBenchmark
         {
             clients.Begin(() => ([], false));
         }
-        // The operations of that moment must be among those that have completed.
+        // Let the operations that were in flight complete.
         clients.RunFor(TimeSpan.FromSeconds(1));
         clients.Finish();
         double stall = clients.TakeLongestMicros() / 1000;
@@ -207,7 +205,7 @@ internal static class ViewChangeBenchmark
             }
             if (round % RoundsPerNudge == 0)
             {
-                // One that left alone waits in its view until the others come.
+                // A replica that left alone waits in its view until the others follow.
                 control.LeaveAll();
             }
             if (Stopwatch.GetElapsedTime(start) > TimeSpan.FromSeconds(60))

@@ -9,7 +9,7 @@ namespace BfsBench;
 /// </summary>
 internal sealed class ViewChangeControl : IDisposable
 {
-    private const int PatienceMillis = 500;
+    private const int TimeoutMillis = 500;
 
     private readonly Socket[] _sockets;
     private readonly byte[] _buffer = new byte[65_536];
@@ -19,7 +19,7 @@ internal sealed class ViewChangeControl : IDisposable
         _sockets = [.. config.Replicas.Select(r =>
         {
             var socket = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp) { ReceiveTimeout =
-                PatienceMillis };
+                TimeoutMillis };
             socket.Connect(new IPEndPoint(IPAddress.Loopback, r.Port));
             return socket;
         })];
@@ -32,9 +32,7 @@ internal sealed class ViewChangeControl : IDisposable
         Array.ForEach(_sockets, s => s.Send(message));
     }
 
-    /// <summary>
-    /// How each replica is, and its view changes since it was last asked; null for one that does not answer.
-    /// </summary>
+    /// <summary>Each replica's state and its view changes since the last poll; null if it does not respond.</summary>
     public (ProbeState State, List<TimedViewChange> Timed)?[] Ask()
     {
         return [.. _sockets.Select(Ask)];

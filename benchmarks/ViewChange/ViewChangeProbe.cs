@@ -17,7 +17,7 @@ namespace BfsBench;
 internal readonly record struct TimedViewChange(long LeftView, double Micros, double EnteredMicros, int ViewChangeBytes,
     int NewViewBytes);
 
-/// <summary>How a measured replica is.</summary>
+/// <summary>The state of a probed replica.</summary>
 internal readonly record struct ProbeState(long View, bool Ready, long LastExecuted, long StableCheckpoint);
 
 /// <summary>

@@ -2,22 +2,21 @@ using System.Globalization;
 
 namespace BfsBench;
 
-/// <summary>A speed that is asked of BFS.</summary>
-/// <param name="What">What is measured, and over what.</param>
-/// <param name="Thesis">What the thesis has for it; empty where it has nothing.</param>
-/// <param name="Asked">The bound.</param>
-/// <param name="AtLeast">Whether more is better.</param>
-/// <param name="Measure">Finds the value among the figures of one run; null when that did not measure it.</param>
+/// <summary>A performance target.</summary>
+/// <param name="What">What is measured, and relative to what.</param>
+/// <param name="Thesis">The thesis's result; empty if it has none.</param>
+/// <param name="Asked">The target value.</param>
+/// <param name="AtLeast">Whether higher is better.</param>
+/// <param name="Measure">Finds the value in a run's figures; null if the run did not measure it.</param>
 internal sealed record Goal(string What, string Thesis, double Asked, bool AtLeast, Func<RunFigures, double?> Measure)
 {
     /// <summary>
-    /// What the value would be if BFS took longer than NO-REP for its datagrams and digests only, by figures of the
-    /// same run; null where that is not known. No strict bound: it is measured as well, and with our transport and
-    /// loops.
+    /// The value if BFS's only overhead over NO-REP were datagrams and digests, from the same run; null if unknown.
+    /// This is not a strict bound, because it is itself measured with BFS's transport and event loop.
     /// </summary>
     public Func<RunFigures, double?> DatagramsAlone { get; init; } = _ => null;
 
-    /// <summary>How many times better than asked: 1 is just enough.</summary>
+    /// <summary>The factor by which a value beats the target; 1 just meets it.</summary>
     public double Better(double value) => AtLeast ? value / Asked : Asked / value;
 
     public bool IsReached(double value) => Better(value) >= 1;
@@ -41,8 +40,7 @@ internal sealed record RunFigures(string Name, IReadOnlyList<Figure> Figures)
     public double? TimesFasterThan(string system, string benchmark) => Value(benchmark, system) / Value(benchmark);
 
     /// <summary>
-    /// How much longer the datagrams of an operation take than NO-REP's, between servers that do nothing else,
-    /// microseconds.
+    /// The extra microseconds that an operation's datagrams take over NO-REP's, between echo servers.
     /// </summary>
     /// <param name="echo"><c>model-echo</c> or <c>model-echo-ordered</c>.</param>
     public double? MoreDatagramsMicros(string echo) => Value(echo) - Value(echo, SystemNames.NoRep);
@@ -52,8 +50,8 @@ internal sealed record RunFigures(string Name, IReadOnlyList<Figure> Figures)
         Value("model-digest-fixed") + (kilobytes * Value("model-digest-per-kilobyte"));
 
     /// <summary>
-    /// The figures of several runs: those of a kind are all of one run, as they are compared and drawn together; of the
-    /// run that has most of them, and of such runs the first.
+    /// Merges several runs. All figures of one kind come from a single run, because they are compared with each other:
+    /// the first of the runs that have the most of them.
     /// </summary>
     public static Figure[] Together(IReadOnlyList<RunFigures> runs)
     {

@@ -1,16 +1,16 @@
 namespace BfsBench;
 
 /// <summary>
-/// All that is asked, in the order of the thesis' chapter 8; docs/performance.md says what keeps the others from being
-/// reached.
+/// The performance targets, in the order of the thesis's chapter 8. See docs/performance.md, "Bottlenecks", for what
+/// limits them.
 /// </summary>
 internal static class GoalCatalog
 {
-    /// <summary>What an operation may cost, in times, when there is more of something.</summary>
-    public const double MostGrowth = 1.2;
+    /// <summary>The factor by which an operation may slow down as the state or the load grows.</summary>
+    public const double MaxGrowth = 1.2;
 
     /// <summary>What a modified page may cost in a checkpoint, and what it cost in the thesis (§8.4.1).</summary>
-    public const double MostPageMicros = 8;
+    public const double MaxPageMicros = 8;
     public const double ThesisPageMicros = 101;
 
     // BFT-SMaRt 1.2 with MACs and four replicas, measured once on a machine like those that the goals are for.
@@ -23,7 +23,7 @@ internal static class GoalCatalog
     private const string Ordered = "model-echo-ordered";
 
     /// <summary>
-    /// One after the other: of 8 KB of argument at the client, the primary and a backup, of as much result at a replica
+    /// Sequential digests: of an 8 KB argument at the client, the primary and a backup; of an 8 KB result at a replica
     /// and the client.
     /// </summary>
     private const int ArgumentDigests = 3;
@@ -54,16 +54,16 @@ internal static class GoalCatalog
             r.Value("throughput-4/0-rw-20")),
         AtLeast("throughput 0/4, 20 clients, /s (5 times BFT-SMaRt's)", "", 5 * SmartThroughputResult, r =>
             r.Value("throughput-0/4-rw-20")),
-        AtMost("a modified page in a checkpoint, neighbours, us", $"{ThesisPageMicros}", MostPageMicros, r =>
+        AtMost("a modified page in a checkpoint, neighbours, us", $"{ThesisPageMicros}", MaxPageMicros, r =>
             r.Value("checkpoint-page-consecutive")),
-        AtMost("a modified page in a checkpoint, at random, us", $"{ThesisPageMicros}", MostPageMicros, r =>
+        AtMost("a modified page in a checkpoint, at random, us", $"{ThesisPageMicros}", MaxPageMicros, r =>
             r.Value("checkpoint-page-random")),
-        AtMost("growth of an operation by state", "", MostGrowth, r => r.Value("growth-ratio-operation-state")),
-        AtMost("growth of an operation by files", "", MostGrowth, r => r.Value("growth-ratio-operation-files")),
-        AtMost("growth at snfsd alone, by state", "", MostGrowth, r => r.Value("growth-ratio-state")),
-        AtMost("growth at snfsd alone, by names in a directory", "", MostGrowth, r =>
+        AtMost("growth of an operation by state", "", MaxGrowth, r => r.Value("growth-ratio-operation-state")),
+        AtMost("growth of an operation by files", "", MaxGrowth, r => r.Value("growth-ratio-operation-files")),
+        AtMost("growth at snfsd alone, by state", "", MaxGrowth, r => r.Value("growth-ratio-state")),
+        AtMost("growth at snfsd alone, by names in a directory", "", MaxGrowth, r =>
             r.Value("growth-ratio-directory")),
-        AtMost("growth at snfsd alone, by files", "", MostGrowth, r => r.Value("growth-ratio-files")),
+        AtMost("growth at snfsd alone, by files", "", MaxGrowth, r => r.Value("growth-ratio-files")),
         .. Attack.All.Select(attack => AtLeast($"throughput beside {attack.What}, over that without", attack.Known,
             attack.Asked, r => r.Value(attack.Figure))),
         AtLeast($"throughput, {LibraryBenchmark.Callers} callers of InvokeAsync over as many clients", "", 0.8, r =>
@@ -105,7 +105,7 @@ internal static class GoalCatalog
     private static Goal AtLeast(string what, string thesis, double asked, Func<RunFigures, double?> measure) =>
         new(what, thesis, asked, AtLeast: true, measure);
 
-    /// <summary>NO-REP's operation, and nothing more than datagrams and digests, over NO-REP's operation.</summary>
+    /// <summary>The latency relative to NO-REP if datagrams and digests were the only overhead.</summary>
     private static double? Latency(RunFigures run, string latency, string echo, int digests)
     {
         double? more = run.MoreDatagramsMicros(echo) + (digests == 0 ? 0 : digests * run.DigestMicros(LargeKilobytes));

@@ -2,9 +2,7 @@ using System.Globalization;
 
 namespace BfsBench;
 
-/// <summary>
-/// Each goal on a line of its own: a dot for each run, to the right of the line in the middle where it is reached.
-/// </summary>
+/// <summary>One row per goal, with a dot for each run. Dots right of the middle line meet the goal.</summary>
 internal static class GoalPlot
 {
     private const double Width = 1000;
@@ -18,7 +16,7 @@ internal static class GoalPlot
     /// <summary>Factors marked on the axis; what is further out is drawn at its end.</summary>
     private static readonly double[] s_marks = [1 / 4.0, 1 / 2.0, 1, 2, 4, 8];
 
-    /// <returns>Null when nothing that is asked was measured.</returns>
+    /// <returns>Null if no goal was measured.</returns>
     public static Plot? For(GoalTable table)
     {
         if (table.Rows.Count == 0)

@@ -4,8 +4,8 @@ using Spectre.Console;
 namespace BfsBench;
 
 /// <summary>
-/// What is asked beside what was measured, a column for each run; for the terminal, and as Markdown. What was not
-/// reached has its <see cref="Goal.DatagramsAlone"/> in brackets.
+/// Goals beside measurements, with a column per run, for the terminal or as Markdown. A missed goal has its
+/// <see cref="Goal.DatagramsAlone"/> in parentheses.
 /// </summary>
 internal sealed class GoalTable
 {
@@ -31,7 +31,7 @@ internal sealed class GoalTable
         {
             return;
         }
-        Table table = new Table().RoundedBorder().Title("what is asked (✓: reached)")
+        Table table = new Table().RoundedBorder().Title("goal (✓: met)")
             .Caption("in brackets: if only datagrams and digests took longer than NO-REP");
         foreach (string title in Titles())
         {

@@ -1,6 +1,6 @@
 namespace BfsBench;
 
-/// <summary>What honest clients get done beside somebody faulty, over what they get done without.</summary>
+/// <summary>Plots correct clients' throughput under attack, relative to without it.</summary>
 internal static class AttackPlots
 {
     public static IEnumerable<Plot> For(IReadOnlyList<Figure> figures)

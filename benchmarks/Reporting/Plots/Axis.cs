@@ -5,7 +5,7 @@ namespace BfsBench;
 /// <summary>Maps values to pixels, linearly or by their logarithms, and says where its marks are.</summary>
 internal sealed class Axis
 {
-    private const int MostMarks = 8;
+    private const int MaxMarks = 8;
 
     private readonly bool _logarithmic;
     private readonly double _low;
@@ -57,7 +57,7 @@ internal sealed class Axis
 
     private static double Step(double high)
     {
-        double raw = Math.Max(high, 1e-9) / (MostMarks - 2);
+        double raw = Math.Max(high, 1e-9) / (MaxMarks - 2);
         double power = Math.Pow(10, Math.Floor(Math.Log10(raw)));
         return power * (raw / power <= 1 ? 1 : raw / power <= 2 ? 2 : raw / power <= 5 ? 5 : 10);
     }

@@ -5,15 +5,15 @@ namespace BfsBench;
 /// </summary>
 internal sealed record BarGroup(string Name, IReadOnlyList<(string Name, double Value)> Bars);
 
-/// <summary>Bars: things side by side.</summary>
+/// <summary>Draws bar charts.</summary>
 internal static class BarPlot
 {
     private const double GapPart = 0.2;
 
-    /// <summary>Below this width of a bar its value would run into the next one's, and is turned.</summary>
-    private const double LeastWidth = 26;
+    /// <summary>Below this bar width, labels would overlap, and are rotated.</summary>
+    private const double MinWidth = 26;
 
-    /// <summary>What a turned value takes above its bar, so that it stays off the title.</summary>
+    /// <summary>The height reserved for a rotated label.</summary>
     private const double TurnedRoom = 30;
 
     /// <summary>Bars beside each other, each with its value above it.</summary>
@@ -24,7 +24,7 @@ internal static class BarPlot
         List<string> names = NamesOf(groups);
         double room = (PlotFrame.Right - PlotFrame.Left) / groups.Count;
         double width = room * (1 - GapPart) / names.Count;
-        bool turned = width < LeastWidth;
+        bool turned = width < MinWidth;
         var y = new Axis(groups.SelectMany(g => g.Bars.Select(b => b.Value)), logarithmic, PlotFrame.Bottom,
             PlotFrame.Top + (turned ? TurnedRoom : 0));
         PlotFrame.Draw(svg, title, xTitle, yTitle, y);
@@ -53,7 +53,7 @@ internal static class BarPlot
         return new Drawing(title, svg);
     }
 
-    /// <summary>Pieces on top of each other, the sum above them.</summary>
+    /// <summary>Stacked bars, each with its sum above it.</summary>
     public static Drawing DrawStacked(string title, string xTitle, string yTitle, IReadOnlyList<BarGroup> groups)
     {
         var svg = new Svg(PlotFrame.Width, PlotFrame.Height);

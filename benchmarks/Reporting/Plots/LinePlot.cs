@@ -3,7 +3,7 @@ namespace BfsBench;
 /// <summary>One line of a plot.</summary>
 internal sealed record Series(string Name, IReadOnlyList<(double X, double Y)> Points);
 
-/// <summary>Lines: how something depends on something else.</summary>
+/// <summary>Draws line charts.</summary>
 internal static class LinePlot
 {
     /// <param name="level">A dashed line across, for what was aimed at.</param>

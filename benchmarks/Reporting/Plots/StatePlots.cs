@@ -48,7 +48,7 @@ internal static class StatePlots
             "Copies and digests grow in proportion to the pages modified" + (page is null ? "."
                 : string.Create(CultureInfo.InvariantCulture,
                     $": {page.Value:0.0} microseconds for each, where the thesis had "
-                    + $"{GoalCatalog.ThesisPageMicros} and we ask for {GoalCatalog.MostPageMicros}.")));
+                    + $"{GoalCatalog.ThesisPageMicros} and we ask for {GoalCatalog.MaxPageMicros}.")));
     }
 
     private static Plot? Growth(IReadOnlyList<Figure> figures, string what, string title)
@@ -66,7 +66,7 @@ internal static class StatePlots
         string when = lines.Count > 1 ? ", with as much in use as before" : "";
         return new Plot(LinePlot.Draw($"Cost of an operation by {title}", title, "times the cost at the left", lines,
             logarithmicX: true,
-            (GoalCatalog.MostGrowth, FormattableString.Invariant($"aim: below {GoalCatalog.MostGrowth}"))),
+            (GoalCatalog.MaxGrowth, FormattableString.Invariant($"aim: below {GoalCatalog.MaxGrowth}"))),
             string.Create(CultureInfo.InvariantCulture,
                 $"From {Axis.Label(points[0].X)} to {Axis.Label(points[^1].X)} the cost of an "
                 + $"operation at a server goes from {points[0].Y:0.0} to {points[^1].Y:0.0} microseconds{when}: "

@@ -4,14 +4,14 @@ using System.Text;
 
 namespace BfsBench;
 
-/// <summary>A picture in the making; coordinates in pixels from the upper left corner.</summary>
+/// <summary>Builds an SVG image. Coordinates are pixels from the upper left corner.</summary>
 internal sealed class Svg(double width, double height)
 {
     private const double CaptionSize = 12;
     private const double CaptionLeading = 17;
     private const double CaptionMargin = 14;
 
-    /// <summary>Of its size, about what a letter is wide.</summary>
+    /// <summary>The approximate width of a letter, relative to the font size.</summary>
     private const double LetterWidth = 0.56;
 
     private readonly StringBuilder _elements = new();
@@ -48,7 +48,7 @@ internal sealed class Svg(double width, double height)
         bool bold = false) =>
         Append($"{Written(x, y, text, anchor, size, turned, bold)}");
 
-    /// <summary>The whole, as one element, with some sentences below.</summary>
+    /// <summary>Returns the complete element, with a caption below.</summary>
     public string Close(string caption = "")
     {
         string[] lines = [.. Lines(caption, (int)((width - (2 * CaptionMargin)) / (CaptionSize * LetterWidth)))];
@@ -72,7 +72,7 @@ internal sealed class Svg(double width, double height)
             + $"font-size=\"{size:0.#}\"{(bold ? " font-weight=\"bold\"" : "")}{turn}>{Escape(text)}</text>");
     }
 
-    /// <summary>A text in lines of at most so many letters, broken between words.</summary>
+    /// <summary>Wraps a text at word boundaries.</summary>
     private static IEnumerable<string> Lines(string text, int most)
     {
         while (text.Length > most && text.LastIndexOf(' ', most) is > 0 and int space)
