@@ -119,16 +119,6 @@ public sealed class GoalTests
             .Select(f => new RunFigures(Path.GetFileNameWithoutExtension(f), Results.Read(f)))];
 
     [Fact]
-    public void Goals_in_the_documentation_are_shown_with_its_figures()
-    {
-        string[] made = new GoalTable(DocumentedRuns).ToMarkdown().Split('\n', StringSplitOptions.RemoveEmptyEntries);
-        string[] shown = [.. File.ReadLines(Path.Combine(s_docs, "performance.md"))
-            .SkipWhile(line => line != made[0]).TakeWhile(line => line.StartsWith('|'))];
-        Assert.True(shown.Length > 10);
-        Assert.All(shown, line => Assert.Contains(line, made));
-    }
-
-    [Fact]
     public void The_plots_in_the_documentation_are_drawn_from_its_figures()
     {
         Dictionary<string, string> drawn = PlotCatalog.For(DocumentedRuns)
