@@ -172,19 +172,19 @@ internal sealed class PageTree(RegionPages pages)
 
     private bool HasSpace(Step leaf, int depth, bool found, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
-        int content = TreePage.ContentBytes(value.Length), needed = ChainPages(value.Length), room = 0;
+        int content = TreePage.ContentBytes(value.Length), needed = ChainPages(value.Length), space = 0;
         if (depth > 0)
         {
             ReadOnlySpan<byte> page = pages.Read(leaf.Page);
-            room = TreePage.Room(page);
+            space = TreePage.FreeBytes(page);
             if (found)
             {
-                room += TreePage.RecordBytes(key.Length, TreePage.Content(page, leaf.Index).Length);
+                space += TreePage.RecordBytes(key.Length, TreePage.Content(page, leaf.Index).Length);
                 needed -= ChainPages(TreePage.ValueBytes(page, leaf.Index));
             }
         }
         // At worst every page on the path splits, and there is a new root.
-        needed += room >= TreePage.RecordBytes(key.Length, content) ? 0 : depth + 1;
+        needed += space >= TreePage.RecordBytes(key.Length, content) ? 0 : depth + 1;
         return needed <= pages.Available;
     }
 
@@ -193,7 +193,7 @@ internal sealed class PageTree(RegionPages pages)
         ReadOnlySpan<byte> content, bool last)
     {
         Span<byte> page = pages.Modify(path[^1].Page);
-        if (TreePage.Room(page) >= TreePage.RecordBytes(key.Length, content.Length))
+        if (TreePage.FreeBytes(page) >= TreePage.RecordBytes(key.Length, content.Length))
         {
             TreePage.Insert(page, index, key, valueBytes, content);
             return;

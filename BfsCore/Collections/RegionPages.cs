@@ -84,7 +84,7 @@ internal sealed class RegionPages
             _region.Get<long>(at + NextAt));
     }
 
-    /// <summary>Whether there is room for a collection of that name.</summary>
+    /// <summary>Whether there is space for a collection of that name.</summary>
     public bool CanStore(ReadOnlySpan<byte> name) => EntryOf(name) >= 0 || EntryOf([]) >= 0;
 
     public void Store(ReadOnlySpan<byte> name, CollectionEntry entry)

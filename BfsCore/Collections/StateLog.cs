@@ -32,7 +32,7 @@ public sealed class StateLog
     /// <summary>Adds an entry at the end.</summary>
     /// <param name="number">The entry's number.</param>
     /// <returns>
-    /// False, and nothing has changed: it is longer than <see cref="MaxEntryBytes"/>, or there is no room.
+    /// False, and nothing has changed: it is longer than <see cref="MaxEntryBytes"/>, or there is no space.
     /// </returns>
     public bool TryAppend(ReadOnlySpan<byte> entry, out long number)
     {

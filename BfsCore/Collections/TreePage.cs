@@ -79,7 +79,7 @@ internal static class TreePage
     /// <summary>A record's size, with its slot.</summary>
     public static int RecordBytes(int keyBytes, int contentBytes) => SlotBytes + HeadBytes + keyBytes + contentBytes;
 
-    public static int Room(ReadOnlySpan<byte> page) =>
+    public static int FreeBytes(ReadOnlySpan<byte> page) =>
         PageBytes - SlotsAt - (SlotBytes * Count(page)) - U16(page, UsedAt);
 
     public static void Insert(Span<byte> page, int index, ReadOnlySpan<byte> key, int valueBytes,

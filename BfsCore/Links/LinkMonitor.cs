@@ -48,7 +48,7 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
 
     public bool AreQueueing => Count(static link => link.IsQueueing) >= weakQuorum;
 
-    /// <summary>64 KB take at least so long from f+1 replicas; zero while fewer have sent large messages.</summary>
+    /// <summary>The least time that 64 KB take from f+1 replicas; zero while fewer have sent large messages.</summary>
     public long TransferMicros
     {
         get
@@ -62,7 +62,7 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
         }
     }
 
-    /// <summary>As <see cref="TransferMicros"/>, but links are taken for slow until more is known.</summary>
+    /// <summary>Like <see cref="TransferMicros"/>, but assumes slow links until they have been measured.</summary>
     public long ExpectedTransferMicros => TransferMicros is > 0 and var micros ? micros : SlowestTransferMicros;
 
     public bool AnyIsReceiving => Any(static link => link.IsReceiving);

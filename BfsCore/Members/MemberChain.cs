@@ -4,7 +4,7 @@ using BfsCore.Replication;
 namespace BfsCore;
 
 /// <summary>
-/// Finds the present members from what replicas say, for whoever has no current state to go by: a client, a command, a
+/// Finds the present members from what replicas say, for a party without a current state: a client, a command, a
 /// replica that was away (docs/protocol.md, "Members").
 ///
 /// The administrator's signature does not show that a change was executed. A change is confirmed when a signed change

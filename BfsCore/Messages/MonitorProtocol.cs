@@ -123,8 +123,8 @@ public readonly record struct MonitorAnswer
 /// amplification, and the answer echoes its nonce to prevent off-path spoofing.
 ///
 /// All start like every message: tag u16, kind u16 (1 query, 2 answer, 3 cut; others in <see cref="LinksProtocol"/>),
-/// total size u32; then nonce u64. A cut, which only a replica that was started for tests obeys, goes on: from u64, to
-/// u64; it is answered like a query. The answer goes on: id i32, pid i32, activity u8, isPrimary u8, viewChanging u8,
+/// total size u32; then nonce u64. A cut, which only a replica that was started for tests obeys, adds from u64, to
+/// u64; it is answered like a query. The answer adds: id i32, pid i32, activity u8, isPrimary u8, viewChanging u8,
 /// viewChangeReason u8, transferUnknown i32, view i64, lastExecuted i64, lastCommitted i64, stableCheckpoint i64,
 /// stableDigest (32), requestsExecuted i64, uptimeMicros i64, missingPeers u64, transferTarget i64, transferPages i64,
 /// transferMissing i64, viewChanges i64, viewChangeFrom i64, viewChangeTo i64, viewChangeAgoMicros i64,

@@ -1,18 +1,18 @@
 namespace BfsCore;
 
 /// <summary>
-/// One number for what replicas say to each other, how they execute operations and what they keep as their state
-/// (docs/protocol.md, "Versions"). Replicas go over to a later one together, when all speak it.
+/// One version for the messages between replicas, the execution of operations and the layout of the state
+/// (docs/protocol.md, "Versions"). Replicas switch to a later one together, once all support it.
 /// </summary>
 public static class ProtocolVersion
 {
-    /// <summary>The latest version that this build speaks; it speaks all earlier ones too.</summary>
+    /// <summary>The latest version that this build supports; it supports all earlier ones too.</summary>
     public static int Latest => 8;
 }
 
 /// <summary>
-/// The replicas have gone over to a version that this build does not speak: it cannot go on. What it has on disk is
-/// whole, and a later build continues there.
+/// The replicas have switched to a version that this build does not support, so it cannot continue. Its files are
+/// intact, and a later build resumes from them.
 /// </summary>
 public sealed class UnknownVersionException : Exception
 {
@@ -20,8 +20,8 @@ public sealed class UnknownVersionException : Exception
     public UnknownVersionException(string message) : base(message) { }
     public UnknownVersionException(string message, Exception inner) : base(message, inner) { }
 
-    /// <param name="inForce">What the replicas use.</param>
-    /// <param name="spoken">The latest one that this build speaks.</param>
+    /// <param name="inForce">The version that the replicas use.</param>
+    /// <param name="spoken">The latest version that this build supports.</param>
     public UnknownVersionException(long inForce, int spoken) : this($"the replicas use version {inForce} of the "
         + $"protocol, and this build speaks {spoken} at most: install a later one, and start this replica again")
     {

@@ -106,13 +106,13 @@ public static class MonitorClient
                 passed = Stopwatch.GetElapsedTime(start))
             {
                 await socket.SendAsync(query, CancellationToken.None).ConfigureAwait(false);
-                using var patience = CancellationTokenSource.CreateLinkedTokenSource(answered);
-                patience.CancelAfter((int)Math.Clamp((timeout - passed).TotalMilliseconds, 1, ResendMillis));
+                using var attempt = CancellationTokenSource.CreateLinkedTokenSource(answered);
+                attempt.CancelAfter((int)Math.Clamp((timeout - passed).TotalMilliseconds, 1, ResendMillis));
                 try
                 {
                     while (true)
                     {
-                        int length = await socket.ReceiveAsync(answer, patience.Token).ConfigureAwait(false);
+                        int length = await socket.ReceiveAsync(answer, attempt.Token).ConfigureAwait(false);
                         if (accept(answer.AsSpan(0, length)))
                         {
                             return true;

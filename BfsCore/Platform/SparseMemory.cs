@@ -4,8 +4,8 @@ using BfsCore.Hosting;
 namespace BfsCore.State;
 
 /// <summary>
-/// Native memory that starts as zeros and takes none until it is written, of any size: what is kept for each page of a
-/// state follows the pages that are in use.
+/// Zeroed native memory of any size that is committed on first write, so that per-page tables cost memory only for the
+/// pages in use.
 /// </summary>
 internal sealed unsafe class SparseMemory : IDisposable
 {
@@ -25,7 +25,7 @@ internal sealed unsafe class SparseMemory : IDisposable
 
     public byte* Start { get; private set; }
 
-    /// <summary>Makes all of it zeros again, and gives it back.</summary>
+    /// <summary>Zeroes the memory and releases it.</summary>
     public void Clear()
     {
         if (OperatingSystem.IsWindows() || LibC.Advise(Start, _bytes, LibC.MadvDontNeed) != 0)

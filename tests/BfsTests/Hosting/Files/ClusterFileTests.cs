@@ -60,7 +60,7 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Equal(("elsewhere", 7102), (read.Replicas[2].Host, read.Replicas[2].Port));
         Assert.Equal(made.Identity(), read.Identity());
         Assert.Equal([true, true, false], read.Clients.Select(c => c.Exists));
-        // It is the first machines' file that is written.
+        // The file holds the initial members.
         ClusterFile.Write(_directory.ClusterFile, read);
         Assert.Equal(made.Identity(), ClusterFile.Read(_directory.ClusterFile).Identity());
     }

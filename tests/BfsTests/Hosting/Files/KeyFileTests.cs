@@ -93,9 +93,7 @@ public sealed class KeyFileTests : IDisposable
         }
     }
 
-    /// <summary>
-    /// Others remember the last value that they saw, and would refuse new keys that come with a lower one.
-    /// </summary>
+    /// <summary>Peers remember the last value that they saw, and would refuse new keys with a lower one.</summary>
     [Fact]
     public void A_counter_that_was_lost_goes_on_above_all_that_were_used()
     {

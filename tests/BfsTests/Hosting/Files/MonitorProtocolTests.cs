@@ -4,9 +4,7 @@ using BfsCore.Replication;
 
 namespace BfsTests.Hosting.Files;
 
-/// <summary>
-/// Monitor messages: frozen on the wire, never larger than the question, any bytes allowed (pitfall 2).
-/// </summary>
+/// <summary>Monitor messages: frozen on the wire, never larger than the query, and safe to parse (pitfall 2).</summary>
 public sealed class MonitorProtocolTests
 {
     private static readonly MonitorAnswer Answer = new()

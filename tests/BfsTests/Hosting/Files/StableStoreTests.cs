@@ -3,7 +3,7 @@ using BfsCore.Hosting;
 
 namespace BfsTests.Hosting.Files;
 
-/// <summary>What a replica must not forget.</summary>
+/// <summary>The view and counters that must survive the loss of the log.</summary>
 public sealed class StableStoreTests : IDisposable
 {
     private const int Principals = 400;
@@ -31,7 +31,7 @@ public sealed class StableStoreTests : IDisposable
         Assert.Equal(new View(5), again.LoadView());
     }
 
-    /// <summary>On a full disk a replica has to go on: what it writes has its place already.</summary>
+    /// <summary>A replica must continue on a full disk, so the space is preallocated.</summary>
     [Fact]
     public void The_file_never_grows()
     {
@@ -54,7 +54,7 @@ public sealed class StableStoreTests : IDisposable
         for (ulong counter = 1; counter < 8; counter++)
         {
             store.SaveCounter(3, counter);
-            // Which is on the disk when this returns, with all that was saved before.
+            // The view is durable on return, with everything saved before it.
             store.SaveView(new View((long)counter));
             byte[] before = File.ReadAllBytes(Path);
             for (int more = 0; more < 3; more++)

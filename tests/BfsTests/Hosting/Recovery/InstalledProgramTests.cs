@@ -6,7 +6,7 @@ using BfsTests.Hosting.Files;
 namespace BfsTests.Hosting.Recovery;
 
 /// <summary>
-/// The files that the recovery monitor vouches for (§4.2): what differs from the list is put right and kept.
+/// The program files that the recovery monitor verifies (§4.2): tampered ones are restored, and kept as evidence.
 /// </summary>
 public sealed class InstalledProgramTests : IDisposable
 {
@@ -135,7 +135,7 @@ public sealed class InstalledProgramTests : IDisposable
         Overwrite(InProgram("BfsReplica.dll"), "damaged too");
         var e = Assert.Throws<IOException>(() => _program.VerifyAndRestore(Manifest, Evidence));
         Assert.Contains("start it again", e.Message, StringComparison.Ordinal);
-        // Which installs anew, and leaves the replica's file for the monitor to find.
+        // That reinstalls the monitor's copy, and leaves the replica's file for the monitor to find.
         Assert.Equal(InstallResult.Repaired, _program.Install(_source, Manifest));
         Assert.Single(_program.VerifyAndRestore(Manifest, Evidence));
         Assert.Equal("the program", File.ReadAllText(InProgram("BfsReplica.dll")));

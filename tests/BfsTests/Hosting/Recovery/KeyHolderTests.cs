@@ -12,8 +12,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace BfsTests.Hosting.Recovery;
 
 /// <summary>
-/// The key holder (§4.2): serves the one process that was named, gives no counter value twice, signs only what is
-/// fresh.
+/// The key holder (§4.2) serves only the named process, issues no counter value twice, and signs only fresh messages.
 /// </summary>
 public sealed class KeyHolderTests : IDisposable
 {
@@ -168,7 +167,7 @@ public sealed class KeyHolderTests : IDisposable
     }
 
     /// <summary>
-    /// Messages signed by whoever owns the replica now must not count as fresh after its recovery (§4.1).
+    /// Messages that an intruder has signed now must not count as fresh after the replica's recovery (§4.1).
     /// </summary>
     [Fact]
     public void Only_own_messages_with_a_counter_that_was_given_out_are_signed()

@@ -6,10 +6,10 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Hosting.Recovery;
 
-/// <summary>A monitor and its replica end on threads of their own, in any order.</summary>
+/// <summary>A monitor and its replica exit on separate threads, in any order.</summary>
 public sealed class MonitorEndTests
 {
-    /// <summary>An exception would come out of the replica's thread, and end the process of whoever hosts it.</summary>
+    /// <summary>An exception would escape from the replica's thread and crash the hosting process.</summary>
     [Fact]
     public void A_replica_may_fail_after_its_monitor_is_gone()
     {

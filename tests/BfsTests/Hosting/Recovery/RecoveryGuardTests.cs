@@ -16,7 +16,7 @@ namespace BfsTests.Hosting.Recovery;
 
 /// <summary>
 /// A recovery neither stops a replica that would not come back, nor moves a state that is healthy or needed. The
-/// monitor is real; its replica and the others' answers are played.
+/// monitor is real; its replica and the others' answers are fakes.
 /// </summary>
 public sealed class RecoveryGuardTests : IDisposable
 {

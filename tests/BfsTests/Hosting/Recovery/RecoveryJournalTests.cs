@@ -3,7 +3,7 @@ using BfsTests.Hosting.Files;
 
 namespace BfsTests.Hosting.Recovery;
 
-/// <summary>Records of recoveries: added, never changed, and readable after a crash in the midst of a line.</summary>
+/// <summary>Recovery records are append-only, and readable after a crash that tears a line.</summary>
 public sealed class RecoveryJournalTests : IDisposable
 {
     private readonly TempDirectory _temp = new();
@@ -25,7 +25,7 @@ public sealed class RecoveryJournalTests : IDisposable
         ProgramFiles = [new TamperedFile("a.dll", "changed", "/evidence/a.dll")],
     };
 
-    /// <summary>That device takes what is written, and refuses fsync.</summary>
+    /// <summary>That device accepts writes, and fails fsync.</summary>
     [Fact]
     public void A_record_that_does_not_reach_the_disk_is_an_error() =>
         Assert.Contains("does not reach the disk",

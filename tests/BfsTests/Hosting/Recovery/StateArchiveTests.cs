@@ -7,7 +7,7 @@ using BfsTests.Mounted;
 
 namespace BfsTests.Hosting.Recovery;
 
-/// <summary>States that were set aside are put back, and none is lost by that.</summary>
+/// <summary>States that were set aside can be restored, without losing any.</summary>
 public sealed class StateArchiveTests : IDisposable
 {
     private const long ImageBytes = 1L << 36;

@@ -37,7 +37,7 @@ public sealed class WatchdogScheduleTests
                 Assert.True(next > time);
                 Assert.True(next - time <= TimeSpan.FromSeconds(seconds));
                 Assert.True(turn == 0 || next - time == TimeSpan.FromSeconds(seconds));
-                // Whoever asks a little earlier or later gets the same answer: monitors agree without a word.
+                // A slightly earlier or later query gets the same answer, so monitors agree without communication.
                 Assert.Equal(next, WatchdogSchedule.Next(config, new ReplicaId(id), next.AddTicks(-1)));
                 times.Add((time = next, id));
             }
@@ -47,7 +47,8 @@ public sealed class WatchdogScheduleTests
         {
             Assert.True(times[i].Time - times[i - 1].Time >= TimeSpan.FromSeconds((double)seconds / n)
                 - TimeSpan.FromTicks(n));
-            // Views go upwards: whom a primary hands over to has just recovered, or has long to go.
+            // Views count upwards: the replica that a primary hands over to has just recovered, or is far from its
+            // turn.
             Assert.Equal((times[i].Id + 1) % n, times[i - 1].Id);
         }
     }
@@ -84,7 +85,7 @@ public sealed class WatchdogScheduleTests
         var self = new ReplicaId(1);
         MonitorAnswer?[] answers = Answers();
         Assert.Null(OtherReplicas.FirstObstacle(answers, self));
-        // How it is itself does not count: it may be down.
+        // The replica's own status does not count: it may be down.
         answers[1] = null;
         Assert.Null(OtherReplicas.FirstObstacle(answers, self));
         answers[3] = answers[3]!.Value with { Recovery = new RecoveryReport { Phase = RecoveryPhase.Recovered } };

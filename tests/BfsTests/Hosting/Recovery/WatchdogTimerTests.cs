@@ -3,7 +3,7 @@ using BfsCore.Hosting.Recovery;
 
 namespace BfsTests.Hosting.Recovery;
 
-/// <summary>Recoveries go on, one replica at a time, however the wall clock is set.</summary>
+/// <summary>Recoveries continue, one replica at a time, however the wall clock is set.</summary>
 public sealed class WatchdogTimerTests
 {
     private const int Period = 3600;
@@ -40,7 +40,7 @@ public sealed class WatchdogTimerTests
         Assert.InRange(time.Elapsed.TotalSeconds, 0, (2 * Period) + 11);
     }
 
-    /// <summary>Each delay is over at once.</summary>
+    /// <summary>Each delay completes at once.</summary>
     /// <param name="setBySeconds">How the wall clock is set during a delay, by the delay's number.</param>
     private sealed class SkippingTime(Func<int, int> setBySeconds) : TimeProvider
     {
