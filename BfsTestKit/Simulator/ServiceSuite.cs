@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsSim.Byzantine;
 using BfsSim.Checkers;
 using BfsSim.Nodes;
 
@@ -7,7 +8,7 @@ namespace BfsSim.Services;
 /// <summary>
 /// A service to simulate: its instances, what clients do with it, and how their histories are judged.
 /// </summary>
-public abstract class ServiceSuite
+internal abstract class ServiceSuite
 {
     public abstract long StateBytes { get; }
 
@@ -22,6 +23,10 @@ public abstract class ServiceSuite
     /// <param name="faulty">Of clients whose histories are not known.</param>
     public abstract IWorkload CreateWorkload(SimOptions options, SimRandom random, bool faulty = false);
 
+    /// <summary>A faulty client's strategy by name. A service may add attacks on its own operations.</summary>
+    public virtual ISendStrategy CreateClientStrategy(string name, FaultyClient self) =>
+        StrategyLibrary.Create(name, self);
+
     /// <summary>
     /// Throws <see cref="SimulationException"/> when the history cannot be that of one correct server.
     /// </summary>
@@ -30,7 +35,7 @@ public abstract class ServiceSuite
 
 /// <summary>The key-value map, judged by a search for a linearization.</summary>
 /// <param name="service">A wrong service in its place, to test the checkers; null for the right one.</param>
-public sealed class KeyValueSuite(Func<int, IService>? service = null) : ServiceSuite
+internal sealed class KeyValueSuite(Func<int, IService>? service = null) : ServiceSuite
 {
     public override long StateBytes => 1 << 20;
 

@@ -3,7 +3,7 @@ using BfsCore;
 namespace BfsSim;
 
 /// <summary>What a run that violated nothing was like.</summary>
-public sealed record SimResult
+internal record SimResult
 {
     public const string OperationsName = "client operations";
 
@@ -27,10 +27,7 @@ public sealed record SimResult
     /// <summary>What happened, by name: faults, strategies, lies.</summary>
     public required Tally Tally { get; init; }
 
-    /// <summary>Of a combined run, the features that occurred.</summary>
-    internal Combined.FeatureSet? Occurred { get; init; }
-
-    public override string ToString() =>
+    public sealed override string ToString() =>
         $"seed {Seed}: {Operations} operations, {Messages} messages ({Lost} lost), {VirtualMicros / 1000} ms of "
             + $"virtual time, "
         + $"stable {StableCheckpoint}, {TentativeExecutions} tentative and {ReadOnlyExecutions} read-only executions, "

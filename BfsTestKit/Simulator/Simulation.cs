@@ -15,7 +15,7 @@ namespace BfsSim;
 /// after the network heals, everything outstanding must complete and the replicas must agree. Then the clients'
 /// histories must be linearizable.
 /// </summary>
-public sealed class Simulation : ISimulation
+internal sealed class Simulation : ISimulation
 {
     /// <summary>Virtual time that completing everything may take once the network is perfect.</summary>
     private const long CompletionMicros = 120_000_000;
@@ -41,15 +41,21 @@ public sealed class Simulation : ISimulation
     private readonly StatementChecker _statements;
     private readonly VoteChecker _votes;
 
-    /// <param name="suite">Another service than the seed decided.</param>
-    /// <param name="adjust">Changes what the seed decided.</param>
+    /// <param name="suite">The service; null for the key-value map.</param>
+    /// <param name="adjust">Changes the options that the seed drew.</param>
     public Simulation(long seed, ServiceSuite? suite = null, Func<SimOptions, SimOptions>? adjust = null)
+        : this(seed, adjust, _ => suite ?? new KeyValueSuite())
+    {
+    }
+
+    /// <param name="chooseSuite">Selects the service for the adjusted options.</param>
+    public Simulation(long seed, Func<SimOptions, SimOptions>? adjust, Func<SimOptions, ServiceSuite> chooseSuite)
     {
         Seed = seed;
         var random = new SimRandom((ulong)seed);
         Options = SimOptions.Draw(random.Fork());
         Options = adjust?.Invoke(Options) ?? Options;
-        _suite = suite ?? (Options.Files ? new FileSuite() : new KeyValueSuite());
+        _suite = chooseSuite(Options);
         Config = Options.BuildConfig(_suite.StateBytes);
         SimulationException.Require(Config.FirstProblem() is null, Config.FirstProblem() ?? "");
         Agreement = new AgreementChecker(Options.Replicas, Options.CheckpointPeriod);
@@ -182,7 +188,7 @@ public sealed class Simulation : ISimulation
         }
         foreach (ClientNode client in _faultyClients)
         {
-            _faults.Corrupt(client);
+            _faults.Corrupt(client, _suite.CreateClientStrategy);
             client.Start();
         }
         RunUntil(Options.HealMicros, () => _workload.Remaining <= 0 && AllCompleted);

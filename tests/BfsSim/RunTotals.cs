@@ -5,7 +5,7 @@ namespace BfsSim;
 
 /// <summary>What many runs were like together. Used by several threads.</summary>
 /// <param name="profileOf">Which profile a seed is run in; null for the common mix.</param>
-public sealed class RunTotals(Func<long, string?> profileOf)
+internal sealed class RunTotals(Func<long, string?> profileOf)
 {
     private readonly Lock _lock = new();
     private readonly Tally _times = new();
@@ -46,7 +46,7 @@ public sealed class RunTotals(Func<long, string?> profileOf)
             {
                 _failures[seed] = failure;
             }
-            if (result?.Occurred is { } occurred)
+            if (result is Combined.CombinedResult { Occurred: var occurred })
             {
                 _pairs.Add(occurred);
             }

@@ -1,12 +1,13 @@
 using BfsSim.Attacks;
 using BfsSim.Byzantine;
+using BfsSim.Services;
 
 namespace BfsSim;
 
 /// <summary>
 /// Narrower choices than <see cref="SimOptions.Draw"/> makes: more of one kind of trouble in a shorter run.
 /// </summary>
-public static class SimProfiles
+internal static class SimProfiles
 {
     public const string LiarName = "liar", ConspiratorName = "conspirator", LeaverName = "leaver",
         ForgerName = "forger", ReaderName = "reader", ReturningName = "returning", DoubterName = "doubter",
@@ -26,8 +27,12 @@ public static class SimProfiles
     {
         CombinedName => new Combined.CombinedSimulation(seed),
         MountsName => new Mounts.MountSimulation(seed),
-        _ => new Simulation(seed, adjust: profile is null ? null : All[profile]),
+        _ => Simulate(seed, profile is null ? null : All[profile]),
     };
+
+    /// <summary>A simulation of the service that the options select: snfsd or the key-value map.</summary>
+    public static Simulation Simulate(long seed, Func<SimOptions, SimOptions>? adjust) =>
+        new(seed, adjust, options => options.Files ? new FileSuite() : new KeyValueSuite());
 
     public static IReadOnlyDictionary<string, Func<SimOptions, SimOptions>> All { get; } =
         new Dictionary<string, Func<SimOptions, SimOptions>>
@@ -44,7 +49,7 @@ public static class SimProfiles
             [UndoneName] = Undone,
             [RestartsName] = Restarts,
             [FilesName] = options => Liar(options) with { Files = true },
-            [IntruderName] = Intruded,
+            [IntruderName] = options => options.WithIntrusions(),
             [SignedName] = Signed,
             [LeasesName] = Leased,
             [PowerName] = Powerless,
@@ -79,7 +84,7 @@ public static class SimProfiles
                 Keys = 3,
                 Operations = 300,
             },
-            [ReplacedName] = options => Intruded(options) with { ReplacesMachines = true },
+            [ReplacedName] = options => options.WithIntrusions() with { ReplacesMachines = true },
         };
 
     /// <summary>Small and fast, always with a liar, and views that change all the time.</summary>
@@ -329,22 +334,6 @@ public static class SimProfiles
         ViewChangeTimeoutMillis = 1_000,
         KeyRefreshMillis = 0,
         HealMicros = 10_000_000,
-    };
-
-    /// <summary>One replica after the other falls and recovers.</summary>
-    internal static SimOptions Intruded(SimOptions options) => options with
-    {
-        FaultyReplicas = 0,
-        Restarts = 0,
-        Recoveries = 0,
-        Outages = 0,
-        Partitions = 0,
-        OneWayCuts = 0,
-        LossPerMille = Math.Min(options.LossPerMille, 50),
-        KeyRefreshMillis = 500,
-        Intrusions = 2 + (int)(options.HealMicros % 5),
-        Operations = 2 * options.Operations,
-        HealMicros = 20_000_000,
     };
 
     /// <summary>

@@ -6,12 +6,12 @@ namespace BfsSim.Attacks;
 /// <summary>What an attack has its client ask for: operations of the service that is attacked.</summary>
 /// <param name="Write">Changes something.</param>
 /// <param name="Reads">Read what other clients change.</param>
-public sealed record AttackOperations(byte[] Write, IReadOnlyList<byte[]> Reads);
+internal sealed record AttackOperations(byte[] Write, IReadOnlyList<byte[]> Reads);
 
 /// <summary>What an attack has to work with.</summary>
 /// <param name="Session">The client's keys.</param>
 /// <param name="Send">Carries a message to a replica.</param>
-public sealed record AttackSite(ClientSession Session, ClusterConfig Config, AttackOperations Operations,
+internal sealed record AttackSite(ClientSession Session, ClusterConfig Config, AttackOperations Operations,
     Action<int, byte[]> Send);
 
 /// <summary>
@@ -19,7 +19,7 @@ public sealed record AttackSite(ClientSession Session, ClusterConfig Config, Att
 /// engine, the simulator and the benchmark, which call it once in a millisecond, real or virtual, and carry its
 /// messages.
 /// </summary>
-public abstract class ClientAttack(AttackSite site)
+internal abstract class ClientAttack(AttackSite site)
 {
     protected ClientSession Session { get; } = site.Session;
     protected ClusterConfig Config { get; } = site.Config;

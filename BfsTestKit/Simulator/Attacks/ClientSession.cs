@@ -8,7 +8,7 @@ namespace BfsSim.Attacks;
 /// What somebody who has a client's key can say in its name without the client's engine: sessions, requests and leases
 /// as he likes. The receivers are for the caller to choose.
 /// </summary>
-public sealed class ClientSession(ClientId id, ClusterConfig config, IKeyExchange exchange, IEntropy entropy)
+internal sealed class ClientSession(ClientId id, ClusterConfig config, IKeyExchange exchange, IEntropy entropy)
 {
     private readonly MacKey[] _keys = new MacKey[config.N];
 

@@ -13,7 +13,7 @@ namespace BfsSim.Attacks;
 /// <param name="pages">That replica's memory.</param>
 /// <param name="send">Sends past whatever else is done to its messages.</param>
 /// <param name="newKeys">Tells all others new keys of it.</param>
-public sealed class GreedyReplica(Func<Replica> engine, Func<PagedState> pages, ClusterConfig config,
+internal sealed class GreedyReplica(Func<Replica> engine, Func<PagedState> pages, ClusterConfig config,
     Action<int, byte[]> send, Action newKeys)
 {
     /// <summary>How often it chooses new keys.</summary>

@@ -7,7 +7,7 @@ namespace BfsSim.Attacks;
 /// Has a lease on what others change, reads it again at once, and takes note of each change late, for which they wait
 /// (docs/protocol.md, "Leases"): never so late that it counts as one that does not answer.
 /// </summary>
-public sealed class LateHolder(AttackSite site) : ClientAttack(site)
+internal sealed class LateHolder(AttackSite site) : ClientAttack(site)
 {
     /// <summary>How often it asks for more time.</summary>
     private const int RenewMillis = 100;

@@ -8,7 +8,7 @@ namespace BfsSim.Attacks;
 /// Requests above the inline size, with right MACs, for the primary alone: backups are to vote for batches of which
 /// they lack a part (§5.1.5).
 /// </summary>
-public sealed class LargeToPrimary(AttackSite site) : ClientAttack(site)
+internal sealed class LargeToPrimary(AttackSite site) : ClientAttack(site)
 {
     private readonly byte[] _operation = Padded(site.Operations.Write, site.Config.InlineThresholdBytes + 1);
     private ulong _timestamp;
@@ -33,7 +33,7 @@ public sealed class LargeToPrimary(AttackSite site) : ClientAttack(site)
 /// Requests that only the primary can authenticate (§3.2.2); afterwards, if it is to, a session with other keys, before
 /// anybody has held them against the client.
 /// </summary>
-public sealed class BadMacs(AttackSite site) : ClientAttack(site)
+internal sealed class BadMacs(AttackSite site) : ClientAttack(site)
 {
     /// <summary>Replicas take five new keys of a client in a second.</summary>
     private const int EveryMillis = 200;
@@ -72,7 +72,7 @@ public sealed class BadMacs(AttackSite site) : ClientAttack(site)
 /// Requests in the names of all clients, which nobody can authenticate; some claim to be signed, which costs more to
 /// find out.
 /// </summary>
-public sealed class Forgeries(AttackSite site) : ClientAttack(site)
+internal sealed class Forgeries(AttackSite site) : ClientAttack(site)
 {
     private ulong _timestamp = 1UL << 40;
 

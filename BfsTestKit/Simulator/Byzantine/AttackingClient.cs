@@ -4,7 +4,7 @@ using BfsSim.Attacks;
 namespace BfsSim.Byzantine;
 
 /// <summary>A client that does without its engine, for one of the attacks that the benchmark measures too.</summary>
-public sealed class AttackingClient : ISendStrategy, IListener
+internal sealed class AttackingClient : ISendStrategy, IListener
 {
     private const int MillisecondMicros = 1_000;
 

@@ -4,7 +4,7 @@ using BfsCore.Messages;
 namespace BfsSim.Byzantine;
 
 /// <summary>Requests whose MACs are right for some replicas and wrong for others (pitfall 1).</summary>
-public sealed class PartialMacs(FaultyClient self) : ISendStrategy
+internal sealed class PartialMacs(FaultyClient self) : ISendStrategy
 {
     private readonly ulong _wrongFor = self.Random.NextUInt64();
     private readonly bool _always = self.Random.PerMille(500);
@@ -29,7 +29,7 @@ public sealed class PartialMacs(FaultyClient self) : ISendStrategy
 }
 
 /// <summary>Different requests under one timestamp to different replicas (pitfall 5).</summary>
-public sealed class TwoFaced(FaultyClient self) : ISendStrategy
+internal sealed class TwoFaced(FaultyClient self) : ISendStrategy
 {
     private readonly ulong _group = self.Random.NextUInt64();
 
@@ -47,7 +47,7 @@ public sealed class TwoFaced(FaultyClient self) : ISendStrategy
 }
 
 /// <summary>Writes that claim to be reads, and reads that claim to be writes.</summary>
-public sealed class Mislabeller(FaultyClient self) : ISendStrategy
+internal sealed class Mislabeller(FaultyClient self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -61,7 +61,7 @@ public sealed class Mislabeller(FaultyClient self) : ISendStrategy
 }
 
 /// <summary>Many requests at once in all slots, under ever higher timestamps.</summary>
-public sealed class Flooder(FaultyClient self) : ISendStrategy
+internal sealed class Flooder(FaultyClient self) : ISendStrategy
 {
     private const int Flood = 40;
 
@@ -83,7 +83,7 @@ public sealed class Flooder(FaultyClient self) : ISendStrategy
 }
 
 /// <summary>The last timestamp that there is, and timestamps that go back (pitfall 3).</summary>
-public sealed class LastTimestamp(FaultyClient self) : ISendStrategy
+internal sealed class LastTimestamp(FaultyClient self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -98,7 +98,7 @@ public sealed class LastTimestamp(FaultyClient self) : ISendStrategy
 }
 
 /// <summary>Operations that mean nothing, some of them as long as may be.</summary>
-public sealed class Babbler(FaultyClient self) : ISendStrategy
+internal sealed class Babbler(FaultyClient self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -114,7 +114,7 @@ public sealed class Babbler(FaultyClient self) : ISendStrategy
 }
 
 /// <summary>Requests that only the primary can authenticate, and never a signature (§3.2.2).</summary>
-public sealed class NeverSigner(FaultyClient self) : ISendStrategy
+internal sealed class NeverSigner(FaultyClient self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {

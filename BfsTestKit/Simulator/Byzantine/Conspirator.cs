@@ -11,7 +11,7 @@ namespace BfsSim.Byzantine;
 /// behind; or it names a checkpoint that there is not. That is what the choice of a checkpoint and conditions A1, A2
 /// and B of §3.2.4 are for.
 /// </summary>
-public sealed class Conspirator : ISendStrategy
+internal sealed class Conspirator : ISendStrategy
 {
     private const int Behind = 4, Ahead = 5;
     private const int Remembered = 8;

@@ -11,7 +11,7 @@ namespace BfsSim.Byzantine;
 /// two are, and proposes something else for numbers that have committed: those who know more of them are too few or not
 /// asked. The choice of the checkpoint (§3.2.4) is against that.
 /// </summary>
-public sealed class Divider : ISendStrategy, IListener
+internal sealed class Divider : ISendStrategy, IListener
 {
     private readonly FaultyReplica _self;
     private readonly int _ahead;

@@ -7,7 +7,7 @@ namespace BfsSim.Byzantine;
 /// Doubts requests of the last client, and votes for both batches when the primary proposes anew without them (§3.2.2):
 /// for the first to one backup, just before the second arrives there, and for the second to the others.
 /// </summary>
-public sealed class DoubleVoter(FaultyReplica self) : ISendStrategy, IListener
+internal sealed class DoubleVoter(FaultyReplica self) : ISendStrategy, IListener
 {
     /// <summary>Until the others have said that they doubt; then as long as the primary waits, and a little.</summary>
     private const int OthersDoubtMicros = 60_000, PrimaryWaitsMicros = 31_000;

@@ -7,7 +7,7 @@ using BfsSim.Nodes;
 namespace BfsSim.Byzantine;
 
 /// <summary>What a strategy has of the client that it makes lie.</summary>
-public sealed class FaultyClient(ClientNode node, ClusterConfig config, EventQueue events, SimRandom random,
+internal sealed class FaultyClient(ClientNode node, ClusterConfig config, EventQueue events, SimRandom random,
     Tally tally, Action<int, byte[]> send) : FaultyNode(node, events, random, tally, send)
 {
     private readonly MessageFormat _format = config.Format;

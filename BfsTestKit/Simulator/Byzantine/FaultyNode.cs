@@ -5,7 +5,7 @@ namespace BfsSim.Byzantine;
 /// <summary>
 /// What a strategy has of any node that it makes lie: time, chance, and the network past the strategies.
 /// </summary>
-public abstract class FaultyNode(SimNode node, EventQueue events, SimRandom random, Tally tally,
+internal abstract class FaultyNode(SimNode node, EventQueue events, SimRandom random, Tally tally,
     Action<int, byte[]> send)
 {
     public SimRandom Random { get; } = random;

@@ -11,7 +11,7 @@ namespace BfsSim.Byzantine;
 /// What a strategy has of the replica that it makes lie: its keys, so that what it changes is authentic again, its
 /// engine to look at, time and chance.
 /// </summary>
-public sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, EventQueue events, SimRandom random,
+internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, EventQueue events, SimRandom random,
     Tally tally, Action<int, byte[]> send) : FaultyNode(node, events, random, tally, send)
 {
     public ClusterConfig Config { get; } = config;

@@ -7,7 +7,7 @@ namespace BfsSim.Byzantine;
 /// <summary>
 /// Says in the names of others what it says itself, and what it would like them to say; their MACs it cannot make.
 /// </summary>
-public sealed class Impersonator(FaultyReplica self) : ISendStrategy
+internal sealed class Impersonator(FaultyReplica self) : ISendStrategy
 {
     private readonly int _victim = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
 
@@ -63,7 +63,7 @@ public sealed class Impersonator(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Sends other content under a digest that stays: of requests, of batches, of results.</summary>
-public sealed class Substitutor(FaultyReplica self) : ISendStrategy
+internal sealed class Substitutor(FaultyReplica self) : ISendStrategy
 {
     private readonly int _victim = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
     private readonly bool _requests = self.Random.PerMille(500);
@@ -121,7 +121,7 @@ public sealed class Substitutor(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>As primary, orders what no client asked for, in the name of one that asks for other things.</summary>
-public sealed class RequestForger(FaultyReplica self) : ISendStrategy
+internal sealed class RequestForger(FaultyReplica self) : ISendStrategy
 {
     private byte[]? _honest;
     private byte[] _forged = [];

@@ -6,6 +6,8 @@ namespace BfsSim.Byzantine;
 /// </summary>
 internal sealed class Forwarder(FaultyReplica self) : ISendStrategy, IListener
 {
+    public bool HasNoDelay => true;
+
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
         // It says nothing itself, so a client needs the replies of all others.

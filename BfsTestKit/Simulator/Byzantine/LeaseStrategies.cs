@@ -3,7 +3,7 @@ using BfsCore.Messages;
 namespace BfsSim.Byzantine;
 
 /// <summary>Takes leases, and never says that what changed has reached it, so that others wait.</summary>
-public sealed class LeaseHoarder(FaultyClient self) : ISendStrategy
+internal sealed class LeaseHoarder(FaultyClient self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -19,7 +19,7 @@ public sealed class LeaseHoarder(FaultyClient self) : ISendStrategy
 /// <summary>
 /// Promises clients to tell them of changes and does not, or tells them of changes that there were not.
 /// </summary>
-public sealed class PromiseBreaker(FaultyReplica self) : ISendStrategy
+internal sealed class PromiseBreaker(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {

@@ -1,7 +1,7 @@
 namespace BfsSim.Byzantine;
 
 /// <summary>Says nothing.</summary>
-public sealed class Mute : ISendStrategy
+internal sealed class Mute : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -9,7 +9,7 @@ public sealed class Mute : ISendStrategy
 }
 
 /// <summary>Speaks to some, never to others.</summary>
-public sealed class Selective(SimRandom random) : ISendStrategy
+internal sealed class Selective(SimRandom random) : ISendStrategy
 {
     private readonly ulong _spokenTo = random.NextUInt64();
 
@@ -23,7 +23,7 @@ public sealed class Selective(SimRandom random) : ISendStrategy
 }
 
 /// <summary>Flips a bit in every other message, for each destination another one.</summary>
-public sealed class Garbler(SimRandom random) : ISendStrategy
+internal sealed class Garbler(SimRandom random) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -37,7 +37,7 @@ public sealed class Garbler(SimRandom random) : ISendStrategy
 }
 
 /// <summary>Sends, beside each message, an old one, perhaps meant for somebody else.</summary>
-public sealed class Replayer(SimRandom random) : ISendStrategy
+internal sealed class Replayer(SimRandom random) : ISendStrategy
 {
     private const int Remembered = 500;
 

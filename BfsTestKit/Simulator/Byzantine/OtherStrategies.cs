@@ -5,7 +5,7 @@ using BfsCore.State;
 namespace BfsSim.Byzantine;
 
 /// <summary>Answers those who fetch state or batches with something else.</summary>
-public sealed class StateCorrupter(FaultyReplica self) : ISendStrategy
+internal sealed class StateCorrupter(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -34,7 +34,7 @@ public sealed class StateCorrupter(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Chooses new session keys all the time, so that others' messages to it are under old ones.</summary>
-public sealed class KeyChanger : ISendStrategy
+internal sealed class KeyChanger : ISendStrategy
 {
     public KeyChanger(FaultyReplica self) => self.Repeatedly(self.Random.Choose(5_000, 100_000, 1_000_000), () =>
     {
@@ -49,7 +49,7 @@ public sealed class KeyChanger : ISendStrategy
 }
 
 /// <summary>Fetches parts of the state that it does not need, so that others keep checkpoints for it.</summary>
-public sealed class GreedyFetcher : ISendStrategy
+internal sealed class GreedyFetcher : ISendStrategy
 {
     private readonly FaultyReplica _self;
 
@@ -77,7 +77,7 @@ public sealed class GreedyFetcher : ISendStrategy
 }
 
 /// <summary>Several strategies one after the other: each sees what the one before it sends.</summary>
-public sealed class Chain(ISendStrategy first, ISendStrategy second) : ISendStrategy, IListener
+internal sealed class Chain(ISendStrategy first, ISendStrategy second) : ISendStrategy, IListener
 {
     public void Hear(int from, byte[] message)
     {

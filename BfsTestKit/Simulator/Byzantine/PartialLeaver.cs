@@ -10,7 +10,7 @@ namespace BfsSim.Byzantine;
 /// there before the others leave, so that it is among the first 2f+1; and it does nothing else, so that every correct
 /// replica is needed.
 /// </summary>
-public sealed class PartialLeaver : ISendStrategy, IListener
+internal sealed class PartialLeaver : ISendStrategy, IListener
 {
     private const int OnlyPrimary = 0, AllButOne = 1;
     private const int Remembered = 8;

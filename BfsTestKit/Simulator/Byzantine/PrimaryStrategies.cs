@@ -7,7 +7,7 @@ namespace BfsSim.Byzantine;
 /// Proposes other batches to some backups than to the rest, at the same number: another time or order, fewer requests,
 /// one twice, an old one again, none. Then it votes to each group for what it told that group.
 /// </summary>
-public sealed class Equivocator(FaultyReplica self) : ISendStrategy
+internal sealed class Equivocator(FaultyReplica self) : ISendStrategy
 {
     private const int Remembered = 64;
 
@@ -72,7 +72,7 @@ public sealed class Equivocator(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Proposes other batches to some backups than to the rest, all under the digest of one of them.</summary>
-public sealed class Relabeller(FaultyReplica self) : ISendStrategy
+internal sealed class Relabeller(FaultyReplica self) : ISendStrategy
 {
     private readonly ulong _group = self.Random.NextUInt64();
 
@@ -91,7 +91,7 @@ public sealed class Relabeller(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Proposes to some backups only, now and then to none.</summary>
-public sealed class Withholder(FaultyReplica self) : ISendStrategy
+internal sealed class Withholder(FaultyReplica self) : ISendStrategy
 {
     private readonly ulong _without = self.Random.NextUInt64();
 
@@ -110,7 +110,7 @@ public sealed class Withholder(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Proposes late, to each backup at another time.</summary>
-public sealed class Delayer(FaultyReplica self) : ISendStrategy
+internal sealed class Delayer(FaultyReplica self) : ISendStrategy
 {
     private readonly long _longestMicros = self.Config.ViewChangeTimeoutMillis * self.Random.Choose(100L, 900L, 3000L);
 
@@ -129,7 +129,7 @@ public sealed class Delayer(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Proposes times far away, or going back.</summary>
-public sealed class TimeTraveller(FaultyReplica self) : ISendStrategy
+internal sealed class TimeTraveller(FaultyReplica self) : ISendStrategy
 {
     private const long DayNanos = 86_400_000_000_000;
 
@@ -154,7 +154,7 @@ public sealed class TimeTraveller(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Never orders the requests of one client, nor answers it.</summary>
-public sealed class Starver(FaultyReplica self) : ISendStrategy
+internal sealed class Starver(FaultyReplica self) : ISendStrategy
 {
     private readonly int _client = self.Random.Below(self.Config.Clients.Count);
 

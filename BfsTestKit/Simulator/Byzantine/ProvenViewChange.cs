@@ -8,7 +8,7 @@ namespace BfsSim.Byzantine;
 /// or some time ago, may leave entries out, and forges what it has not: others' certificates under new entries, too few
 /// voters, its own signature in the name of others.
 /// </summary>
-public sealed class ProvenViewChange(FaultyReplica self)
+internal sealed class ProvenViewChange(FaultyReplica self)
 {
     // Everything that it ever had a certificate for: an old one is right for ever.
     private readonly Dictionary<ViewChangeEntry, byte[]> _prepared = [];

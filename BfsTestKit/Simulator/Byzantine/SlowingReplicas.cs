@@ -5,7 +5,7 @@ using BfsSim.Attacks;
 namespace BfsSim.Byzantine;
 
 /// <summary>Asks for everything again and again, in addition to what its engine does.</summary>
-public sealed class Greedy : ISendStrategy
+internal sealed class Greedy : ISendStrategy
 {
     private const int MillisecondMicros = 1_000;
 
@@ -35,7 +35,7 @@ public sealed class Greedy : ISendStrategy
 /// A primary that is as fast as any at first, and then holds each proposal back, for less than what a timer allows
 /// (pitfall 9).
 /// </summary>
-public sealed class SlowPrimary(FaultyReplica self) : ISendStrategy
+internal sealed class SlowPrimary(FaultyReplica self) : ISendStrategy
 {
     private const long BeginsMicros = 3_000_000;
 
@@ -66,7 +66,7 @@ public sealed class SlowPrimary(FaultyReplica self) : ISendStrategy
 /// Names those who ask how far it is a checkpoint that nobody will ever reach, or says that it has forgotten its votes
 /// too (§4.3.2). Otherwise it takes part like any other.
 /// </summary>
-public sealed class FarSeer(FaultyReplica self) : ISendStrategy
+internal sealed class FarSeer(FaultyReplica self) : ISendStrategy
 {
     private readonly long _far = self.Random.Choose(1L << 40, 100_000L);
     private readonly bool _claimsPrepared = self.Random.PerMille(500);
@@ -92,7 +92,7 @@ public sealed class FarSeer(FaultyReplica self) : ISendStrategy
 /// Its clock jumps to and fro, as far as backups take for possible: as primary it would make agreed time pass at once,
 /// or stand still first (§5.4).
 /// </summary>
-public sealed class ClockJumper : ISendStrategy
+internal sealed class ClockJumper : ISendStrategy
 {
     public ClockJumper(FaultyReplica self) => self.Repeatedly(2_000_000, () =>
     {

@@ -10,7 +10,7 @@ namespace BfsSim.Byzantine;
 /// <param name="keepsCommits">
 /// Another correct one is to vote for what it cannot execute yet: it hears of nothing that committed.
 /// </param>
-public sealed class StaleReader(FaultyReplica self, bool keepsCommits = false) : ISendStrategy, IListener
+internal sealed class StaleReader(FaultyReplica self, bool keepsCommits = false) : ISendStrategy, IListener
 {
     private const int Remembered = 256;
 

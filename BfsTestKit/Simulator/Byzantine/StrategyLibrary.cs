@@ -1,10 +1,9 @@
 using BfsSim.Attacks;
-using BfsSim.Nodes;
 
 namespace BfsSim.Byzantine;
 
 /// <summary>All ways of lying that a seed draws from.</summary>
-public static class StrategyLibrary
+internal static class StrategyLibrary
 {
     /// <summary>A <see cref="StaleReader"/> that also keeps commits from one replica.</summary>
     public const string KeepsCommits = "KeepsCommits";
@@ -93,8 +92,6 @@ public static class StrategyLibrary
         nameof(LargeToPrimary) => new AttackingClient(self, site => new LargeToPrimary(site)),
         nameof(BadMacs) => new AttackingClient(self, site => new BadMacs(site) { HopsSessions = true }),
         nameof(LateHolder) => new AttackingClient(self, site => new LateHolder(site)),
-        nameof(LateMount) => new AttackingClient(self, site =>
-            new LateMount(site, SimNode.WallStartNanos, AttackingClient.Keys)),
         nameof(Forgeries) => new AttackingClient(self, site => new Forgeries(site) { EachMilli = 1 }),
         _ => throw new ArgumentException($"no strategy of clients is called {name}", nameof(name)),
     };

@@ -6,7 +6,7 @@ namespace BfsSim.Byzantine;
 /// Two live copies of one replica, with the same identity and the same past; each talks to a part of the others, and
 /// the parts change. Either of them is a correct process.
 /// </summary>
-public sealed class Twins
+internal sealed class Twins
 {
     private const int LongestWithoutChangeMicros = 2_000_000;
 

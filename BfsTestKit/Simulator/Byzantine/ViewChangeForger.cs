@@ -10,7 +10,7 @@ namespace BfsSim.Byzantine;
 /// prepared, or nothing at all. Their MACs are wrong, and f backups would have to vouch for them (§3.2.4). True ones it
 /// names where they do not contradict it. As a backup it forges too, to be in the way of what is authentic.
 /// </summary>
-public sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, IListener
+internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, IListener
 {
     private readonly bool _asBackup = self.Random.PerMille(500);
     private readonly bool _staysWithIt = self.Random.PerMille(700);

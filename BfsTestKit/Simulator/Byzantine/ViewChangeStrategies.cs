@@ -8,7 +8,7 @@ namespace BfsSim.Byzantine;
 /// Lies in its VIEW-CHANGE about what prepared and pre-prepared (claims what was not, omits what was, in false views),
 /// and about checkpoints; to each replica something else.
 /// </summary>
-public sealed class ViewChangeLiar(FaultyReplica self) : ISendStrategy
+internal sealed class ViewChangeLiar(FaultyReplica self) : ISendStrategy
 {
     private readonly bool _sameToAll = self.Random.PerMille(500);
     private byte[]? _lastTrue;
@@ -102,7 +102,7 @@ public sealed class ViewChangeLiar(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Acknowledges view-changes under a wrong identity, and some that were never sent.</summary>
-public sealed class FalseAcknowledger(FaultyReplica self) : ISendStrategy
+internal sealed class FalseAcknowledger(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -130,7 +130,7 @@ public sealed class FalseAcknowledger(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>As the primary of a new view, decides what its view-changes do not support.</summary>
-public sealed class NewViewLiar(FaultyReplica self) : ISendStrategy
+internal sealed class NewViewLiar(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -200,7 +200,7 @@ public sealed class NewViewLiar(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Leaves views without reason, for the next ones or far ones, and goes on in the old one.</summary>
-public sealed class Deserter : ISendStrategy
+internal sealed class Deserter : ISendStrategy
 {
     private readonly FaultyReplica _self;
 

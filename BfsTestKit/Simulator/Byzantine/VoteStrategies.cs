@@ -5,7 +5,7 @@ using BfsCore.State;
 namespace BfsSim.Byzantine;
 
 /// <summary>Authenticators that are right for some replicas and wrong for others.</summary>
-public sealed class PartialAuthenticator(FaultyReplica self) : ISendStrategy
+internal sealed class PartialAuthenticator(FaultyReplica self) : ISendStrategy
 {
     private readonly ulong _wrongFor = self.Random.NextUInt64();
     private readonly int _perMille = self.Random.Choose(100, 500, 1000);
@@ -25,7 +25,7 @@ public sealed class PartialAuthenticator(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Votes for batches and states that are not: in PREPARE, COMMIT, CHECKPOINT and COMMITTED.</summary>
-public sealed class WrongDigests(FaultyReplica self) : ISendStrategy
+internal sealed class WrongDigests(FaultyReplica self) : ISendStrategy
 {
     private readonly int _perMille = self.Random.Choose(200, 600, 1000);
     private Digest _last;
@@ -50,7 +50,7 @@ public sealed class WrongDigests(FaultyReplica self) : ISendStrategy
 /// <summary>
 /// Claims that batches committed which never were, and checkpoints nobody reached, to draw others after them.
 /// </summary>
-public sealed class FalseProphet : ISendStrategy
+internal sealed class FalseProphet : ISendStrategy
 {
     private readonly FaultyReplica _self;
 
@@ -86,7 +86,7 @@ public sealed class FalseProphet : ISendStrategy
 }
 
 /// <summary>Answers clients with results that it made up, from views that are not.</summary>
-public sealed class ReplyLiar(FaultyReplica self) : ISendStrategy
+internal sealed class ReplyLiar(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
@@ -116,7 +116,7 @@ public sealed class ReplyLiar(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>Says of itself in status messages what is not so, and makes others send again and again.</summary>
-public sealed class StatusLiar(FaultyReplica self) : ISendStrategy
+internal sealed class StatusLiar(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
     {

@@ -5,7 +5,7 @@ namespace BfsSim.Checkers;
 /// what others have for a while. It looks at the times of what correct replicas execute, at the moment that the first
 /// of them does. Not for runs in which that may be long after the batch was proposed.
 /// </summary>
-public sealed class AgreedClock(EventQueue events)
+internal sealed class AgreedClock(EventQueue events)
 {
     /// <summary>
     /// What a batch may take on its way, which is a view change of a second and a little, and the half second that may

@@ -12,7 +12,7 @@ namespace BfsSim.Checkers;
 /// after number, unless it fetched a state or went back to one; checkpoints of committed states are equal. Does not
 /// check what batches contain; the clients' histories do.
 /// </summary>
-public sealed class AgreementChecker : IReplicaObserver, IRestartObserver
+internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
 {
     private readonly int _checkpointPeriod;
     private readonly bool[] _faulty;

@@ -7,7 +7,7 @@ namespace BfsSim.Checkers;
 /// What <see cref="KeyValueService"/> does to one key, written a second time and plainly. The state is "absent" or "="
 /// and the value.
 /// </summary>
-public sealed class KeyValueModel : ISequentialModel
+internal sealed class KeyValueModel : ISequentialModel
 {
     public string InitialState => "absent";
 

@@ -3,7 +3,7 @@ namespace BfsSim.Checkers;
 /// <summary>
 /// What a service does when nothing happens at the same time. States are immutable and compared by value.
 /// </summary>
-public interface ISequentialModel
+internal interface ISequentialModel
 {
     /// <summary>Operations with different objects do not affect each other and are checked separately.</summary>
     string ObjectOf(byte[] operation);
@@ -27,7 +27,7 @@ public interface ISequentialModel
 /// taken place or not; it did so only if some result tells of it, which makes no difference otherwise. Exponential in
 /// the worst case; it gives up, by exception, after a bound.
 /// </summary>
-public sealed class LinearizabilityChecker(ISequentialModel model)
+internal sealed class LinearizabilityChecker(ISequentialModel model)
 {
     private const int MaxConfigurations = 2_000_000;
 

@@ -11,7 +11,7 @@ namespace BfsSim.Checkers;
 /// the same execution, in committed states or in one tentative state (§5.1.2, §5.1.3). What results are right the
 /// clients' histories tell.
 /// </summary>
-public sealed class StatementChecker(AgreementChecker agreement, ClusterConfig config)
+internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig config)
 {
     private readonly MessageFormat _format = config.Format;
     private readonly Dictionary<(int Client, int Slot, ulong Timestamp), List<Answer>> _answers = [];

@@ -11,7 +11,7 @@ namespace BfsSim.Checkers;
 /// and for COMMIT only after a quorum prepared. What it voted for is in its later VIEW-CHANGEs. Restarts change nothing
 /// of that.
 /// </summary>
-public sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFaulty)
+internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFaulty)
 {
     private readonly MessageFormat _format = config.Format;
     private readonly Dictionary<(int Replica, MessageTag Tag, View View, SeqNum Seq), Digest> _votes = [];

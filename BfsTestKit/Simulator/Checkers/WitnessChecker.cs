@@ -10,7 +10,7 @@ namespace BfsSim.Checkers;
 /// another asked (§2.2). Unlike a search it takes any service and is linear. All operations of a history must differ.
 /// Clients that the history does not know may have done anything.
 /// </summary>
-public sealed class WitnessChecker
+internal sealed class WitnessChecker
 {
     private readonly List<HistoryEntry> _history;
     private readonly List<WitnessedOperation> _order;

@@ -5,14 +5,14 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsSim.Checkers;
 
 /// <summary>An operation as replicas executed it.</summary>
-public readonly record struct WitnessedOperation(ClientId Client, long TimeNanos, byte[] Operation,
+internal readonly record struct WitnessedOperation(ClientId Client, long TimeNanos, byte[] Operation,
     long? SpaceLimit = null, int Version = 0);
 
 /// <summary>
 /// The order in which replicas executed operations, of batches that committed. Agreed time grows with every batch, so
 /// it names the batch, whichever replica executed it and however often.
 /// </summary>
-public sealed class WitnessLog
+internal sealed class WitnessLog
 {
     private readonly SortedDictionary<long, List<WitnessedOperation>> _batches = [];
 
@@ -46,7 +46,7 @@ public sealed class WitnessLog
 }
 
 /// <summary>A service whose ordered executions are written down.</summary>
-public sealed class WitnessedService(IService inner, WitnessLog log, int replica) : IService
+internal sealed class WitnessedService(IService inner, WitnessLog log, int replica) : IService
 {
     private List<WitnessedOperation> _batch = [];
 

@@ -3,10 +3,10 @@ namespace BfsSim;
 /// <summary>Something that happens at a moment of virtual time.</summary>
 /// <param name="Message">For a delivery the message; otherwise null.</param>
 /// <param name="Action">What to do when it is no delivery.</param>
-public readonly record struct SimEvent(int From, int To, byte[]? Message, Action? Action);
+internal readonly record struct SimEvent(int From, int To, byte[]? Message, Action? Action);
 
 /// <summary>Virtual time: events in order of their time, those of one moment in the order they were made.</summary>
-public sealed class EventQueue
+internal sealed class EventQueue
 {
     private readonly PriorityQueue<SimEvent, (long Time, long Order)> _queue = new();
     private long _order;

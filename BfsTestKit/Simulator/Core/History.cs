@@ -3,7 +3,7 @@ namespace BfsSim.Checkers;
 /// <summary>
 /// An operation as its client saw it. Moments are places in one order of all invocations and responses.
 /// </summary>
-public sealed class HistoryEntry
+internal sealed class HistoryEntry
 {
     public required int Client { get; init; }
     public required byte[] Operation { get; init; }
@@ -21,7 +21,7 @@ public sealed class HistoryEntry
 }
 
 /// <summary>Everything that clients asked and were answered.</summary>
-public sealed class History
+internal sealed class History
 {
     private long _moment;
 

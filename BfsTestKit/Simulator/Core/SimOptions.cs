@@ -1,10 +1,9 @@
 using BfsCore;
-using BfsSim.Faults;
 
 namespace BfsSim;
 
 /// <summary>Everything that a seed decides before the first event. Times are microseconds of virtual time.</summary>
-public sealed record SimOptions
+internal sealed record SimOptions
 {
     /// <summary>snfsd instead of the key-value map.</summary>
     public required bool Files { get; init; }
@@ -152,7 +151,7 @@ public sealed record SimOptions
     {
         Mode = Signed ? ClusterMode.BftPk : ClusterMode.Bft,
         WatchdogSeconds = 0,
-        Administrator = ReplacesMachines ? Administrator.PublicKey : default,
+        Administrator = ReplacesMachines ? AdministratorKey.PublicKey : default,
         Replicas = [.. Enumerable.Range(0, Replicas).Select(i =>
             new ReplicaInfo(new ReplicaId(i), "simulated", i, ReadOnlyMemory<byte>.Empty))],
         Clients = [.. Enumerable.Range(0, Clients + FaultyClients).Select(i => new ClientInfo(
@@ -172,6 +171,22 @@ public sealed record SimOptions
         ViewChangeTimeoutMillis = ViewChangeTimeoutMillis,
         ViewRotationCheckpoints = ViewRotationCheckpoints,
         KeyRefreshMillis = KeyRefreshMillis,
+    };
+
+    /// <summary>These options with replicas that are compromised and recover, one at a time.</summary>
+    public SimOptions WithIntrusions() => this with
+    {
+        FaultyReplicas = 0,
+        Restarts = 0,
+        Recoveries = 0,
+        Outages = 0,
+        Partitions = 0,
+        OneWayCuts = 0,
+        LossPerMille = Math.Min(LossPerMille, 50),
+        KeyRefreshMillis = 500,
+        Intrusions = 2 + (int)(HealMicros % 5),
+        Operations = 2 * Operations,
+        HealMicros = 20_000_000,
     };
 
     /// <summary>The whole cluster of a seed.</summary>
@@ -223,7 +238,7 @@ public sealed record SimOptions
             KeyRefreshMillis = random.Choose(0, 0, 500, 2_000),
             Recoveries = random.Choose(0, 0, 1, 4),
         };
-        options = random.PerMille(100) ? SimProfiles.Intruded(options) : options;
+        options = random.PerMille(100) ? options.WithIntrusions() : options;
         return options with { Leases = random.PerMille(400) };
     }
 }

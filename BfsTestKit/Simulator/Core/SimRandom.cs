@@ -7,7 +7,7 @@ namespace BfsSim;
 /// <summary>
 /// The only source of chance in a simulation: xoshiro256** seeded by SplitMix64, the same on every machine and version.
 /// </summary>
-public sealed class SimRandom : IEntropy
+internal sealed class SimRandom : IEntropy
 {
     private ulong _a, _b, _c, _d;
 

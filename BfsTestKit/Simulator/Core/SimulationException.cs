@@ -4,7 +4,7 @@ using System.Runtime.CompilerServices;
 namespace BfsSim;
 
 /// <summary>Something that must never happen did: safety, liveness, bounds, or the simulation itself.</summary>
-public class SimulationException : Exception
+internal class SimulationException : Exception
 {
     public SimulationException() { }
     public SimulationException(string message) : base(message) { }
@@ -24,7 +24,7 @@ public class SimulationException : Exception
 }
 
 /// <summary>What had to happen has not, though nothing wrong did.</summary>
-public sealed class NoProgressException(string message) : SimulationException(message)
+internal sealed class NoProgressException(string message) : SimulationException(message)
 {
     public static new void Require(bool condition, string message)
     {
@@ -41,7 +41,7 @@ public sealed class NoProgressException(string message) : SimulationException(me
 
 /// <summary>The message of a check, formatted only if the check fails: some run at every step.</summary>
 [InterpolatedStringHandler]
-public ref struct FailureText
+internal ref struct FailureText
 {
     private DefaultInterpolatedStringHandler _text;
 

@@ -1,7 +1,7 @@
 namespace BfsSim;
 
 /// <summary>How often what happened in one run or in many, by name.</summary>
-public sealed class Tally
+internal sealed class Tally
 {
     private readonly SortedDictionary<string, long> _counts = new(StringComparer.Ordinal);
 

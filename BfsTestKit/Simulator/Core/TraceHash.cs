@@ -4,7 +4,7 @@ using System.Runtime.InteropServices;
 namespace BfsSim;
 
 /// <summary>A running hash over everything that happens: equal seeds must have equal hashes.</summary>
-public sealed class TraceHash
+internal sealed class TraceHash
 {
     private const ulong Prime = 0x9FB21C651E98DF25;
 

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Messages;
@@ -16,32 +15,14 @@ internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas
 {
     private const int AskAgainMicros = 100_000;
 
-    private static readonly ECParameters s_key = new()
-    {
-        Curve = ECCurve.NamedCurves.nistP256,
-        D = [.. new byte[31], 7],
-    };
-
-    private static readonly Signer s_signer = new();
-
     private readonly List<MemberChange> _changes = [];
-
-    public static byte[] PublicKey { get; } = s_signer.PublicKey;
-
-    public static MemberChange Sign(MemberChange change)
-    {
-        lock (s_signer)
-        {
-            return change.SignedBy(s_signer);
-        }
-    }
 
     /// <param name="started">Told when the new machine runs.</param>
     public void Replace(ReplicaNode node, Action started)
     {
         byte[] publicKey = new byte[PublicKeys.PointBytes];
         BitConverter.TryWriteBytes(publicKey.AsSpan(1), _changes.Count + 1);
-        MemberChange change = Sign(new MemberChange
+        MemberChange change = AdministratorKey.Sign(new MemberChange
         {
             Number = _changes.Count + 1,
             Previous = _changes.Count == 0 ? default : _changes[^1].Digest,
@@ -71,24 +52,5 @@ internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas
             network.Carry(node.Address, other.Address, message[..size]);
         }
         events.After(AskAgainMicros, () => Insist(node, change, started));
-    }
-
-    /// <summary>Signs the same in every run.</summary>
-    private sealed class Signer : ISigner, IDisposable
-    {
-        private readonly ManagedEcdsa _ecdsa = new();
-
-        public Signer() => _ecdsa.ImportParameters(s_key);
-
-        public byte[] PublicKey => PublicKeys.ToPoint(_ecdsa.ExportParameters(false).Q);
-
-        public ulong NextCounter() => throw new NotSupportedException();
-
-        public void Sign(ReadOnlySpan<byte> message, Span<byte> signature) =>
-            _ecdsa.SignHash(SHA256.HashData(message)).CopyTo(signature);
-
-        public bool TryAgree(ReadOnlySpan<byte> ephemeralPublicKey, Span<byte> sharedSecret) => false;
-
-        public void Dispose() => _ecdsa.Dispose();
     }
 }

@@ -10,7 +10,7 @@ namespace BfsSim.Faults;
 /// What goes wrong and when, drawn from the seed: up to f replicas that are faulty for good, and, for any node, times
 /// when it is cut off, parted from others, or its process is down. All but the first ends when the network heals.
 /// </summary>
-public sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRandom random, EventQueue events,
+internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRandom random, EventQueue events,
     VirtualNetwork network,
     ReplicaNode[] replicas, AgreementChecker agreement, Tally tally) : IDisposable
 {
@@ -159,7 +159,7 @@ public sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRando
     {
         ReplicaNode copy = replicas[replica].Twin(events, options);
         _copies.Add(copy);
-        network.SetTwins(replica, new Twins(replicas[replica], copy, events, random.Fork()));
+        network.SetTwins(replica, new Twins(replicas[replica], copy, events, random.Fork()).For);
     }
 
     public void Dispose()
@@ -203,11 +203,12 @@ public sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRando
     }
 
     /// <summary>How a faulty client behaves from the start.</summary>
-    public void Corrupt(ClientNode client)
+    /// <param name="create">Creates the strategy that <see cref="SimOptions.LyingClients"/> names.</param>
+    public void Corrupt(ClientNode client, Func<string, FaultyClient, ISendStrategy> create)
     {
         var self = new FaultyClient(client, config, events, random.Fork(), tally,
             (to, message) => network.Carry(client.Address, to, message));
-        ISendStrategy strategy = options.LyingClients is { } name ? StrategyLibrary.Create(name, self)
+        ISendStrategy strategy = options.LyingClients is { } name ? create(name, self)
             : StrategyLibrary.ForClients[random.Below(StrategyLibrary.ForClients.Count)](self);
         tally.Add($"strategy: {strategy.GetType().Name}");
         network.SetStrategy(client.Address, strategy);

@@ -4,7 +4,7 @@ using BfsSim.Nodes;
 namespace BfsSim.Network;
 
 /// <summary>The engine's network port at one address: replicas come first, then clients.</summary>
-public sealed class NodePort(VirtualNetwork network, SimNode self, int replicas) : INetwork
+internal sealed class NodePort(VirtualNetwork network, SimNode self, int replicas) : INetwork
 {
     private readonly Dictionary<int, int> _clientAddress = [];
 

@@ -10,7 +10,7 @@ namespace BfsSim.Network;
 /// are cheap and the same in every run.
 /// </summary>
 /// <param name="counter">Where its counter begins.</param>
-public sealed class SimKeyExchange(int replicas, ulong clusterSecret, ulong counter = 0) : IKeyExchange
+internal sealed class SimKeyExchange(int replicas, ulong clusterSecret, ulong counter = 0) : IKeyExchange
 {
     /// <summary>Members that have another key than at first, and which one.</summary>
     private readonly Dictionary<int, int> _replaced = [];
@@ -103,7 +103,7 @@ public sealed class SimKeyExchange(int replicas, ulong clusterSecret, ulong coun
 }
 
 /// <summary>A stable store in memory that outlives restarts of its node.</summary>
-public sealed class SimStableStore : IStableStore
+internal sealed class SimStableStore : IStableStore
 {
     private View _view;
 

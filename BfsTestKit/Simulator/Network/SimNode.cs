@@ -7,7 +7,7 @@ namespace BfsSim.Nodes;
 /// A process: an inbox, a clock of its own, and an event loop as in a real process, which handles what has arrived and
 /// then lets time pass.
 /// </summary>
-public abstract class SimNode
+internal abstract class SimNode
 {
     private const int LongestWakeUpMicros = 60;
     public const long WallStartNanos = 1_700_000_000_000_000_000;

@@ -3,7 +3,7 @@ namespace BfsSim.Network;
 /// <summary>
 /// What a correct replica sends another one is bounded, whatever that one asks for and however often (§5.2).
 /// </summary>
-public sealed class TrafficMeter(int replicas, EventQueue events)
+internal sealed class TrafficMeter(int replicas, EventQueue events)
 {
     private const long WindowMicros = 250_000;
 

@@ -8,7 +8,7 @@ namespace BfsSim.Network;
 /// The network of §2.1: it loses, duplicates, delays, reorders and corrupts messages as the seed says, and may cut
 /// links, each direction on its own; once healed it does none of that.
 /// </summary>
-public sealed class VirtualNetwork
+internal sealed class VirtualNetwork
 {
     /// <summary>More messages than this under way at once mean that nodes answer each other without end.</summary>
     private const int MaxInFlight = 200_000;
@@ -19,7 +19,7 @@ public sealed class VirtualNetwork
     private readonly SimRandom _random;
     private readonly EventQueue _events;
     private readonly ISendStrategy?[] _strategies;
-    private readonly Twins?[] _twins;
+    private readonly Func<int, SimNode>?[] _twins;
     private readonly int[] _cuts;
     private readonly TrafficMeter _traffic;
 
@@ -27,7 +27,7 @@ public sealed class VirtualNetwork
     {
         (_options, _random, _events) = (options, random, events);
         Nodes = options.Replicas + options.Clients + options.FaultyClients;
-        _twins = new Twins?[options.Replicas];
+        _twins = new Func<int, SimNode>?[options.Replicas];
         _strategies = new ISendStrategy?[Nodes];
         _cuts = new int[Nodes * Nodes];
         _traffic = new TrafficMeter(options.Replicas, events);
@@ -53,12 +53,13 @@ public sealed class VirtualNetwork
     /// <summary>The node at this address is faulty from now on; null makes it correct again.</summary>
     public void SetStrategy(int address, ISendStrategy? strategy) => _strategies[address] = strategy;
 
-    /// <summary>The replica at this address has two copies from now on; with null, one again.</summary>
-    public void SetTwins(int address, Twins? twins) => _twins[address] = twins;
+    /// <summary>Gives the replica at this address two copies.</summary>
+    /// <param name="copyFor">Selects the copy that talks to a peer; null restores a single copy.</param>
+    public void SetTwins(int address, Func<int, SimNode>? copyFor) => _twins[address] = copyFor;
 
     /// <summary>The process at an address that hears a node: with twins one of two.</summary>
     public SimNode HeardBy(SimNode node, int from) =>
-        node.Address < _twins.Length && _twins[node.Address] is { } twins ? twins.For(from) : node;
+        node.Address < _twins.Length && _twins[node.Address] is { } twins ? twins(from) : node;
 
     /// <summary>A message reaches a node: a faulty one looks at it first.</summary>
     public void Hear(int from, int to, byte[] message) => (_strategies[to] as IListener)?.Hear(from, message);
@@ -115,7 +116,7 @@ public sealed class VirtualNetwork
         int from = sender.Address;
         SimulationException.Require(message.Length is > 0 and <= Limits.MaxMessageBytes,
             $"node {from} sent a message of {message.Length} bytes");
-        if (from < _twins.Length && _twins[from] is { } twins && twins.For(to) != sender)
+        if (from < _twins.Length && _twins[from] is { } twins && twins(to) != sender)
         {
             return;
         }
@@ -157,7 +158,7 @@ public sealed class VirtualNetwork
         for (int i = 0; i < copies; i++)
         {
             SimulationException.Require(++InFlight <= MaxInFlight, $"more than {MaxInFlight} messages under way");
-            bool isShortcut = _strategies[from] is Forwarder || _strategies[to] is Forwarder;
+            bool isShortcut = _strategies[from] is { HasNoDelay: true } || _strategies[to] is { HasNoDelay: true };
             _events.Deliver(isShortcut ? 1 : Delay(), from, to, MaybeCorrupt(message));
         }
     }

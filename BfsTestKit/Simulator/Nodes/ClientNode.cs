@@ -9,7 +9,7 @@ namespace BfsSim.Nodes;
 /// <summary>
 /// A client process: invokes operations in several lanes, one after the other in each, and records them.
 /// </summary>
-public sealed class ClientNode : SimNode, IClientHandler
+internal sealed class ClientNode : SimNode, IClientHandler
 {
     private readonly EventQueue _events;
     private readonly SimRandom _random;

@@ -1,7 +1,7 @@
 namespace BfsSim.Nodes;
 
 /// <summary>What clients do: operations drawn from a seed, perhaps from what came back earlier.</summary>
-public interface IWorkload
+internal interface IWorkload
 {
     /// <summary>How many more operations all clients together invoke.</summary>
     int Remaining { get; set; }

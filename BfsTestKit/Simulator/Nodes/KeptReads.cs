@@ -8,7 +8,7 @@ namespace BfsSim.Nodes;
 /// changes it knows itself: nothing of a key is kept while one is under way, nor a read that was under way together
 /// with one.
 /// </summary>
-public sealed class KeptReads(BftClient client)
+internal sealed class KeptReads(BftClient client)
 {
     private readonly Dictionary<uint, Key> _keys = [];
 

@@ -7,7 +7,7 @@ namespace BfsSim.Nodes;
 /// values are to return.
 /// </summary>
 /// <param name="keys">How the names of keys begin: clients whose histories are not known use others.</param>
-public sealed class KeyValueWorkload(SimOptions options, SimRandom random, string keys = "key") : IWorkload
+internal sealed class KeyValueWorkload(SimOptions options, SimRandom random, string keys = "key") : IWorkload
 {
     private const int LargestOperationBytes = 60_000;
 

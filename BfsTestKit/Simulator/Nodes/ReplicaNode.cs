@@ -13,7 +13,7 @@ namespace BfsSim.Nodes;
 /// A replica process: the engine and the host's storage code as they are compiled, its service, and its disk. It may
 /// end and start again.
 /// </summary>
-public sealed class ReplicaNode : SimNode, IDisposable
+internal sealed class ReplicaNode : SimNode, IDisposable
 {
     private const int SecondMicros = 1_000_000;
     private const int LongestPostMicros = 2_000;
@@ -120,7 +120,7 @@ public sealed class ReplicaNode : SimNode, IDisposable
     {
         SimulationException.Require(Crashed, "a replica was started twice");
         _process = Disk.StartProcess(() => !Crashed);
-        bool afterPowerFailure = Disk.MayLackVotes(_process);
+        bool afterPowerFailure = ReplicaDisk.MayLackVotes(_process);
         try
         {
             if (_process.Interrupt(() => Restore(recover, votesAnyway),
@@ -367,7 +367,7 @@ public sealed class ReplicaNode : SimNode, IDisposable
 }
 
 /// <summary>Told when a replica's process starts again.</summary>
-public interface IRestartObserver
+internal interface IRestartObserver
 {
     /// <param name="image">The checkpoint that its memory holds at first.</param>
     void OnRestarted(ReplicaId replica, SeqNum image);

@@ -9,7 +9,7 @@ namespace BfsSim.Services;
 /// that of the result. Replicas that all say the same wrong one would contradict neither each other nor, as the read is
 /// ordered after all, any history.
 /// </summary>
-public sealed class DigestedService(IService inner) : IService
+internal sealed class DigestedService(IService inner) : IService
 {
     public void Open(StateRegion state) => inner.Open(state);
 

@@ -11,7 +11,7 @@ namespace BfsSim.Services;
 /// before, 'a' appends and returns the whole. Each key has a page: key length u16, value length u16, the key, the
 /// value.
 /// </summary>
-public sealed class KeyValueService : IService
+internal sealed class KeyValueService : IService
 {
     public const byte Ok = 0, Absent = 1, Refused = 2;
     public const int MaxKeyBytes = 64, MaxValueBytes = PagedState.PageBytes - ValueOffset;

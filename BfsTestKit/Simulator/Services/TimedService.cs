@@ -11,7 +11,7 @@ namespace BfsSim.Services;
 /// <param name="latestNanos">Where the clock of a correct replica may be at most, with the skew that backups
 /// tolerate.</param>
 /// <param name="executed">Told the time of each execution.</param>
-public sealed class TimedService(IService inner, Func<long> latestNanos, Action<long> executed) : IService
+internal sealed class TimedService(IService inner, Func<long> latestNanos, Action<long> executed) : IService
 {
     public void Open(StateRegion state) => inner.Open(state);
 

@@ -1,7 +1,7 @@
 namespace BfsSim.Storage;
 
 /// <summary>What a disk loses when the power fails.</summary>
-public enum PowerLoss
+internal enum PowerLoss
 {
     /// <summary>By luck, everything that was written is there.</summary>
     None,

@@ -12,7 +12,7 @@ namespace BfsSim.Storage;
 /// A replica's disk, which outlives its processes: the files that the host's storage code writes, and what may happen
 /// to them. Whatever damages the files ends the process first.
 /// </summary>
-public sealed class ReplicaDisk
+internal sealed class ReplicaDisk
 {
     private const string Directory = "replica";
 
@@ -216,7 +216,7 @@ public sealed class ReplicaDisk
         }
     }
 
-    internal bool MayLackVotes(SimProcess process) => VoteLogFile.MayLackItsEnd(process, Directory);
+    internal static bool MayLackVotes(SimProcess process) => VoteLogFile.MayLackItsEnd(process, Directory);
 
     /// <summary>
     /// States are small here, so the host's usual threshold would never be reached. Runs that measure latency keep it:

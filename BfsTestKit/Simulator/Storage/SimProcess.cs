@@ -3,7 +3,7 @@ using BfsCore.Hosting.Storage;
 namespace BfsSim.Storage;
 
 /// <summary>Unwinds a simulated process that is killed between two operations on its disk.</summary>
-public sealed class ProcessKilledException : Exception
+internal sealed class ProcessKilledException : Exception
 {
     public ProcessKilledException() { }
     public ProcessKilledException(string message) : base(message) { }

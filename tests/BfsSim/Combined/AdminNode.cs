@@ -35,7 +35,7 @@ internal sealed class AdminNode(int address, World world, SimRandom random)
     /// <param name="change">Numbered and signed here.</param>
     public void Propose(MemberChange change, Action confirmed)
     {
-        _pending = (Administrator.Sign(change with
+        _pending = (AdministratorKey.Sign(change with
         {
             Number = _confirmed.Count + 1,
             Previous = _confirmed.Count == 0 ? default : _confirmed[^1].Digest,

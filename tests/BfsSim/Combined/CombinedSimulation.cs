@@ -310,7 +310,7 @@ internal sealed class CombinedSimulation : ISimulation
         tally.Add("losses reported to clients", _world.Promises.LossReports);
         tally.Add($"service: {(_world.Options.Files ? "files" : "map")}");
         tally.Add($"replicas: {_world.Options.Replicas}");
-        return new SimResult
+        return new CombinedResult
         {
             Seed = _seed,
             TraceHash = _world.Hash.Value,

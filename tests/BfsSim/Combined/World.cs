@@ -32,7 +32,7 @@ internal sealed class World : IDisposable
         Config = options.BuildConfig(ServiceBytes + PagedState.PageBytes);
         Config = Config with
         {
-            Administrator = Administrator.PublicKey,
+            Administrator = AdministratorKey.PublicKey,
             Clients = [.. Config.Clients.Select((client, i) => i >= options.Clients - SpareClients
                 && i < options.Clients ? client with { Name = "" } : client with { PublicKey = KeyOf(0) })],
         };

@@ -3,7 +3,7 @@ using BfsCore;
 namespace BfsSim.Nodes;
 
 /// <summary>A vote log that outlives its replica, as a file outlives a process.</summary>
-public sealed class MemoryVoteLog : IVoteLog
+internal sealed class MemoryVoteLog : IVoteLog
 {
     private List<byte[]> _valid = [];
     private List<byte[]>? _begun;

@@ -8,7 +8,7 @@ namespace BfsSim.Nodes;
 /// An image, a vote log and counters in memory, for the fuzzer and for tests of the engine alone. The simulation runs
 /// the host's storage code instead (<see cref="Storage.ReplicaDisk"/>).
 /// </summary>
-public sealed class SimDisk
+internal sealed class SimDisk
 {
     private readonly SortedDictionary<long, byte[]> _pages = [];
 

@@ -2,6 +2,7 @@ using BfsCore;
 using BfsCore.State;
 using BfsReplica.Snfsd;
 using BfsSim.Attacks;
+using BfsSim.Byzantine;
 using BfsSim.Checkers;
 using BfsSim.Nodes;
 
@@ -12,7 +13,7 @@ namespace BfsSim.Services;
 /// instance; that a single instance is right is what its own tests compare with a model. Where a client only sends
 /// changes that come too late, the others' results must be as if these were none.
 /// </summary>
-public sealed class FileSuite : ServiceSuite
+internal sealed class FileSuite : ServiceSuite
 {
     private readonly WitnessLog _log = new();
     private readonly Dictionary<int, WitnessedService> _services = [];
@@ -27,6 +28,10 @@ public sealed class FileSuite : ServiceSuite
 
     public override IWorkload CreateWorkload(SimOptions options, SimRandom random, bool faulty = false) =>
         new FileWorkload(options, random, faulty ? 0x6000_0000u : 0x4000_0000u);
+
+    public override ISendStrategy CreateClientStrategy(string name, FaultyClient self) => name == nameof(LateMount)
+        ? new AttackingClient(self, site => new LateMount(site, SimNode.WallStartNanos, AttackingClient.Keys))
+        : base.CreateClientStrategy(name, self);
 
     public override void CheckHistory(Simulation simulation)
     {

@@ -9,7 +9,7 @@ namespace BfsSim.Nodes;
 /// them stale by now). The supplementary group numbers the operation, so that all differ.
 /// </summary>
 /// <param name="firstNumber">Of the operations, so that those of two workloads differ.</param>
-public sealed class FileWorkload(SimOptions options, SimRandom random, uint firstNumber = 0x4000_0000) : IWorkload
+internal sealed class FileWorkload(SimOptions options, SimRandom random, uint firstNumber = 0x4000_0000) : IWorkload
 {
     private const int RememberedHandles = 24;
 

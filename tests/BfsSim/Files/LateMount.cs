@@ -6,7 +6,7 @@ namespace BfsSim.Attacks;
 /// Says again and again that it had the drive for itself before anybody else did something, and comes now with what it
 /// did then (docs/file-protocol.md, "Changes"): it removes files that others have made since.
 /// </summary>
-public sealed class LateMount(AttackSite site, long sinceNanos, int names) : ClientAttack(site)
+internal sealed class LateMount(AttackSite site, long sinceNanos, int names) : ClientAttack(site)
 {
     private const int EveryMillis = 5;
 

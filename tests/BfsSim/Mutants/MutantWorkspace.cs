@@ -10,7 +10,7 @@ internal sealed class MutantWorkspace : IDisposable
 {
     private const string Simulator = "tests/BfsSim", Output = "bin/Release/net10.0";
 
-    private static readonly string[] _copied = ["BfsCore", "BfsReplica", "BfsClient", Simulator];
+    private static readonly string[] _copied = ["BfsCore", "BfsReplica", "BfsClient", "BfsTestKit", Simulator];
 
     private readonly string _root;
     private readonly string _sources;

@@ -12,7 +12,7 @@ public class LayerTests
     [InlineData("BfsCore", "BfsCore")]
     [InlineData("BfsClient", "bfs", Skip = "its folders are not layers yet")]
     [InlineData("BfsReplica", "BfsReplica")]
-    [InlineData("BfsTestKit", "BfsTestKit", Skip = "its folders are not layers yet")]
+    [InlineData("BfsTestKit", "BfsTestKit")]
     [InlineData("BfsHosting", "BfsHosting")]
     public void Folders_form_no_cycle(string project, string assembly)
     {

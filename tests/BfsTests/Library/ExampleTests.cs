@@ -1,10 +1,12 @@
 using System.Diagnostics;
+using System.IO.Compression;
 using BfsCore;
 using BfsCore.Hosting;
 
 namespace BfsTests.Library;
 
 /// <summary>The examples, built from the packages: four replicas as processes on loopback, and clients.</summary>
+[Trait("Category", "Slow")]
 public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<PackagedLibrary>, IDisposable
 {
     private const int Replicas = 4;
@@ -70,7 +72,17 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
             File.ReadAllLines(log));
     }
 
-    /// <summary>The kit's package has more in it than programs can refer to.</summary>
+    [Fact]
+    public void The_test_kit_contains_only_its_own_assembly_and_needs_the_same_version_of_BfsCore()
+    {
+        using ZipArchive package = ZipFile.OpenRead(library.PackageFile("BfsTestKit"));
+        Assert.Equal(["lib/net10.0/BfsTestKit.dll"],
+            package.Entries.Select(e => e.FullName).Where(name => name.EndsWith(".dll", StringComparison.Ordinal)));
+        using var manifest = new StreamReader(package.GetEntry("BfsTestKit.nuspec")!.Open());
+        Assert.Matches("""<dependencies>\s*<group [^>]*>\s*<dependency id="BfsCore" version="\[[^>]*>\s*</group>""",
+            manifest.ReadToEnd());
+    }
+
     [Fact]
     public void The_test_kit_runs_from_its_package()
     {

@@ -30,7 +30,9 @@ public sealed class PackagedLibrary : IDisposable
     }
 
     /// <summary>Of no other build: what was installed once stays installed.</summary>
-    private static string Version { get; } = $"0.1.{Environment.ProcessId}";
+    private static string Version { get; } = $"0.1.{Environment.ProcessId % 60_000}";
+
+    public string PackageFile(string id) => Path.Combine(_directory.File("packages"), $"{id}.{Version}.nupkg");
 
     /// <summary>Copies an example, as somebody would who begins with it, and builds it.</summary>
     /// <param name="change">What is to become of each file's text.</param>

@@ -9,12 +9,13 @@ public sealed class CombinedTests(ITestOutputHelper output)
     private const int FixedSeeds = 120;
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Fixed_seeds_violate_nothing_and_miss_no_pair_of_features()
     {
         var results = new SimResult[FixedSeeds];
         Background.For(FixedSeeds, i => results[i] = Run(1 + i));
         var pairs = new PairTable();
-        Array.ForEach(results, result => pairs.Add(result.Occurred!));
+        Array.ForEach(results, result => pairs.Add(((CombinedResult)result).Occurred));
         using var table = new StringWriter();
         pairs.Write(table);
         output.WriteLine(table.ToString());

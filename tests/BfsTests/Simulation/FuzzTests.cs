@@ -9,9 +9,11 @@ namespace BfsTests.Simulator;
 public sealed class FuzzTests(ITestOutputHelper output)
 {
     [Fact]
+    [Trait("Category", "Slow")]
     public void Fixed_inputs_do_no_harm() => Run(seed: 1, inputs: 1_000_000);
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Fresh_inputs_do_no_harm() => Run(Random.Shared.NextInt64(1L << 40), inputs: 1_000_000);
 
     /// <summary>Otherwise a failure could not be seen again.</summary>

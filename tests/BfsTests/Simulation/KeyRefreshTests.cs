@@ -47,7 +47,7 @@ public sealed class KeyRefreshTests(ITestOutputHelper output)
 
     private static SimResult Run(long seed, Func<SimOptions, SimOptions> adjust, out long keys, out long views)
     {
-        using var simulation = new Simulation(seed, adjust: adjust);
+        using var simulation = SimProfiles.Simulate(seed, adjust);
         SimResult result = simulation.Run();
         keys = simulation.Replicas.Min(r => r.Replica.Counters.KeysChosen);
         views = simulation.Replicas.Max(r => r.Replica.View.Value);

@@ -21,6 +21,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Fixed_seeds_violate_nothing()
     {
         List<SimResult> results = RunAll(1, FixedSeeds);
@@ -33,9 +34,11 @@ public sealed class SimulationTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Seeds_of_a_soak_violate_nothing() => RunAll(2_000_000, SoakSeeds);
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Fresh_seeds_violate_nothing()
     {
         long first = Random.Shared.NextInt64(1L << 40);
@@ -45,6 +48,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     /// <summary>Narrower mixes, most of them of one kind of liar each.</summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Fresh_seeds_of_each_profile_violate_nothing()
     {
         long first = Random.Shared.NextInt64(1L << 40);
@@ -133,11 +137,12 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     /// <summary>A fourth replica is silent, so that nothing commits without the liar.</summary>
     [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(0)]
     [InlineData(15_000)]
     public void All_go_on_when_a_liar_that_they_need_was_recovered(int keyRefreshMillis)
     {
-        using var simulation = new Simulation(8378, adjust: options =>
+        using var simulation = SimProfiles.Simulate(8378, options =>
             SimProfiles.All[SimProfiles.BlackoutName](options) with
             {
                 FaultyReplicas = 1,
@@ -159,7 +164,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     private static SimResult Run(long seed, string? profile = null)
     {
-        using var simulation = new Simulation(seed, adjust: profile is null ? null : SimProfiles.All[profile]);
+        using var simulation = SimProfiles.Simulate(seed, profile is null ? null : SimProfiles.All[profile]);
         try
         {
             return simulation.Run();

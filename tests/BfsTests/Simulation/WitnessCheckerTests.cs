@@ -96,6 +96,7 @@ public sealed class WitnessCheckerTests
     /// The file workload reaches what it is meant to reach: most operations work, and in many ways they do not.
     /// </summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void The_file_workload_meets_successes_and_errors()
     {
         var statuses = new Dictionary<(FileOp, bool), int>();

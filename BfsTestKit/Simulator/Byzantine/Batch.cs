@@ -5,7 +5,7 @@ using BfsCore.Messages;
 namespace BfsSim.Byzantine;
 
 /// <summary>A batch taken apart, to be put together otherwise with a digest that is right.</summary>
-public sealed class Batch
+internal sealed class Batch
 {
     private const int MaxEntries = 1024;
 

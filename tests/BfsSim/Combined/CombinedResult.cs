@@ -1,0 +1,7 @@
+namespace BfsSim.Combined;
+
+/// <summary>The result of a combined run, with the features that occurred in it.</summary>
+internal sealed record CombinedResult : SimResult
+{
+    public required FeatureSet Occurred { get; init; }
+}
