@@ -1,4 +1,5 @@
 using BfsBench;
+using BfsCore.Hosting.Storage;
 using BfsTests.Hosting.Files;
 using EarlierProgram;
 
@@ -17,5 +18,16 @@ public sealed class EarlierProgramTests : IDisposable
         const int Operations = 20;
         (long sum, long read) = EarlierCounter.Run(_directory.File("cluster"), FreePorts.Find(4), Operations);
         Assert.Equal((Operations * (Operations + 1) / 2, sum), (sum, read));
+    }
+
+    [Fact]
+    public async Task A_host_that_syncs_its_vote_log_in_the_background_may_then_rotate_it()
+    {
+        using VoteLogFile log = VoteLogFile.Open(Directory.CreateDirectory(_directory.File("replica")).FullName);
+        log.Reserve(8).Fill(1);
+        log.Append();
+        Assert.False(log.MayBegin);
+        await log.SyncBehind();
+        Assert.True(log.MayBegin);
     }
 }
