@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using BfsCore.Client;
 using BfsCore.Hosting.Net;
+using BfsCore.Messages;
 
 namespace BfsCore.Hosting.Clients;
 
@@ -18,6 +19,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action _woken;
     private long _nextTag;
+    private long _losses;
     private int _isWoken;
 
     /// <summary>Why nothing can be invoked any more.</summary>
@@ -32,6 +34,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
             _client = new BftClient(identity.Id, config, _transport, new SystemEntropy(), identity.Keys, this)
             {
                 MembersChanged = change => MemberFiles.Keep(directory, change),
+                OperationsLost = () => Interlocked.Increment(ref _losses),
             };
         }
         catch
@@ -48,7 +51,9 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
         new Thread(Run) { IsBackground = true, Name = $"BFS {identity.Id}" }.Start();
     }
 
-    public Task<byte[]> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, CancellationToken cancellation)
+    public long LossesDetected => Interlocked.Read(ref _losses);
+
+    public Task<byte[]> InvokeAsync(ReadOnlyMemory<byte> operation, RequestKind kind, CancellationToken cancellation)
     {
         if (operation.Length > Limits.MaxOperationBytes)
         {
@@ -59,7 +64,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
         {
             return Task.FromCanceled<byte[]>(cancellation);
         }
-        var invocation = new Invocation(operation, readOnly, cancellation);
+        var invocation = new Invocation(operation, kind, cancellation);
         _arrived.Enqueue(invocation);
         if (_failure is not null)
         {
@@ -108,7 +113,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
                 continue;
             }
             _underWay.Add(_nextTag, next);
-            BfsAssert.That(_client.TryInvoke(next.Operation.Span, next.ReadOnly, _nextTag++));
+            BfsAssert.That(_client.TryInvoke(next.Operation.Span, next.Kind, _nextTag++));
         }
         _transport.Flush();
     }
@@ -163,17 +168,17 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
     {
         private readonly CancellationTokenRegistration _registration;
 
-        public Invocation(ReadOnlyMemory<byte> operation, bool readOnly, CancellationToken cancellation)
+        public Invocation(ReadOnlyMemory<byte> operation, RequestKind kind, CancellationToken cancellation)
             : base(TaskCreationOptions.RunContinuationsAsynchronously)
         {
-            (Operation, ReadOnly) = (operation, readOnly);
+            (Operation, Kind) = (operation, kind);
             _registration = cancellation.UnsafeRegister(
                 static (state, token) => ((Invocation)state!).TrySetCanceled(token), this);
         }
 
         public ReadOnlyMemory<byte> Operation { get; }
 
-        public bool ReadOnly { get; }
+        public RequestKind Kind { get; }
 
         public void Complete(ReadOnlySpan<byte> result)
         {

@@ -1,16 +1,17 @@
 using System.Diagnostics;
 using BfsCore.Hosting.Clients;
+using BfsCore.Messages;
 
 namespace BfsCore.Hosting;
 
 /// <summary>
-/// Invokes operations of a replicated service. One of these serves any number of callers on any threads; what they ask
-/// at the same time is ordered by the replicas as they please.
+/// Invokes operations of a replicated service. One instance serves any number of callers on any threads; the replicas
+/// execute concurrent operations in any order.
 /// </summary>
 public sealed class ServiceClient : IAsyncDisposable
 {
-    private static readonly TimeSpan ConnectPatience = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan AnswerPatience = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan AnswerTimeout = TimeSpan.FromMilliseconds(500);
 
     private readonly ClientIdentity _identity;
     private readonly ClientLoop _loop;
@@ -21,6 +22,14 @@ public sealed class ServiceClient : IAsyncDisposable
     /// Which of the cluster's clients this is: what services see in <see cref="OperationContext.Client"/>.
     /// </summary>
     public ClientId Id => _identity.Id;
+
+    /// <summary>
+    /// How often this client has detected that a power failure of the replicas undid operations of its own that had
+    /// completed and were not durable. Read it before a series of operations and after the
+    /// <see cref="InvokeDurableAsync"/> that ends the series: if it is unchanged, all of them are durable.
+    /// </summary>
+    /// <remarks>One loss may count more than once. Detection needs replicas at protocol version 8.</remarks>
+    public long LossesDetected => _loop.LossesDetected;
 
     /// <summary>Joins a cluster as one of its clients, and waits until enough replicas answer.</summary>
     /// <param name="directory">The cluster's directory, with the cluster file and a client's key.</param>
@@ -48,14 +57,23 @@ public sealed class ServiceClient : IAsyncDisposable
     /// At most <see cref="Limits.MaxOperationBytes"/>; not to be changed before the result is there.
     /// </param>
     /// <param name="cancellation">
-    /// Ends the waiting. The operation may be executed all the same, now or later: what was sent cannot be called back.
+    /// Ends the waiting. The operation may be executed all the same, now or later: a request cannot be recalled.
     /// </param>
     /// <returns>Its result, which enough replicas agree on.</returns>
     public Task<byte[]> InvokeAsync(ReadOnlyMemory<byte> operation, CancellationToken cancellation = default) =>
-        _loop.InvokeAsync(operation, readOnly: false, cancellation);
+        _loop.InvokeAsync(operation, RequestKind.Ordered, cancellation);
 
     /// <summary>
-    /// The same for an operation that changes nothing: the replicas answer at once, without agreeing on an order first.
+    /// Like <see cref="InvokeAsync"/>, but completes only when the operation, and every operation executed before it,
+    /// will survive a power failure of all replicas. <see cref="LossesDetected"/> shows whether an earlier failure
+    /// has already undone some.
+    /// </summary>
+    /// <inheritdoc cref="InvokeAsync"/>
+    public Task<byte[]> InvokeDurableAsync(ReadOnlyMemory<byte> operation, CancellationToken cancellation = default) =>
+        _loop.InvokeAsync(operation, RequestKind.Durable, cancellation);
+
+    /// <summary>
+    /// Executes an operation that changes nothing: the replicas answer at once, without agreeing on an order first.
     /// Sees whatever was completed before it was invoked.
     /// </summary>
     /// <param name="operation">
@@ -63,9 +81,9 @@ public sealed class ServiceClient : IAsyncDisposable
     /// </param>
     /// <param name="cancellation">Ends the waiting.</param>
     public Task<byte[]> QueryAsync(ReadOnlyMemory<byte> operation, CancellationToken cancellation = default) =>
-        _loop.InvokeAsync(operation, readOnly: true, cancellation);
+        _loop.InvokeAsync(operation, RequestKind.ReadOnly, cancellation);
 
-    /// <summary>Leaves the cluster; whoever still waits gets an <see cref="ObjectDisposedException"/>.</summary>
+    /// <summary>Leaves the cluster; calls in flight fail with an <see cref="ObjectDisposedException"/>.</summary>
     public async ValueTask DisposeAsync()
     {
         await _loop.DisposeAsync().ConfigureAwait(false);
@@ -79,13 +97,13 @@ public sealed class ServiceClient : IAsyncDisposable
         var watch = Stopwatch.StartNew();
         while (true)
         {
-            MonitorAnswer?[] answers = await MonitorClient.AskAllAsync(config, AnswerPatience).ConfigureAwait(false);
+            MonitorAnswer?[] answers = await MonitorClient.AskAllAsync(config, AnswerTimeout).ConfigureAwait(false);
             cancellation.ThrowIfCancellationRequested();
             if (answers.Count(answer => answer is not null) >= config.Quorum)
             {
                 return config;
             }
-            if (watch.Elapsed > ConnectPatience)
+            if (watch.Elapsed > ConnectTimeout)
             {
                 string silent = string.Join(", ", config.Replicas.Where((_, i) => answers[i] is null)
                     .Select(replica => $"{replica.Id.Value} ({replica.Host}:{replica.Port})"));
@@ -93,7 +111,7 @@ public sealed class ServiceClient : IAsyncDisposable
                     $"{config.Quorum} of the {config.N} replicas of {directory.Path} must answer, and "
                     + $"there is no answer from {silent}; are they running?");
             }
-            await Task.Delay(AnswerPatience / 5, cancellation).ConfigureAwait(false);
+            await Task.Delay(AnswerTimeout / 5, cancellation).ConfigureAwait(false);
             config = await MembershipClient.FollowAsync(directory, config).ConfigureAwait(false);
         }
     }

@@ -5,32 +5,32 @@ namespace BfsCore;
 /// <summary>
 /// What an execution may depend on besides the state and the operation: agreed choices only (§5.4, §6.2).
 /// </summary>
-/// <param name="Client">Who asked; authenticated.</param>
+/// <param name="Client">The authenticated sender.</param>
 /// <param name="TimeNanos">
 /// Agreed time in nanoseconds since 1970: greater than at every earlier batch. In a read-only execution the time of the
 /// last executed batch.
 /// </param>
 /// <param name="ReadOnly">The state must not change: <see cref="StateRegion.Modify(long, int)"/> asserts.</param>
 /// <param name="ResultPages">
-/// Where the service may say which parts of its result are whole pages instead of copying them; null when nobody asks.
+/// Lets the service refer to whole pages of the state in its result instead of copying them; may be null.
 /// </param>
 /// <param name="Parts">
-/// Where the service names the parts of the state that the result depends on and those that change; null when nobody
-/// asks. A service that names none of a read-only operation has its results kept by nobody.
+/// Records the parts of the state that the result depends on and those that change; may be null. Clients do not cache
+/// the result of a read-only operation that records none.
 /// </param>
 public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, bool ReadOnly,
     ResultPages? ResultPages = null,
     TouchedParts? Parts = null)
 {
     /// <summary>
-    /// So many bytes may be in use as the hosts' disks can take, in the measure of <see cref="IService.SpaceUsed"/>:
-    /// the service refuses what needs more, and takes what frees some. An agreed value, like the time; null: no limit
-    /// is known.
+    /// The largest <see cref="IService.SpaceUsed"/> that the hosts' disks can hold: the service should refuse an
+    /// operation that needs more and accept one that frees space. An agreed value, like the time; null while no
+    /// limit is known, in which case the whole region may be used.
     /// </summary>
     public long? SpaceLimit { get; init; }
 
     /// <summary>
-    /// What the client may do, as of this state; null where the members never change, and the cluster file says it.
+    /// The client's rights in this state; null if the membership is fixed, when the cluster file holds them.
     /// </summary>
     public ClientInfo? Rights { get; init; }
 
@@ -41,8 +41,8 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
     public IReadOnlyList<ClientInfo>? Clients { get; init; }
 
     /// <summary>
-    /// The version that the replicas agreed to use (<see cref="ProtocolVersion"/>): what a later build does otherwise
-    /// than the one before it does from a certain version on.
+    /// The version that the replicas agreed to use (<see cref="ProtocolVersion"/>): a build changes its behaviour
+    /// only from a given version on.
     /// </summary>
     public int Version { get; init; }
 
@@ -70,14 +70,14 @@ public readonly record struct ExecutionContext(ClientId Client, long TimeNanos, 
 }
 
 /// <summary>
-/// A deterministic service to replicate (§6.2). Everything that must survive is kept in the <see cref="StateRegion"/>;
-/// anything kept outside is a cache that the service can rebuild, and is dropped when <see cref="StateReplaced"/> is
+/// A deterministic service to replicate (§6.2). Everything that must survive is in the <see cref="StateRegion"/>;
+/// anything outside is a cache that the service can rebuild, and is dropped when <see cref="StateReplaced"/> is
 /// called.
 /// </summary>
 public interface IService
 {
     /// <summary>
-    /// Called before anything else, and again when a replica starts anew in the same process. A blank region (all zero
+    /// Called before anything else, and again when a replica restarts in the same process. A blank region (all zero
     /// bytes) is to be formatted here; the same bytes on every replica.
     /// </summary>
     void Open(StateRegion state);
@@ -88,16 +88,15 @@ public interface IService
     void StateReplaced();
 
     /// <summary>
-    /// How many bytes of its region the service has in use at present. Null if it does not count them, and takes no
-    /// notice of <see cref="ExecutionContext.SpaceLimit"/>.
+    /// Bytes of its region that the service has in use. Null if it does not count them and
+    /// ignores <see cref="ExecutionContext.SpaceLimit"/>.
     /// </summary>
     long? SpaceUsed => null;
 
     /// <summary>
-    /// Whether there is something left to do that no operation should wait for, such as giving back space. It follows
-    /// from the state alone. While it is so, the replicas have a service that tells <see cref="SpaceUsed"/> execute an
-    /// empty operation of nobody (<see cref="ClientId"/> 0) now and then. That ought to take no longer than others, and
-    /// has no result.
+    /// Whether background work, such as freeing space, is pending, judging by the state alone. While it is true and
+    /// <see cref="SpaceUsed"/> is not null, the replicas periodically execute an empty operation of
+    /// <see cref="ClientId"/> 0. It should take no longer than other operations; its result is discarded.
     /// </summary>
     bool HasChores => false;
 
@@ -122,8 +121,7 @@ public interface IService
     int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result);
 
     /// <summary>
-    /// Writes what a client gets for an operation that is not executed, since the client was revoked; nothing, unless
-    /// the service has a word for it.
+    /// Writes the result of an operation that is not executed because its client was revoked; empty by default.
     /// </summary>
     /// <returns>The length of the result in bytes.</returns>
     int Refuse(ReadOnlySpan<byte> operation, Span<byte> result) => 0;
