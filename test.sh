@@ -10,9 +10,9 @@ usage() {
 Usage: ./test.sh [--fast] [--filter EXPRESSION]
 
 Installs what the tests need, builds everything in Release, runs the tests and removes what they left.
-The last line says "N passed, N failed"; the exit code is 0 only if none failed.
+It lists the slowest tests. The last line says "N passed, N failed"; the exit code is 0 only if none failed.
 
-  --fast                 leave out the tests that mount drives
+  --fast                 leave out the tests that mount drives (Category=Mounted) or take long (Category=Slow)
   --filter EXPRESSION    only these tests, as in "dotnet test --filter"; for example FullyQualifiedName~Snfsd
   --help                 this text
 
@@ -76,10 +76,22 @@ counter() {
   echo "$sum"
 }
 
+# slowest: the ten test methods that took longest, each with the sum of its cases.
+slowest() {
+  cat "$scratch"/results/*.trx 2>/dev/null | awk '
+    /<UnitTestResult / && match($0, / duration="[^"]*/) {
+      split(substr($0, RSTART + 11, RLENGTH - 11), time, ":")
+      match($0, / testName="[^"(]*/)
+      seconds[substr($0, RSTART + 11, RLENGTH - 11)] += time[1] * 3600 + time[2] * 60 + time[3]
+    }
+    END { for (name in seconds) if (seconds[name] >= 1) printf "%6d s  %s\n", seconds[name], name }' |
+    sort -rn | sed -n '1s/^/slowest tests:\n/; 1,10p' || true
+}
+
 filter=""
 while [ $# -gt 0 ]; do
   case "$1" in
-    --fast) filter="Category!=Mounted${filter:+&($filter)}" ;;
+    --fast) filter="Category!=Mounted&Category!=Slow${filter:+&($filter)}" ;;
     --filter)
       [ $# -ge 2 ] || misused "--filter needs a value"
       filter="${filter:+$filter&}($2)"
@@ -108,10 +120,11 @@ rings=/sys/module/fuse/parameters/enable_uring # Some tests switch it on for the
 rings_were=$(cat "$rings" 2>/dev/null || true)
 trap clean_up EXIT
 trap 'exit 130' INT TERM
-arguments=(--no-build -c Release --nologo --results-directory "$scratch/results" --logger trx --logger "console;verbosity=normal")
+arguments=(--nologo --results-directory "$scratch/results" --logger trx --logger "console;verbosity=normal")
 [ -z "$filter" ] || arguments+=(--filter "$filter")
 code=0
-TMPDIR=$scratch dotnet test BfsFs.sln "${arguments[@]}" | tee "$scratch/output" || code=$?
+TMPDIR=$scratch dotnet test tests/BfsTests/bin/Release/net10.0/BfsTests.dll "${arguments[@]}" |
+  tee "$scratch/output" || code=$?
 
 passed=$(counter passed) failed=$(counter failed)
 skipped=$(($(counter total) - $(counter executed)))
@@ -123,6 +136,7 @@ elif [ "$passed" = 0 ] && [ "$failed" = 0 ]; then
   say "no test was run"
   failed=1
 fi
+slowest
 failures
 say "$passed passed, $failed failed"
 [ "$failed" = 0 ]

@@ -6,13 +6,14 @@ using Xunit.v3;
 namespace BfsTests;
 
 /// <summary>
-/// Tests on drives form two long rows, in which much is waited for. They begin at once, and all other tests run beside
-/// them, on the threads that xunit.runner.json adds for that.
+/// Tests on drives run in three collections of about equal length, and spend much of their time waiting. These start
+/// first; all other tests run beside them, on the extra threads that xunit.runner.json allows.
 /// </summary>
 public sealed class LongestFirst : ITestCollectionOrderer
 {
     public IReadOnlyCollection<TTestCollection> OrderTestCollections<TTestCollection>(
         IReadOnlyCollection<TTestCollection> testCollections)
         where TTestCollection : ITestCollection =>
-        [.. testCollections.OrderByDescending(c => c.TestCollectionDisplayName is "Mounted" or "Recovering")];
+        [.. testCollections.OrderByDescending(
+            c => c.TestCollectionDisplayName is "Mounted" or "Operating" or "Recovering")];
 }

@@ -14,6 +14,7 @@ namespace BfsTests.Benchmarks;
 public sealed class GrownStateTests
 {
     [Fact]
+    [Trait("Category", "Slow")]
     public void All_replicas_begin_with_the_files_that_were_asked_for()
     {
         const int files = 1500;
@@ -28,6 +29,7 @@ public sealed class GrownStateTests
 
     /// <summary>More than is saved at once.</summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void All_replicas_begin_with_the_data_that_was_asked_for()
     {
         int megabytes = (int)(StateFile.LargeBytes / 1_000_000 * 3 / 2);

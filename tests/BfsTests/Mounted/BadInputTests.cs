@@ -9,7 +9,7 @@ namespace BfsTests.Mounted;
 /// What is asked wrongly is refused with a message that says what to do, the right code, and nothing left running.
 /// </summary>
 [Trait("Category", "Mounted")]
-[Collection("Mounted")]
+[Collection("Operating")]
 public sealed class BadInputTests : IDisposable
 {
     private readonly ClusterFixture _cluster = new();
@@ -59,7 +59,7 @@ public sealed class BadInputTests : IDisposable
     [Fact]
     public void A_damaged_cluster_file_starts_nothing()
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
+        _cluster.Init("--size", "64M");
         string text = File.ReadAllText(_cluster.Files.ClusterFile);
         File.WriteAllText(_cluster.Files.ClusterFile, text[..(text.Length / 2)]);
         foreach (string[] command in (string[][])[["cluster", "start"], ["status"], ["mount", "/tmp"],
@@ -75,7 +75,7 @@ public sealed class BadInputTests : IDisposable
     [Fact]
     public void A_port_in_use_is_named_and_the_other_replicas_stopped()
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
+        _cluster.Init("--size", "64M");
         int port = ClusterFile.Read(_cluster.Files.ClusterFile).Replicas[2].Port;
         using var other = new UdpClient(new IPEndPoint(IPAddress.Loopback, port));
         CommandResult result = _cluster.Bfs("cluster", "start");
@@ -88,7 +88,7 @@ public sealed class BadInputTests : IDisposable
     [Fact]
     public void A_mount_without_replicas_says_how_to_start_them()
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
+        _cluster.Init("--size", "64M");
         CommandResult result = _cluster.Bfs("mount", _cluster.NewMountPoint("drive"));
         Assert.Equal(1, result.ExitCode);
         Refused("only 0 of 4 replicas answer", result);

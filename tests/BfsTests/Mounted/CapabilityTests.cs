@@ -3,7 +3,7 @@ namespace BfsTests.Mounted;
 /// <summary>Callers who are not root and may do more than their user: in containers, above all.</summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]
-public sealed class CapabilityTests : IDisposable
+public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
 {
     private const string AsUser = "setpriv --reuid 1000 --regid 1000 --clear-groups";
 
@@ -58,11 +58,16 @@ public sealed class CapabilityTests : IDisposable
 
         """;
 
-    private readonly ClusterFixture _cluster = new();
+    private readonly ClusterFixture _cluster;
+    private readonly string _directory = Guid.NewGuid().ToString("N");
 
-    public CapabilityTests() => Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root acts as other users");
+    public CapabilityTests(SharedCluster shared)
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root acts as other users");
+        _cluster = shared.Cluster;
+    }
 
-    public void Dispose() => _cluster.Dispose();
+    public void Dispose() => _cluster.UnmountAll();
 
     [Fact]
     public void The_users_of_a_container_change_an_overlay_that_root_has_mounted()
@@ -138,7 +143,7 @@ public sealed class CapabilityTests : IDisposable
     [Fact]
     public void Who_has_just_lost_a_right_on_another_machine_is_not_taken_for_capable()
     {
-        string drive = Drive(",attr_timeout=600,entry_timeout=600"), other = _cluster.Mount("other");
+        string drive = Drive(",attr_timeout=600,entry_timeout=600"), other = Mount("other", "rw");
         Assert.Equal("""
             touch: cannot touch 'open/new': Permission denied
             rm: cannot remove 'open/file': Permission denied
@@ -168,7 +173,7 @@ public sealed class CapabilityTests : IDisposable
     [Fact]
     public void Capabilities_override_an_access_list_and_a_list_that_was_just_changed_counts()
     {
-        string drive = Drive(",attr_timeout=600,entry_timeout=600"), other = _cluster.Mount("other", "-o", "xattr");
+        string drive = Drive(",attr_timeout=600,entry_timeout=600"), other = Mount("other", "xattr");
         Assert.Equal("secret\nsecret\ncat: file: Permission denied\n", _cluster.Work(drive, $$"""
             echo secret > file; chmod 600 file; setfacl -m u:1000:r,u:7:r file
             setpriv --reuid 8 --regid 8 --clear-groups --inh-caps +dac_override --ambient-caps +dac_override cat file
@@ -181,10 +186,14 @@ public sealed class CapabilityTests : IDisposable
     private static void SkipWithoutOverlay() => Assert.SkipUnless(
         File.ReadAllText("/proc/filesystems").Contains("overlay", StringComparison.Ordinal), "no overlayfs is loaded");
 
+    /// <summary>This test's directory on a new mount.</summary>
+    private string Mount(string name, string options) =>
+        Path.Combine(_cluster.Mount(name + _directory, "-o", options), _directory);
+
     private string Drive(string options = "")
     {
-        string drive = _cluster.Start("--size", "64M").Mount("drive", "-o", "xattr,allow_other" + options);
-        _cluster.Work(drive, "chmod 755 ..");
-        return drive;
+        string directory = Mount("drive", "xattr,allow_other" + options);
+        _cluster.Work(_cluster.PathOf(""), $"chmod 755 .; mkdir -m 755 '{directory}'");
+        return directory;
     }
 }

@@ -29,6 +29,7 @@ internal sealed class ClusterFixture : IDisposable
 
     private readonly string _root = Directory.CreateTempSubdirectory("bfs-cluster-").FullName;
     private readonly List<string> _mounts = [];
+    private PortRange? _ports;
 
     /// <summary>The cluster's directory, as BFS_HOME says to the commands; it does not exist yet.</summary>
     public string Home => Path.Combine(_root, "home");
@@ -51,13 +52,19 @@ internal sealed class ClusterFixture : IDisposable
     /// <summary>A path in the test's own directory.</summary>
     public string PathOf(string name) => Path.Combine(_root, name);
 
+    /// <summary>Creates a cluster on ports that no other test takes, even while this cluster is stopped.</summary>
+    public void Init(params string[] options) => Bfs(["cluster", "init", "--port", $"{Port}", .. options]).Succeeded();
+
+    /// <summary>The first of this fixture's ports.</summary>
+    public int Port => (_ports ??= new PortRange()).First;
+
     /// <summary>
     /// Makes and starts a cluster. Its watchdogs are off: they go by the time of the day, and would start a replica
     /// that a test has killed.
     /// </summary>
     public ClusterFixture Start(params string[] initOptions)
     {
-        Bfs(["cluster", "init", .. initOptions]).Succeeded();
+        Init(initOptions);
         SetWatchdog(0);
         Bfs("cluster", "start").Succeeded();
         return this;
@@ -188,12 +195,18 @@ internal sealed class ClusterFixture : IDisposable
     /// <summary>Whatever runs for the cluster, in the order in which it can be killed.</summary>
     public List<int> Processes() => Processes(Files);
 
-    public void Dispose()
+    public void UnmountAll()
     {
         foreach (string mountPoint in _mounts)
         {
             Bfs("unmount", "--lazy", mountPoint);
         }
+        _mounts.Clear();
+    }
+
+    public void Dispose()
+    {
+        UnmountAll();
         foreach (string directory in Directory.GetDirectories(_root)
             .Where(d => File.Exists(Path.Combine(d, "cluster.json"))))
         {
@@ -203,6 +216,7 @@ internal sealed class ClusterFixture : IDisposable
                 running.ForEach(pid => Kill(pid, withChildren: true));
             }
         }
+        _ports?.Dispose();
         Directory.Delete(_root, recursive: true);
     }
 

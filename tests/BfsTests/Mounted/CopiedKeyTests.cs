@@ -5,6 +5,7 @@ namespace BfsTests.Mounted;
 
 /// <summary>One client's key in two cluster directories, which stand for two machines.</summary>
 [Trait("Category", "Mounted")]
+[Collection("Operating")]
 public sealed class CopiedKeyTests : IDisposable
 {
     private const string Reason = "was used on another machine";
@@ -17,7 +18,7 @@ public sealed class CopiedKeyTests : IDisposable
     [Fact(Timeout = 180_000)]
     public Task The_mount_that_is_behind_gets_an_error_that_says_how_to_go_on() => Task.Run(() =>
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M", "--clients", "1").Succeeded();
+        _cluster.Init("--size", "64M", "--clients", "1");
         ClusterFile.Write(_cluster.Files.ClusterFile,
             ClusterFile.Read(_cluster.Files.ClusterFile) with { Encryption = Encryption.Always, WatchdogSeconds = 0 });
         _cluster.Bfs("cluster", "start").Succeeded();

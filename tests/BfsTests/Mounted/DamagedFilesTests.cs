@@ -21,7 +21,7 @@ public sealed class DamagedFilesTests : IDisposable
     /// <summary>A drive with 40 MB on it, of which every replica has an image on disk.</summary>
     private string Filled()
     {
-        _cluster.Bfs("cluster", "init", "--size", "1G").Succeeded();
+        _cluster.Init("--size", "1G");
         ClusterFile.Write(_cluster.Files.ClusterFile, ClusterFile.Read(_cluster.Files.ClusterFile) with
         {
             WatchdogSeconds = 0,
@@ -118,7 +118,7 @@ public sealed class DamagedFilesTests : IDisposable
     [Fact]
     public void A_drive_is_started_with_the_three_replicas_that_are_well()
     {
-        _cluster.Bfs("cluster", "init").Succeeded();
+        _cluster.Init();
         File.WriteAllText(_cluster.Files.ReplicaKey(new ReplicaId(Victim)), "not a key");
         CommandResult start = _cluster.Bfs("cluster", "start", "--for-mount").Succeeded();
         Assert.Contains($"replica {Victim} did not start", start.Error, StringComparison.Ordinal);

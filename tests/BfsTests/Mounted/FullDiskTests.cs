@@ -81,7 +81,7 @@ public sealed class FullDiskTests : IDisposable
     /// <returns>The drive has a file "kept", and "sums" with its checksum.</returns>
     private (string Disk, string Drive) StartOnOneDisk(int replicas)
     {
-        _cluster.Bfs("cluster", "init", "--size", "1G").Succeeded();
+        _cluster.Init("--size", "1G");
         _cluster.SetWatchdog(0);
         string disk = _cluster.PathOf("disk");
         _disks = new LoopDisks(_cluster.PathOf("images"), [disk], megabytes: 1000);

@@ -6,6 +6,7 @@ namespace BfsTests.Mounted;
 
 /// <summary>More than f replicas have lost their state, and an operator brings the files back.</summary>
 [Trait("Category", "Mounted")]
+[Collection("Operating")]
 public sealed class LostStateTests : IDisposable
 {
     private const string Check = "seq 1000 | cmp - numbers; echo more > more; sync more";

@@ -7,7 +7,7 @@ namespace BfsTests.Mounted;
 
 /// <summary>Machines are replaced and clients come and go while a program writes to the drive.</summary>
 [Trait("Category", "Mounted")]
-[Collection("Mounted")]
+[Collection("Operating")]
 public sealed class MemberChangeTests : IDisposable
 {
     private readonly ClusterFixture _cluster = new();
@@ -18,8 +18,7 @@ public sealed class MemberChangeTests : IDisposable
     public void Half_of_the_machines_are_replaced_and_clients_come_and_go()
     {
         string drive = _cluster.Start("--size", "64M").Mount();
-        using Process writer = _cluster.Launch("bash", "-c",
-            $"set -e; cd {drive}; i=0; while [ ! -e enough ]; do i=$((i+1)); echo $i > file$((i % 50)); done; echo $i");
+        using Process writer = _cluster.Launch("bash", "-c", Scripts.WriteUntilEnough(drive));
         Replace(3);
         Replace(2);
         // Whose monitor began before that, and asks the others.

@@ -4,7 +4,7 @@ namespace BfsTests.Mounted;
 
 /// <summary>mount.sh: one command to a drive, and back.</summary>
 [Trait("Category", "Mounted")]
-[Collection("Mounted")]
+[Collection("Operating")]
 public sealed class MountScriptTests : IDisposable
 {
     private readonly ClusterFixture _cluster = new();

@@ -8,7 +8,7 @@ namespace BfsTests.Mounted;
 /// an operator.
 /// </summary>
 [Trait("Category", "Mounted")]
-[Collection("Recovering")]
+[Collection("Operating")]
 public sealed class PartitionTests : IDisposable
 {
     private readonly ClusterFixture _cluster = new() { TakesFaults = true };

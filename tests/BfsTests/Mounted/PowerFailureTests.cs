@@ -9,7 +9,7 @@ namespace BfsTests.Mounted;
 /// and 34).
 /// </summary>
 [Trait("Category", "Mounted")]
-[Collection("Recovering")]
+[Collection("Mounted")]
 public sealed class PowerFailureTests : IDisposable
 {
     /// <summary>Where a vote log says in which life of the system it was written.</summary>

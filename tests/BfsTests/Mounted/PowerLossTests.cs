@@ -85,7 +85,7 @@ public sealed class PowerLossTests : IDisposable
 
     private LoopDisks StartOnDisks()
     {
-        _cluster.Bfs("cluster", "init", "--size", "256M").Succeeded();
+        _cluster.Init("--size", "256M");
         _cluster.SetWatchdog(0);
         var disks = new LoopDisks(_cluster.PathOf("images"), [.. Enumerable.Range(0, 4).Select(DiskOf)], 600);
         _disks.Add(disks);

@@ -11,7 +11,7 @@ namespace BfsTests.Mounted;
 /// The processes of a replica: its recovery monitor, its key holder and itself (§4.2); whichever of them dies.
 /// </summary>
 [Trait("Category", "Mounted")]
-[Collection("Mounted")]
+[Collection("Operating")]
 public sealed class ProcessTests : IDisposable
 {
     private static readonly ReplicaId s_victim = new(2);
@@ -122,7 +122,7 @@ public sealed class ProcessTests : IDisposable
     [Fact]
     public void Two_that_start_a_cluster_at_the_same_time_start_it_once()
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
+        _cluster.Init("--size", "64M");
         Process[] starts = [.. Enumerable.Range(0, 2)
             .Select(_ => _cluster.Launch(Path.Combine(ClusterFixture.Project, "bfs"), "cluster", "start"))];
         foreach (Process start in starts)
@@ -138,7 +138,7 @@ public sealed class ProcessTests : IDisposable
     [Fact]
     public void A_key_that_others_may_read_is_refused_with_what_to_do()
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
+        _cluster.Init("--size", "64M");
         File.SetUnixFileMode(_cluster.Files.ReplicaKey(s_victim), UnixFileMode.UserRead | UnixFileMode.OtherRead);
         CommandResult result = _cluster.Bfs("replica", "start", "2");
         Assert.Equal(1, result.ExitCode);

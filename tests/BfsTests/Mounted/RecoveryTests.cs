@@ -38,11 +38,13 @@ public sealed class RecoveryTests : IDisposable
         RecoveryJournal.Read(_cluster.Files.Recoveries(new ReplicaId(id)), out _);
 
     /// <summary>Writes files and reads them back until <see cref="EndWork"/>.</summary>
-    private void StartWork(string drive) => _work = _cluster.Launch("bash", "-c", $$"""
+    /// <param name="pause">A command between two files.</param>
+    private void StartWork(string drive, string pause = ":") => _work = _cluster.Launch("bash", "-c", $$"""
         set -euo pipefail; cd '{{drive}}'; mkdir work
         i=0
         while [ ! -e '{{End}}' ]; do
           i=$((i + 1)); seq $i $((i + 3000)) > work/$((i % 50)); cmp work/$((i % 50)) <(seq $i $((i + 3000)))
+          {{pause}}
         done
         echo $i
         """);
@@ -268,11 +270,11 @@ public sealed class RecoveryTests : IDisposable
     [Fact]
     public void The_watchdog_recovers_one_replica_after_the_other()
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
+        _cluster.Init("--size", "64M");
         _cluster.SetWatchdog(16);
         _cluster.Bfs("cluster", "start").Succeeded();
         string drive = _cluster.Mount();
-        StartWork(drive);
+        StartWork(drive, pause: "sleep 0.02");
         ClusterFixture.WaitFor(() => Enumerable.Range(0, 4)
             .All(id => Records(id).Any(r => r is { Cause: "watchdog", Outcome: "recovered" })));
         Assert.InRange(EndWork(), 1, int.MaxValue);

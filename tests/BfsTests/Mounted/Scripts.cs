@@ -3,6 +3,16 @@ namespace BfsTests.Mounted;
 /// <summary>Parts of the scripts that work on drives.</summary>
 internal static class Scripts
 {
+    /// <summary>
+    /// Writes counts into 50 files in turn until a file "enough" exists, and prints the last. It is paced: at full
+    /// speed it would take both processors from the other tests.
+    /// </summary>
+    public static string WriteUntilEnough(string drive) => $"""
+        set -e; cd '{drive}'; i=0
+        while [ ! -e enough ]; do i=$((i + 1)); echo $i > file$((i % 50)); sleep 0.01; done
+        echo $i
+        """;
+
     /// <summary>A tree of files of 0 to about 40 000 bytes, the same every time.</summary>
     public static string MakeTree(string directory, int files) => $$"""
         mkdir -p {{directory}}

@@ -37,7 +37,7 @@ public sealed class ServiceTests : IDisposable
     {
         _notified.Bind(new UnixDomainSocketEndPoint(_cluster.PathOf("notify")));
         _notified.ReceiveTimeout = ReadyMillis;
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
+        _cluster.Init("--size", "64M");
         _cluster.SetWatchdog(0);
         string drive = _cluster.NewMountPoint("my drive");
         Assert.Equal(2, _cluster.Bfs("service", "install", "--dry-run", "--metrics", "70000").ExitCode);
@@ -76,7 +76,7 @@ public sealed class ServiceTests : IDisposable
     [NetworkFact]
     public void Services_are_installed_changed_shown_and_removed()
     {
-        _cluster.Bfs("cluster", "init", "--size", "64M").Succeeded();
+        _cluster.Init("--size", "64M");
         string systemctl = _cluster.PathOf("systemctl");
         File.WriteAllText(systemctl, $"""
             #!/bin/sh

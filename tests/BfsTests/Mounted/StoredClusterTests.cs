@@ -9,7 +9,7 @@ namespace BfsTests.Mounted;
 /// releases.
 /// </summary>
 [Trait("Category", "Mounted")]
-[Collection("Mounted")]
+[Collection("Operating")]
 public sealed class StoredClusterTests : IDisposable
 {
     /// <summary>Where a vote log's header has the boot id of the system that wrote it.</summary>
@@ -158,9 +158,6 @@ public sealed class StoredClusterTests : IDisposable
     /// <summary>Its ports may be in use here, so that it gets others.</summary>
     private void Unpack(string stored)
     {
-        _cluster.Bfs("cluster", "init").Succeeded();
-        IReadOnlyList<ReplicaInfo> free = ClusterFile.Read(_cluster.Files.ClusterFile).Replicas;
-        Directory.Delete(_cluster.Home, recursive: true);
         Directory.CreateDirectory(_cluster.Home);
         string archive =
             Path.Combine(ClusterFixture.Project, "tests", "BfsTests", "Mounted", "Stored", stored);
@@ -168,7 +165,7 @@ public sealed class StoredClusterTests : IDisposable
         ClusterConfig config = ClusterFile.Read(_cluster.Files.ClusterFile);
         ClusterFile.Write(_cluster.Files.ClusterFile, config with
         {
-            Replicas = [.. config.Replicas.Select((r, i) => r with { Port = free[i].Port })],
+            Replicas = [.. config.Replicas.Select((r, i) => r with { Port = _cluster.Port + i })],
             WatchdogSeconds = 0,
         });
     }

@@ -49,7 +49,7 @@ public sealed class SurvivingMountTests : IDisposable
     [LoopDisksFact]
     public void Fsync_fails_if_a_write_was_undone_and_the_mount_goes_on()
     {
-        _cluster.Bfs("cluster", "init", "--size", "256M").Succeeded();
+        _cluster.Init("--size", "256M");
         _cluster.SetWatchdog(0);
         _disks = new LoopDisks(_cluster.PathOf("images"),
             [.. Enumerable.Range(0, 4).Select(i => _cluster.Files.Replica(new ReplicaId(i)))], 600);

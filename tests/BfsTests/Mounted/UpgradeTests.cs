@@ -10,7 +10,7 @@ namespace BfsTests.Mounted;
 /// A new version comes one replica after the other, while the drive is in use (docs/protocol.md, "Versions").
 /// </summary>
 [Trait("Category", "Mounted")]
-[Collection("Recovering")]
+[Collection("Operating")]
 public sealed class UpgradeTests : IDisposable
 {
     /// <summary>
@@ -30,13 +30,12 @@ public sealed class UpgradeTests : IDisposable
     public void Replicas_of_the_version_before_are_replaced_one_after_the_other_while_a_program_writes()
     {
         BuildBefore();
-        Earlier("cluster", "init", "--size", "64M");
+        Earlier("cluster", "init", "--size", "64M", "--port", $"{_cluster.Port}");
         _cluster.SetWatchdog(0);
         Earlier("cluster", "start");
         string drive = _cluster.NewMountPoint("drive"), elsewhere = _cluster.NewMountPoint("elsewhere");
         Earlier("mount", drive);
-        using Process writer = _cluster.Launch("bash", "-c",
-            $"set -e; cd {drive}; i=0; while [ ! -e enough ]; do i=$((i+1)); echo $i > file$((i % 50)); done; echo $i");
+        using Process writer = _cluster.Launch("bash", "-c", Scripts.WriteUntilEnough(drive));
         for (int replica = 0; replica < 4; replica++)
         {
             Assert.NotEqual(ProtocolVersion.Latest, Version());
@@ -134,7 +133,7 @@ public sealed class UpgradeTests : IDisposable
         }
         _cluster.Work(sources, $"""
             git -C '{ClusterFixture.Project}' archive {Before} | tar x
-            dotnet build scripts/run.slnf -c Release --nologo -v quiet -p:RunAnalyzers=false -nodeReuse:false
+            dotnet build scripts/run.slnf -c Release -v quiet -p:RunAnalyzers=false -p:CompileAhead=false -nodeReuse:false
             touch BfsClient/bin/Release/.built
             """);
     }

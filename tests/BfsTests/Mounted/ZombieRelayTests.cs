@@ -7,6 +7,7 @@ namespace BfsTests.Mounted;
 
 /// <summary>A relay that is killed while it invalidates pages cannot exit until its connection is aborted.</summary>
 [Trait("Category", "Mounted")]
+[Collection("Operating")]
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 public sealed class ZombieRelayTests : IDisposable
 {

@@ -10,6 +10,7 @@ public sealed class ModelTests : IDisposable
     public void Dispose() => _scripts.Dispose();
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void The_rules_hold_in_the_models_and_faults_that_are_put_back_are_found()
     {
         string table = _scripts.Script("scripts/check-models.sh", "--quick").Succeeded().Output;

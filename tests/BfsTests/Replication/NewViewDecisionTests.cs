@@ -105,6 +105,7 @@ public sealed class NewViewDecisionTests
 
     /// <summary>n = 4, S of three, two batches, three views: whole.</summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Three_messages_are_decided_on_as_in_the_figure()
     {
         Assert.Equal(246_905, ForEach(Messages(3, D1, D2), 3, s => Compare(s, 1, N)));
@@ -112,6 +113,7 @@ public sealed class NewViewDecisionTests
 
     /// <summary>n = 4, S of three, two batches and null, two views: whole.</summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Three_messages_with_null_batches_are_decided_on_as_in_the_figure()
     {
         Assert.Equal(1_161_280, ForEach(Messages(2, D1, D2, Null), 3, s => Compare(s, 1, N)));
@@ -119,6 +121,7 @@ public sealed class NewViewDecisionTests
 
     /// <summary>n = 4, S of four, two views; two batches, and a batch and null: whole.</summary>
     [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(false)]
     [InlineData(true)]
     public void Four_messages_are_decided_on_as_in_the_figure(bool withNull)
@@ -128,6 +131,7 @@ public sealed class NewViewDecisionTests
 
     /// <summary>n = 4 with three views and null, n = 7 with S of five to seven: a sample of a fixed seed.</summary>
     [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(1, 4, 50_000)]
     [InlineData(2, 5, 25_000)]
     [InlineData(2, 6, 25_000)]

@@ -170,6 +170,7 @@ public sealed class SilentTests
     /// believe whoever has most.
     /// </summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void When_the_power_failed_everywhere_and_all_files_end_elsewhere_they_go_on()
     {
         var random = new Random(7);

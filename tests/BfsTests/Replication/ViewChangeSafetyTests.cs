@@ -10,6 +10,7 @@ namespace BfsTests.Replication;
 public sealed class ViewChangeSafetyTests
 {
     [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(1, 12_000, 8)]
     [InlineData(2, 4_000, 10)]
     public void What_committed_is_selected_in_every_later_view(int f, int histories, int views)

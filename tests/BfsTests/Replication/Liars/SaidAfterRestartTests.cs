@@ -14,6 +14,7 @@ public sealed class SaidAfterRestartTests
     private static readonly byte[] Add = [(byte)'a', 0, 0];
 
     [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(ClusterMode.Bft, 40)]
     [InlineData(ClusterMode.BftPk, 8)]
     public void What_prepared_is_said_by_the_next_process_too(ClusterMode mode, int seeds)
