@@ -77,7 +77,7 @@ public static partial class MutantList
             LockGuarantee, $"{CacheFiles}ChangeBatch.cs", "change.Write(ref writer);",
             "change.Fence = change.Fence.Serial == 0 ? default : change.Fence; change.Write(ref writer);"),
         new("reader-leaves-no-trace", "an unsent lock is lost to a mount that locks the file and only reads",
-            LockGuarantee, $"{ServiceFiles}Inode.cs", "(LockedBy == 0 || LockedBy == client + 1)", "client >= 0"),
+            LockGuarantee, $"{ServiceFiles}Storage/Inode.cs", "(LockedBy == 0 || LockedBy == client + 1)", "client >= 0"),
         new("unlock-keeps-queued-writes", "an unlock waits for the file's writes", LockGuarantee,
             $"{CacheFiles}RemoteFileSystem.Locks.cs", "await _writes.DrainAsync(node); bool wasLost", "bool wasLost"),
         new("old-lock-stays-local", "a lock that was granted under the delegation reaches the replicas in a second",
