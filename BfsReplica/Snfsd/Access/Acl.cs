@@ -4,14 +4,14 @@ using BfsCore;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// An access control list (acl(5)), as Linux has it in an extended attribute: version u32, then for each entry tag u16,
-/// permissions u16, id u32. Entries are ordered by their tags.
+/// An access control list (acl(5)) in Linux's xattr format: version u32, then for each entry tag u16, permissions u16,
+/// id u32. Entries are sorted by tag.
 /// </summary>
-internal readonly ref struct AccessList(ReadOnlySpan<byte> value)
+internal readonly ref struct Acl(ReadOnlySpan<byte> value)
 {
     private const int HeadBytes = 4;
     private const int EntryBytes = 8;
-    private const uint RightVersion = 2;
+    private const uint ExpectedVersion = 2;
 
     private const int Owner = 1;
     private const int User = 2;
@@ -22,15 +22,24 @@ internal readonly ref struct AccessList(ReadOnlySpan<byte> value)
 
     private readonly ReadOnlySpan<byte> _value = value;
 
+    public static ReadOnlySpan<byte> AccessName => "system.posix_acl_access"u8;
+    public static ReadOnlySpan<byte> DefaultName => "system.posix_acl_default"u8;
+
+    public static bool IsName(scoped ReadOnlySpan<byte> name) =>
+        name.SequenceEqual(AccessName) || name.SequenceEqual(DefaultName);
+
+    /// <summary>The access ACL of a file. If a damaged inode's flag is wrong, the ACL grants nothing.</summary>
+    public static Acl Of(Volume volume, in Inode inode) => new(XattrEntries.ValueOf(volume, inode, AccessName));
+
     public bool IsEmpty => Count == 0;
 
     private int Count => (_value.Length - HeadBytes) / EntryBytes;
 
-    /// <summary>Whether it has what each list must have, once and in order.</summary>
+    /// <summary>Whether the required entries are present, unique and in order.</summary>
     public static bool IsValid(scoped ReadOnlySpan<byte> value)
     {
         if (value.Length < HeadBytes || (value.Length - HeadBytes) % EntryBytes != 0
-            || BinaryPrimitives.ReadUInt32LittleEndian(value) != RightVersion)
+            || BinaryPrimitives.ReadUInt32LittleEndian(value) != ExpectedVersion)
         {
             return false;
         }
@@ -50,24 +59,23 @@ internal readonly ref struct AccessList(ReadOnlySpan<byte> value)
         return tags == 0 || ((tags & needed) == needed && ((tags & (User | Group)) == 0 || (tags & Mask) != 0));
     }
 
-    /// <summary>Whether a mode says the same.</summary>
+    /// <summary>Whether the ACL is equivalent to a mode.</summary>
     public bool IsMinimal => Find(User) < 0 && Find(Group) < 0 && Find(Mask) < 0;
 
-    /// <summary>The permissions that the mode shows: for the group, what the list grants at most.</summary>
+    /// <summary>The corresponding mode bits; the group bits show the mask.</summary>
     public uint Mode => (PermissionsOf(Owner) << 6)
         | (PermissionsOf(Find(Mask) < 0 ? OwningGroup : Mask) << 3) | PermissionsOf(Others);
 
-    /// <summary>Whether it grants read (4), write (2) and execute or search (1), to who is neither root nor owner.
-    /// </summary>
+    /// <summary>Whether the ACL grants a <see cref="Permission"/> to a caller that is neither root nor owner.</summary>
     public bool Grants(scoped in Caller caller, uint owningGroup, uint wanted)
     {
-        uint most = Find(Mask) < 0 ? 7 : PermissionsOf(Mask);
+        uint mask = Find(Mask) < 0 ? 7 : PermissionsOf(Mask);
         bool isMember = false, isGranted = false;
         for (int at = HeadBytes; at < _value.Length; at += EntryBytes)
         {
             int tag = TagAt(_value, at);
             uint id = IdAt(at);
-            bool grants = (PermissionsAt(_value, at) & most & wanted) == wanted;
+            bool grants = (PermissionsAt(_value, at) & mask & wanted) == wanted;
             if (tag == User && id == caller.Uid)
             {
                 return grants;
@@ -80,23 +88,21 @@ internal readonly ref struct AccessList(ReadOnlySpan<byte> value)
         return isMember ? isGranted : (PermissionsOf(Others) & wanted) == wanted;
     }
 
-    /// <summary>
-    /// Whether it lets any user of a limited client search, with whichever of the client's groups that user names.
-    /// </summary>
+    /// <summary>Whether any user of a limited client may search, with any of the client's groups.</summary>
     public bool LetsSearch(ClientInfo client, uint owningGroup)
     {
-        uint most = Find(Mask) < 0 ? 7 : PermissionsOf(Mask);
+        uint mask = Find(Mask) < 0 ? 7 : PermissionsOf(Mask);
         bool byGroup = (PermissionsOf(Others) & 1) != 0;
         for (int at = HeadBytes; at < _value.Length && !byGroup; at += EntryBytes)
         {
             int tag = TagAt(_value, at);
-            byGroup = tag is OwningGroup or Group && (PermissionsAt(_value, at) & most & 1) != 0
+            byGroup = tag is OwningGroup or Group && (PermissionsAt(_value, at) & mask & 1) != 0
                 && client.MayUseGroup(tag == Group ? IdAt(at) : owningGroup);
         }
         foreach (uint user in client.AllowedUids)
         {
             if (client.MayActAs(user)
-                && (FindUser(user) is >= 0 and var at ? (PermissionsAt(_value, at) & most & 1) != 0 : byGroup))
+                && (FindUser(user) is >= 0 and var at ? (PermissionsAt(_value, at) & mask & 1) != 0 : byGroup))
             {
                 return true;
             }
@@ -118,10 +124,10 @@ internal readonly ref struct AccessList(ReadOnlySpan<byte> value)
 
     private uint IdAt(int at) => BinaryPrimitives.ReadUInt32LittleEndian(_value[(at + 4)..]);
 
-    /// <summary>Makes it grant what a mode says.</summary>
+    /// <summary>Applies a mode to the owner, mask and other entries.</summary>
     public static void SetMode(Span<byte> value, uint mode)
     {
-        int group = new AccessList(value).Find(Mask) < 0 ? OwningGroup : Mask;
+        int group = new Acl(value).Find(Mask) < 0 ? OwningGroup : Mask;
         for (int at = HeadBytes; at < value.Length; at += EntryBytes)
         {
             int tag = TagAt(value, at);

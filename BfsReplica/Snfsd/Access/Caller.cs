@@ -3,7 +3,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>Who asks, as the client says and the cluster file allows, and what POSIX lets them do.</summary>
+/// <summary>The credentials of an operation, within its client's rights, and what POSIX permits them.</summary>
 internal ref struct Caller
 {
     public uint Uid;
@@ -12,10 +12,10 @@ internal ref struct Caller
     /// <summary>Supplementary groups, little-endian u32 each.</summary>
     public ReadOnlySpan<byte> Groups;
 
-    /// <summary>The client's place in the cluster file.</summary>
+    /// <summary>The client's index in the cluster file.</summary>
     public int Client;
 
-    /// <summary>Says which users the client may act as.</summary>
+    /// <summary>Lists the users that the client may act as.</summary>
     private ClientInfo _client;
 
     /// <summary>Agreed elapsed time, for timeouts.</summary>
@@ -24,77 +24,74 @@ internal ref struct Caller
     /// <summary>Agreed wall-clock time, which may step back.</summary>
     public long ClockNanos;
 
-    /// <summary>
-    /// The change time that the client has shown to its programs already; 0: the operation takes the present one.
-    /// </summary>
+    /// <summary>The change time that the mount has predicted; 0: the operation takes the agreed time.</summary>
     public long ChangeNanos;
 
-    /// <summary>
-    /// Of a change that comes late: what others have changed after this time its client did not know of, and it must
-    /// not undo.
-    /// </summary>
-    public long RestsOnNanos;
+    /// <summary>Of a late change: its mount was unaware of changes after this time, and must not undo them.</summary>
+    public long BaseNanos;
 
-    /// <summary>The reserved inode that becomes what the operation makes; zeros: the next free one does.</summary>
-    public FileHandle Made;
+    /// <summary>The reserved inode to use for a new file; default: allocate one.</summary>
+    public FileHandle Reserved;
 
-    /// <summary>Where the access control lists are.</summary>
+    /// <summary>For ACLs and the protocol version.</summary>
     public Volume Volume;
 
-    /// <summary>The client has told its programs already that the change was made.</summary>
-    public bool WasAnswered;
+    /// <summary>The operation is part of a Changes: the mount has already reported success to its program.</summary>
+    public bool IsWriteBack;
 
-    /// <summary>Those that the drive follows, <see cref="Superblock.Rules"/>.</summary>
+    /// <summary><see cref="Superblock.Rules"/> when the operation began.</summary>
     public uint Rules;
 
     /// <summary>The change was made under a delegation that has ended.</summary>
-    public readonly bool IsLate => RestsOnNanos != long.MaxValue;
+    public readonly bool IsLate => BaseNanos != long.MaxValue;
+
+    /// <summary>Whether the operation must be cheap enough to be one of the 64 in a Changes.</summary>
+    public readonly bool HasBatchBudget => IsWriteBack && Volume.Has(Feature.BoundedWork);
 
     public readonly bool IsRoot => Uid == 0;
 
-    public readonly bool Owns(in Inode inode) => IsRoot || Uid == inode.Uid || Overrides(inode.Uid);
-
-    /// <summary>Whether it may do what takes root whoever owns the file.</summary>
+    /// <summary>Whether the caller may do what requires root regardless of a file's owner.</summary>
     public readonly bool IsPrivileged => IsRoot || Overrides(0);
 
-    /// <summary>
-    /// Whether capabilities let it do to a user's files what root may. They reach only users whom its client may act
-    /// as anyway.
-    /// </summary>
-    public readonly bool Overrides(uint owner) => Names(FileLimits.CapableGroup) && Volume.Version >= 7
-        && _client.MayActAs(owner);
-
-    /// <summary>
-    /// Its client, if that may act as some users only: from version 8 on it is confined to what those could do.
-    /// </summary>
+    /// <summary>The client, if it may act as some users only and is confined to what they could do.</summary>
     public ClientInfo? LimitedClient { readonly get; private set; }
 
-    public readonly bool MayUseGroup(uint gid) => LimitedClient is null || LimitedClient.MayUseGroup(gid);
-
     /// <summary>
-    /// The group of what it makes outside setgid directories. Refusing a foreign primary group would leave users whose
-    /// machine gives them one unable to create files.
+    /// The group of new files outside setgid directories. Refusing a primary group that the client may not use would
+    /// leave such users unable to create files.
     /// </summary>
     public readonly uint GroupOfNew => MayUseGroup(Gid) ? Gid : MayUseGroup(Uid) ? Uid : LimitedClient!.AllowedGids[0];
 
-    /// <summary>A link would keep another user's file, and its place in their quota, beyond their control.</summary>
+    public readonly bool Has(Rule rule) => rule.IsIn(Rules);
+
+    public readonly bool Owns(in Inode inode) => IsRoot || Uid == inode.Uid || Overrides(inode.Uid);
+
+    /// <summary>
+    /// Whether capabilities give the caller root's rights over a user's files. They apply only to users that the
+    /// client may act as anyway.
+    /// </summary>
+    public readonly bool Overrides(uint owner) => Lists(FileLimits.CapableGroup) && Volume.Has(Feature.CapableCallers)
+        && _client.MayActAs(owner);
+
+    public readonly bool MayUseGroup(uint gid) => LimitedClient is null || LimitedClient.MayUseGroup(gid);
+
+    /// <summary>A hard link would pin another user's file, and its quota charge, beyond their control.</summary>
     public readonly bool MayLink(in Inode inode) => LimitedClient is null || LimitedClient.MayActAs(inode.Uid);
 
-    /// <summary>Whether a write may leave setuid and setgid: only if the client could set them again.</summary>
-    public readonly bool MayKeepSetIds(in Inode inode) => Volume.Version < 8
+    /// <summary>Whether a write may preserve setuid and setgid: only if the client could set them again.</summary>
+    public readonly bool MayKeepSetIds(in Inode inode) => !Volume.Has(Feature.ConfinedClients)
         || (_client.MayActAs(inode.Uid) && ((inode.Mode & ModeBits.SetGid) == 0 || MayUseGroup(inode.Gid)));
 
-    /// <summary>The mode that the caller has given a file, without setgid for a group that is not its client's.
-    /// </summary>
+    /// <summary>A file's new mode, without setgid for a group that the client may not use.</summary>
     public readonly uint ModeWithinRights(in Inode inode) =>
         inode.IsDirectory || MayUseGroup(inode.Gid) ? inode.Mode : inode.Mode & ~ModeBits.SetGid;
 
-    /// <summary>Who it counts as where files of these users are concerned: root, if it overrides both.</summary>
+    /// <summary>The effective user for a change of owner: root if the caller overrides both owners.</summary>
     public readonly uint UidFor(uint owner, uint newOwner) => Overrides(owner) && Overrides(newOwner) ? 0 : Uid;
 
-    public readonly bool InGroup(uint gid) => Names(gid) && MayUseGroup(gid);
+    public readonly bool InGroup(uint gid) => Lists(gid) && MayUseGroup(gid);
 
-    private readonly bool Names(uint gid)
+    private readonly bool Lists(uint gid)
     {
         if (gid == Gid)
         {
@@ -110,53 +107,74 @@ internal ref struct Caller
         return false;
     }
 
-    /// <summary>
-    /// Whether the mode, or the access control list, grants read (4), write (2) and execute or search (1), as asked.
-    /// </summary>
+    /// <summary>Whether the mode or the ACL grants every wanted <see cref="Permission"/>.</summary>
     public readonly bool May(in Inode inode, uint wanted) =>
-        inode.AppliesAccessList(Volume.Version) && !Owns(inode)
-            ? FileService.AccessListOf(Volume, inode).Grants(this, inode.Gid, wanted)
+        inode.AppliesAcl(Volume.Version) && !Owns(inode)
+            ? Acl.Of(Volume, inode).Grants(this, inode.Gid, wanted)
             : ModeBits.Grant(inode.Mode, inode.Uid, Overrides(inode.Uid) ? 0 : Uid, InGroup(inode.Gid), wanted);
 
     /// <summary>
-    /// Reading and writing by handle: the kernel checked when the file was opened, so the owner may do what an open
-    /// descriptor allows even after a chmod, as NFS servers let them.
+    /// For I/O on an open file. The kernel checked at open, so the owner keeps access after a chmod, as with NFS.
     /// </summary>
     public readonly bool MayUseOpen(in Inode inode, uint wanted) => Uid == inode.Uid || May(inode, wanted);
 
+    /// <summary>The kernel must read a program to execute it, so execute permission suffices.</summary>
+    public readonly bool MayReadOpen(in Inode inode) =>
+        MayUseOpen(inode, Permission.Read) || May(inode, Permission.Execute);
+
+    /// <summary>Whether the sticky bit lets the caller remove a name.</summary>
     public readonly bool MayRemove(in Inode directory, in Inode victim) =>
         FileRules.MayRemove(Uid, directory.Mode, directory.Uid, victim.Uid) || Overrides(victim.Uid);
 
-    /// <summary>A whiteout is the character device 0:0, which leads nowhere: Linux lets everybody make one.</summary>
+    /// <summary>Linux lets every user create a whiteout, the character device 0:0.</summary>
     public readonly bool MayMakeDevice(uint type, uint number) =>
-        IsPrivileged || (Volume.Version >= 6 && type == ModeBits.CharDevice && number == 0);
+        IsPrivileged || (Volume.Has(Feature.UnprivilegedWhiteouts) && type == ModeBits.CharDevice && number == 0);
 
-    /// <summary>The mode of a file that the caller has written.</summary>
-    public readonly uint ModeOnceWritten(in Inode inode) => Volume.Version < 4
-        ? FileRules.ModeOnceWritten(inode.Mode, Uid)
-        : FileRules.ModeOnceWritten(inode.Mode, Uid, InGroup(inode.Gid));
+    /// <summary>A file's mode after the caller has written to it.</summary>
+    public readonly uint ModeAfterWrite(in Inode inode) => Volume.Has(Feature.SetGidByMembership)
+        ? FileRules.ModeOnceWritten(inode.Mode, Uid, InGroup(inode.Gid))
+        : FileRules.ModeOnceWritten(inode.Mode, Uid);
 
     /// <summary>The mode of a file whose owner or group the caller is about to change.</summary>
-    public readonly uint ModeOnceGiven(in Inode inode) => Volume.Version < 4
-        ? FileRules.ModeOnceGiven(inode.Mode)
-        : FileRules.ModeOnceGiven(inode.Mode, Uid, InGroup(inode.Gid));
+    public readonly uint ModeAfterChown(in Inode inode) => Volume.Has(Feature.SetGidByMembership)
+        ? FileRules.ModeOnceGiven(inode.Mode, Uid, InGroup(inode.Gid))
+        : FileRules.ModeOnceGiven(inode.Mode);
 
     /// <summary>
-    /// Reads the start of every operation; the errno is EACCES for a user that the client may not act as.
+    /// Whether this is a late change that would undo another client's change, or that depends on a file whose creation
+    /// failed.
     /// </summary>
-    public static Errno Read(scoped ref WireReader reader, ClusterConfig config,
-        scoped in BfsCore.ExecutionContext context, out FileOp op,
-        out Caller caller)
+    public readonly bool IsOutdatedFor(in Inode inode) => IsLate && (HasMissedChangeOf(inode) || inode.IsReserved);
+
+    private readonly bool HasMissedChangeOf(in Inode inode) =>
+        inode.CtimeNanos > BaseNanos && inode.ChangedBy != Client + 1;
+
+    /// <summary>Sets an inode's change time, and records the client as its last writer.</summary>
+    public readonly void MarkChanged(ref Inode inode, long nowNanos)
+    {
+        uint user = inode.LockedBy != 0 ? inode.LockedBy : inode.ChangedBy;
+        if (inode.IsRegular && user != 0 && user != Client + 1 && Volume.Has(Feature.LockFencing))
+        {
+            inode.Flags |= InodeFlags.ChangedByOthers;
+        }
+        if (Has(Rule.LateChanges))
+        {
+            inode.ChangedBy = HasMissedChangeOf(inode) ? Inode.SeveralClients : (uint)Client + 1;
+        }
+        inode.CtimeNanos = nowNanos;
+    }
+
+    /// <summary>Reads the header of an operation.</summary>
+    /// <returns>EACCES for a user that the client may not act as.</returns>
+    public static Errno Read(scoped ref WireReader reader, ClusterConfig config, Volume volume,
+        scoped in BfsCore.ExecutionContext context, out FileOp op, out Caller caller)
     {
         op = (FileOp)reader.U16();
         int groupCount = reader.U16();
-        caller = default;
+        caller = For(config.ClientIndex(context.Client), volume, context);
         caller.Uid = reader.U32();
         caller.Gid = reader.U32();
         caller.Groups = reader.Bytes(groupCount * 4);
-        (caller.ElapsedNanos, caller.ClockNanos) = (context.ElapsedNanos, context.ClockNanos);
-        caller.RestsOnNanos = long.MaxValue;
-        caller.Client = config.ClientIndex(context.Client);
         if (!reader.Ok || groupCount > FileLimits.MaxGroups || caller.Client < 0)
         {
             return Errno.EINVAL;
@@ -167,7 +185,18 @@ internal ref struct Caller
             caller.Uid = caller.Gid = FileLimits.Nobody;
             caller.Groups = default;
         }
-        caller.LimitedClient = context.Version >= 8 && caller._client.IsLimited ? caller._client : null;
+        caller.LimitedClient = volume.Has(Feature.ConfinedClients) && caller._client.IsLimited ? caller._client : null;
         return caller._client.MayActAs(caller.Uid) ? Errno.Ok : Errno.EACCES;
     }
+
+    /// <summary>A caller without credentials, for work that the replicas do on a client's behalf.</summary>
+    public static Caller For(int client, Volume volume, scoped in BfsCore.ExecutionContext context) => new()
+    {
+        Client = client,
+        ElapsedNanos = context.ElapsedNanos,
+        ClockNanos = context.ClockNanos,
+        BaseNanos = long.MaxValue,
+        Rules = volume.Super.Rules,
+        Volume = volume,
+    };
 }

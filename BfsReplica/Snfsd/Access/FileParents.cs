@@ -1,33 +1,33 @@
-using System.Runtime.InteropServices;
-
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Keeps in each file up to two directories that hold a name of it, for <see cref="Reachability"/>; the same one twice
-/// if it holds all of several names. A background scan of all directories finds them for files of earlier versions, and
-/// for files that have lost the names that they knew. From version 8 on.
+/// Records in each file up to two directories that hold a name of it, for <see cref="Reachability"/>; the same one
+/// twice if it holds all of several names. A background scan of all directories finds the parents of files from earlier
+/// versions, and of files that have lost their recorded names.
 /// </summary>
 internal sealed class FileParents(Volume volume, Directory directories, Reachability reachability)
 {
     /// <summary>Inodes and names that one step of the scan reads.</summary>
     private const int MaxScanned = 1024;
 
+    private bool IsEnabled => volume.Has(Feature.ConfinedClients);
+
     public bool NeedsScan => volume.Super.Parents is not { WasScanned: true, IsIncomplete: false, NextInode: 0 };
 
-    /// <summary>Before each change: a drive that enters version 8 empty needs no scan.</summary>
-    public void FollowVersion()
+    /// <summary>Before each mutation: a drive that is empty when it gets the feature needs no scan.</summary>
+    public void Upgrade()
     {
         ref readonly Superblock super = ref volume.Super;
-        if (volume.Version >= 8 && !super.Parents.WasScanned && super.InodesFree == super.InodeCount - 1)
+        if (IsEnabled && !super.Parents.WasScanned && super.InodesFree == super.InodeCount - 1)
         {
             volume.ChangeSuper().Parents.WasScanned = true;
         }
     }
 
-    /// <summary>A file has got a name in a directory, and its link count says so already.</summary>
+    /// <summary>A file has a new name in a directory; its link count is already updated.</summary>
     public void Add(ref Inode file, uint directory)
     {
-        if (volume.Version < 8 || file.IsDirectory)
+        if (!IsEnabled || file.IsDirectory)
         {
             return;
         }
@@ -44,24 +44,24 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
     /// <summary>A name has moved from one directory to another, or within one.</summary>
     public void Move(ref Inode file, uint from, uint to)
     {
-        if (volume.Version >= 8 && !file.IsDirectory && (from != to || !IsRecorded(file, to)))
+        if (IsEnabled && !file.IsDirectory && (from != to || !IsRecorded(file, to)))
         {
             bool wasRecorded = IsRecorded(file, from);
-            Forget(ref file, from);
+            Unrecord(ref file, from);
             Add(ref file, to);
-            // The directory that has lost its place may hold another name, and be the only public one.
+            // The displaced directory may hold another name, and be the only public one.
             NoteIfIncomplete(file, wasRecorded && !IsRecorded(file, from) && file.HasUnrecordedNames);
         }
     }
 
-    /// <summary>A file has lost a name, and its link count says so already.</summary>
+    /// <summary>A file has lost a name; its link count is already updated.</summary>
     public void Remove(ref Inode file, uint directory)
     {
-        if (volume.Version < 8 || file.IsDirectory || (file.HasAllNamesInOneDirectory && file.Nlink > 1))
+        if (!IsEnabled || file.IsDirectory || (file.HasAllNamesInOneDirectory && file.Nlink > 1))
         {
             return;
         }
-        Forget(ref file, directory);
+        Unrecord(ref file, directory);
         NoteIfIncomplete(file);
     }
 
@@ -76,7 +76,7 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
     private static bool IsRecorded(in Inode file, uint directory) =>
         file.FirstParent == directory || file.SecondParent == directory;
 
-    private static void Forget(ref Inode file, uint directory)
+    private static void Unrecord(ref Inode file, uint directory)
     {
         if (file.SecondParent == directory)
         {
@@ -88,7 +88,7 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
         }
     }
 
-    /// <summary>Of more than two directories, one that everybody reaches is worth most.</summary>
+    /// <summary>Among more than two parents, one that every user can reach is preferred.</summary>
     private bool TakesSecondPlace(in Inode file, uint directory) => !IsRecorded(file, directory)
         && (file.SecondParent == 0 || file.HasAllNamesInOneDirectory
             || (IsPublic(directory) && !IsPublic(file.FirstParent) && !IsPublic(file.SecondParent)));
@@ -137,31 +137,4 @@ internal sealed class FileParents(Volume volume, Directory directories, Reachabi
             }
             return 1 + (int)(volume.InodeReads - before);
         });
-}
-
-/// <summary>The state of the scan of <see cref="FileParents"/>; part of the superblock.</summary>
-[StructLayout(LayoutKind.Sequential)]
-internal struct ParentScan
-{
-    /// <summary>Where it continues among the entries of <see cref="NextInode"/>.</summary>
-    public ulong NextKey;
-
-    /// <summary>0 while no scan runs.</summary>
-    public uint NextInode;
-    private ushort _wasScanned;
-    private ushort _isIncomplete;
-
-    /// <summary>Every file of an earlier version has been seen.</summary>
-    public bool WasScanned
-    {
-        readonly get => _wasScanned != 0;
-        set => _wasScanned = value ? (ushort)1 : (ushort)0;
-    }
-
-    /// <summary>Since the last scan began, a file has lost a parent that another of its names could replace.</summary>
-    public bool IsIncomplete
-    {
-        readonly get => _isIncomplete != 0;
-        set => _isIncomplete = value ? (ushort)1 : (ushort)0;
-    }
 }

@@ -4,8 +4,8 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Whether a client that is limited to some users could have got a handle by looking up a path. Handles can be guessed,
-/// and many files are protected by nothing but a closed directory above them. From version 8 on.
+/// Decides whether a client that is limited to some users could have obtained a handle by path lookup. Handles can be
+/// guessed, and many files are protected only by a directory above them.
 /// </summary>
 internal sealed class Reachability(Volume volume)
 {
@@ -14,7 +14,7 @@ internal sealed class Reachability(Volume volume)
 
     private const uint OthersSearch = 1;
 
-    /// <param name="index">The client's place in the cluster file.</param>
+    /// <param name="index">The client's index in the cluster file.</param>
     public bool Reaches(ClientInfo client, int index, uint number)
     {
         ref readonly Inode inode = ref volume.PeekInode(number);
@@ -55,14 +55,14 @@ internal sealed class Reachability(Volume volume)
 
     /// <summary>By any of its users, since descriptors pass between them. An owner can change the mode.</summary>
     private bool MaySearch(ClientInfo client, in Inode directory) => client.MayActAs(directory.Uid)
-        || (directory.AppliesAccessList(volume.Version)
-            ? FileService.AccessListOf(volume, directory).LetsSearch(client, directory.Gid)
+        || (directory.AppliesAcl(volume.Version)
+            ? Acl.Of(volume, directory).LetsSearch(client, directory.Gid)
             : (directory.Mode & OthersSearch) != 0
                 || ((directory.Mode & ModeBits.GroupExecute) != 0 && client.MayUseGroup(directory.Gid)));
 
     /// <summary>
-    /// From whom the modes of a directory and those above it hide a file of a group. A file without a name has no
-    /// parent, and keeps these flags instead.
+    /// Which users the modes of a directory and its ancestors hide a file of a group from. A file without a name has no
+    /// parent, and stores these flags instead.
     /// </summary>
     public InodeFlags HiddenBy(uint number, uint group)
     {

@@ -3,13 +3,12 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Looks for contradictions in a volume, as fsck does: every block is referenced once and marked used, no other is;
-/// bitmaps, counts, names, link counts, parents, orphan lists, quotas and the delegation agree. Slow: it reads
-/// everything.
+/// Checks a volume's invariants, like fsck: every used block is referenced exactly once, and bitmaps, counts, names,
+/// link counts, parents, orphan lists, quotas and the delegation agree. Slow: it reads everything.
 /// </summary>
 public static class ConsistencyCheck
 {
-    /// <summary>What is wrong, in words; empty when nothing is.</summary>
+    /// <summary>A description of each inconsistency; empty if there is none.</summary>
     public static IReadOnlyList<string> Run(FileService service) => new Walk(service).Run();
 
     private sealed class Walk(FileService service)
@@ -18,15 +17,15 @@ public static class ConsistencyCheck
         private readonly List<string> _problems = [];
         private readonly HashSet<long> _blocks = [];
 
-        // Blocks that wait to be freed and that a file still counts.
-        private readonly Dictionary<uint, uint> _lost = [];
+        // Deferred blocks that each file still counts.
+        private readonly Dictionary<uint, uint> _deferred = [];
         private readonly Dictionary<uint, uint> _names = [];
         private readonly Dictionary<uint, uint> _subdirectories = [];
         private readonly Dictionary<(uint File, uint Directory), int> _namesIn = [];
 
         public IReadOnlyList<string> Run()
         {
-            CheckRemains();
+            CheckDeferred();
             CheckLocks();
             CheckInodes();
             CheckLinks();
@@ -66,7 +65,7 @@ public static class ConsistencyCheck
             {
                 return true;
             }
-            _problems.Add($"{what} refers to block {block}, which is taken or out of reach");
+            _problems.Add($"{what} refers to block {block}, which is already referenced or out of reach");
             return false;
         }
 
@@ -76,27 +75,27 @@ public static class ConsistencyCheck
             map.Visit(roots, (block, _, _) => Reference(what, block, map.Reach));
         }
 
-        private void CheckRemains()
+        private void CheckDeferred()
         {
-            const string what = "what waits to be freed";
+            const string what = "the list of deferred frees";
             long uncounted = 0;
-            for (long at = _volume.Super.FirstRemains; at != 0 && Reference(what, at, Reach.Wide);)
+            for (long at = _volume.Super.FirstDeferred; at != 0 && Reference(what, at, Reach.Wide);)
             {
                 int before = _blocks.Count - 1;
-                Remains remains = _volume.GetRemains(at);
-                Reference(what, remains.Map, remains.Flags);
+                DeferredFree entry = _volume.GetDeferred(at);
+                Reference(what, entry.Map, entry.Flags);
                 uint blocks = (uint)(_blocks.Count - before);
-                if (_volume.IsCountedByOwner(remains))
+                if (_volume.IsCountedByOwner(entry))
                 {
-                    _lost[remains.Owner] = _lost.GetValueOrDefault(remains.Owner) + blocks;
+                    _deferred[entry.Owner] = _deferred.GetValueOrDefault(entry.Owner) + blocks;
                 }
                 else
                 {
                     uncounted += blocks;
                 }
-                at = remains.Next;
+                at = entry.Next;
             }
-            Compare("blocks that wait to be freed", _volume.Super.RemainsBlocks, uncounted);
+            Compare("deferred blocks", _volume.Super.DeferredBlocks, uncounted);
         }
 
         private void CheckLocks()
@@ -113,7 +112,7 @@ public static class ConsistencyCheck
 
         private void CheckContent(uint number, in Inode inode)
         {
-            _ = inode.HasExtended && Reference($"inode {number}", inode.ExtendedBlock);
+            _ = inode.HasXattrs && Reference($"inode {number}", inode.XattrBlock);
             int before = _blocks.Count;
             if (inode.IsDirectory)
             {
@@ -127,7 +126,7 @@ public static class ConsistencyCheck
                 CheckTail(number, inode);
             }
             Compare($"blocks of inode {number}", inode.Blocks, (uint)(_blocks.Count - before)
-                + _lost.GetValueOrDefault(number) + (inode.IsRegular ? inode.Freed : 0));
+                + _deferred.GetValueOrDefault(number) + (inode.IsRegular ? inode.Freed : 0));
         }
 
         private void CheckTail(uint number, in Inode inode)
@@ -160,11 +159,11 @@ public static class ConsistencyCheck
         {
             if (key != NameHash.KeyOf(name) || key < lastKey)
             {
-                _problems.Add($"a name in directory {directory} is not where it belongs");
+                _problems.Add($"a name in directory {directory} has the wrong key or position");
             }
             if (!_volume.InodeExists(target) || _volume.GetInode(target).Mode == 0)
             {
-                _problems.Add($"a name in directory {directory} stands for inode {target}, which is free");
+                _problems.Add($"a name in directory {directory} refers to inode {target}, which is free");
                 return;
             }
             _names[target] = _names.GetValueOrDefault(target) + 1;
@@ -208,7 +207,7 @@ public static class ConsistencyCheck
                     continue;
                 }
                 (uint first, uint second) = (file.FirstParent, file.SecondParent);
-                if (first == 0 ? second != 0 || (isComplete && _volume.Version >= 8)
+                if (first == 0 ? second != 0 || (isComplete && _volume.Has(Feature.ConfinedClients))
                     : _namesIn.GetValueOrDefault((number, first)) < (first == second ? Math.Max(2, file.Nlink) : 1)
                         || (second != 0 && !_namesIn.ContainsKey((number, second))))
                 {
@@ -251,8 +250,8 @@ public static class ConsistencyCheck
                     previous = at;
                 }
             }
-            CheckKept("unclaimed", _volume.Super.Unclaimed, _volume.Super.UnclaimedBlocks, listed);
-            CheckKept("claimed", _volume.Super.Claimed, _volume.Super.ClaimedBlocks, listed);
+            CheckRetained("unclaimed", _volume.Super.Unclaimed, _volume.Super.UnclaimedBlocks, listed);
+            CheckRetained("claimed", _volume.Super.Claimed, _volume.Super.ClaimedBlocks, listed);
             for (uint number = 1; number <= _volume.Super.InodeCount; number++)
             {
                 ref readonly Inode inode = ref _volume.GetInode(number);
@@ -263,44 +262,44 @@ public static class ConsistencyCheck
             }
         }
 
-        private void CheckKept(string which, in KeptFiles kept, long keptBlocks, HashSet<uint> listed)
+        private void CheckRetained(string which, in RetainedFiles list, long listBlocks, HashSet<uint> listed)
         {
             uint previous = 0, inodes = 0;
             long blocks = 0;
-            for (uint at = kept.First; at != 0 && listed.Add(at); at = _volume.GetInode(at).OrphanNext)
+            for (uint at = list.First; at != 0 && listed.Add(at); at = _volume.GetInode(at).OrphanNext)
             {
                 ref readonly Inode inode = ref _volume.GetInode(at);
-                if (!inode.IsKept || inode.Nlink != 0
+                if (!inode.IsRetained || inode.Nlink != 0
                     || (inode.Flags & InodeFlags.Claimed) != 0 != (which == "claimed"))
                 {
-                    _problems.Add($"inode {at} is among the {which} files without a name");
+                    _problems.Add($"inode {at} is among the {which} retained files, but is not one");
                 }
                 Compare($"the {which} file before {at}", inode.OrphanPrevious, previous);
                 (previous, inodes, blocks) = (at, inodes + 1, blocks + inode.Blocks);
             }
-            Compare($"the last {which} file", kept.Last, previous);
-            Compare($"{which} files", kept.Inodes, inodes);
-            Compare($"blocks of {which} files", keptBlocks, blocks);
+            Compare($"the last {which} file", list.Last, previous);
+            Compare($"{which} files", list.Inodes, inodes);
+            Compare($"blocks of {which} files", listBlocks, blocks);
         }
 
-        /// <summary>Counts all anew, and looks whether everything is in the tree of its directory.</summary>
+        /// <summary>Recomputes the usage of every quota.</summary>
         private void CheckQuotas()
         {
             ref readonly Superblock super = ref _volume.Super;
             int before = _blocks.Count;
-            Reference("the table of limits", super.LimitsFile.Map, super.LimitsFile.Flags);
-            Compare("blocks of the table of limits", super.LimitsFile.Blocks, (uint)(_blocks.Count - before));
-            uint limits = 0;
+            Reference("the quota table", super.QuotaFile.Map, super.QuotaFile.Flags);
+            Compare("blocks of the quota table", super.QuotaFile.Blocks, (uint)(_blocks.Count - before));
+            uint quotas = 0;
             for (ulong at = service.Quotas.Next(0); at != ulong.MaxValue; at = service.Quotas.Next(at + 1))
             {
                 ref readonly Quota quota = ref service.Quotas.Get(at);
-                limits += quota.IsLimited ? 1u : 0;
+                quotas += quota.IsLimited ? 1u : 0;
                 uint inodes = 0;
                 long blocks = 0;
                 for (uint number = 1; number <= super.InodeCount; number++)
                 {
                     ref readonly Inode inode = ref _volume.GetInode(number);
-                    if (inode.Mode == 0 || inode.IsKept
+                    if (inode.Mode == 0 || inode.IsRetained
                         || (at < FileLimits.FirstTree ? inode.Uid != at || !service.Quotas.HasCounted(quota, number)
                             : FileLimits.FirstTree + inode.Tree != at))
                     {
@@ -311,12 +310,12 @@ public static class ConsistencyCheck
                 Compare($"files of quota {at}", quota.Inodes, inodes);
                 Compare($"blocks of quota {at}", quota.Blocks, blocks);
             }
-            Compare("limits", super.Limits, limits);
+            Compare("quotas", super.QuotaCount, quotas);
         }
 
         /// <summary>
-        /// What is in a directory is in its tree, unless it is limited itself. Files may have, or have had, names
-        /// elsewhere from before the limit.
+        /// An entry belongs to its directory's tree, unless it is the top of one. Files may have, or have had, hard
+        /// links elsewhere that predate the quota.
         /// </summary>
         private void CheckTree(uint directory, uint target)
         {
@@ -353,7 +352,7 @@ public static class ConsistencyCheck
             ref readonly Superblock super = ref _volume.Super;
             if (super.DelegatedTo > Volume.MaxClients || (super.DelegatedTo == 0 && super.RecalledNanos != 0))
             {
-                _problems.Add("nobody has the delegation that was given or recalled");
+                _problems.Add("the delegation has no valid holder");
             }
         }
 

@@ -3,17 +3,17 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Finds names of inodes by one walk over the directory tree, breadth first, directories in the order of their entries:
-/// of several names, the one nearest to the root. The volume may be damaged: what cannot be read is passed over.
+/// Finds the paths of inodes in one breadth-first walk; of several paths, the shortest. Unreadable parts of a damaged
+/// volume are skipped.
 /// </summary>
 internal sealed class InodePaths(Volume volume, Directory directories, VolumeLayout layout)
 {
-    /// <summary>A longer path loses its front, so that a deep tree cannot make the answer huge.</summary>
+    /// <summary>Longer paths are truncated at the front, which bounds the output.</summary>
     private const int MaxPathLength = 4096;
 
     private const uint Root = 1;
 
-    /// <summary>A directory of the tree: where its own is in the list, and its name in that.</summary>
+    /// <summary>A visited directory, with its parent's index in the list and its name.</summary>
     private readonly record struct Node(uint Inode, int Parent, byte[] Name);
 
     private readonly Dictionary<uint, string?> _paths = [];
@@ -23,7 +23,7 @@ internal sealed class InodePaths(Volume volume, Directory directories, VolumeLay
     private int _missing;
     private int _at;
 
-    /// <summary>Asks for a path of an inode in use, before <see cref="Find"/>.</summary>
+    /// <summary>Requests the path of an allocated inode; call before <see cref="Find"/>.</summary>
     public void Want(uint number)
     {
         if (_paths.TryAdd(number, number == Root ? "/" : null) && number != Root)
@@ -35,7 +35,7 @@ internal sealed class InodePaths(Volume volume, Directory directories, VolumeLay
     /// <summary>A path; null when the walk found none.</summary>
     public string? PathOf(uint number) => _paths[number];
 
-    /// <summary>Walks until everything that was asked for has a path, or to the end.</summary>
+    /// <summary>Walks until every requested inode has a path, or to the end.</summary>
     public void Find()
     {
         DirectoryVisitor onBlock = OnBlock;
@@ -61,7 +61,7 @@ internal sealed class InodePaths(Volume volume, Directory directories, VolumeLay
 
     private bool OnBlock(uint block, bool isIndex, int level)
     {
-        // Damage can make many pointers lead to one block; read as the same thing, it tells nothing new.
+        // Damage can make many pointers lead to one block, which is read once in each role.
         if (!layout.HasBlock(block) || !_read.Add((block, isIndex ? level : -1)))
         {
             return false;

@@ -9,11 +9,11 @@ public enum PageKind
     /// <summary>No page of the state, or one that the file system does not use.</summary>
     Outside,
 
-    /// <summary>A page of the library: what it keeps for each client.</summary>
+    /// <summary>The library's per-client data.</summary>
     ReplyTable,
     Superblock,
 
-    /// <summary>The heads of the lists of files that are unlinked but held open.</summary>
+    /// <summary>The heads of the orphan lists.</summary>
     OrphanLists,
     InodeBitmap,
     BlockBitmap,
@@ -31,29 +31,29 @@ public enum PageKind
     /// <summary>A block that is marked used though no inode refers to it: its owner was damaged.</summary>
     LostBlock,
 
-    /// <summary>A block of a file that was removed or made shorter: it will be free soon.</summary>
+    /// <summary>A block of a removed or truncated file that will be freed soon.</summary>
     RemovedBlock,
 
     /// <summary>Locks that clients hold on files.</summary>
     Locks,
 
-    /// <summary>Extended attributes of a file.</summary>
+    /// <summary>Xattrs attributes of a file.</summary>
     ExtendedAttributes,
 
-    /// <summary>What users and directories may take, and what they take.</summary>
+    /// <summary>Quotas of users and directories, with their usage.</summary>
     Quotas,
 }
 
 /// <summary>An inode that a page holds or belongs to.</summary>
 /// <param name="Number">Its number, from 1.</param>
 /// <param name="Path">
-/// One of its names from the root, special characters as <c>\ooo</c> and a very long one cut at the front; null without
-/// a name.
+/// One of its paths, with special characters as <c>\ooo</c> and truncated at the front if very long; null if it has
+/// none.
 /// </param>
-/// <param name="IsDirectory">Whether it says that it is a directory.</param>
+/// <param name="IsDirectory">Whether its mode is a directory's.</param>
 /// <param name="IsOpenUnlinked">Whether it has no name because it was unlinked while a mount held it open, or because
 /// it is reserved.</param>
-/// <param name="IsUnreadable">Whether its fields are none that an inode can have.</param>
+/// <param name="IsUnreadable">Whether its fields are invalid.</param>
 public readonly record struct PageInode(uint Number, string? Path, bool IsDirectory, bool IsOpenUnlinked,
     bool IsUnreadable)
 {
@@ -66,11 +66,11 @@ public readonly record struct PageInode(uint Number, string? Path, bool IsDirect
 }
 
 /// <summary>What a page belongs to.</summary>
-/// <param name="Page">Its number, as it was asked for.</param>
+/// <param name="Page">The page number as requested.</param>
 /// <param name="Kind">What it is for.</param>
 public sealed record PageOwner(long Page, PageKind Kind)
 {
-    /// <summary>Most inodes that are named for a page of the inode table.</summary>
+    /// <summary>The most inodes that are listed for a page of the inode table.</summary>
     public const int MaxNamed = 3;
 
     /// <summary>
@@ -86,7 +86,7 @@ public sealed record PageOwner(long Page, PageKind Kind)
     /// </summary>
     public long? BlockIndex { get; init; }
 
-    /// <summary>The page does not hold what it is for: it is damaged.</summary>
+    /// <summary>The page's content is invalid for its kind.</summary>
     public bool IsUnreadable { get; init; }
 
     /// <summary>The first of <see cref="Inodes"/>; zero when the page belongs to no inode.</summary>

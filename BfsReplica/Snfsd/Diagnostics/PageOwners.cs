@@ -5,9 +5,9 @@ using BfsCore.State;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Says in the file system's terms what pages of the state belong to (say, those that a recovery found corrupt,
-/// §5.3.3). Total: the region may hold anything; where it makes no sense the answer says so, and every structure is
-/// read a bounded number of times. Same bytes, same answers. Nothing is changed.
+/// Describes pages of the state in the file system's terms, such as those that a recovery found corrupt (§5.3.3). The
+/// region may hold anything: invalid structures are reported as such, and each is read a bounded number of times.
+/// Deterministic and read-only.
 /// </summary>
 public static class PageOwners
 {
@@ -20,7 +20,7 @@ public static class PageOwners
     public static IReadOnlyList<PageOwner> Describe(StateRegion region, IReadOnlyList<long> pages) =>
         new Search(region, pages).Run();
 
-    /// <summary>The same for pages of the whole state, the library's included.</summary>
+    /// <summary>Describes pages of the whole state, including the library's.</summary>
     /// <param name="region">The service's part of the state.</param>
     /// <param name="regionStart">The byte of the state where the region starts, a multiple of 4096.</param>
     /// <param name="pages">Numbers of pages of the state, from 0.</param>
@@ -43,7 +43,7 @@ public static class PageOwners
         return owners;
     }
 
-    /// <summary>Who refers to a block that was asked for; no inode does if it waits to be freed.</summary>
+    /// <summary>The owner of a requested block. A deferred block has no inode.</summary>
     private record struct Claim(PageKind Kind, uint Inode, long? Index)
     {
         public readonly bool IsFound => Kind != default;
@@ -98,8 +98,8 @@ public static class PageOwners
         private long BlockOn(long page) => page - _layout.DataPage + 1;
 
         /// <summary>
-        /// Looks through the inodes that are marked used; through the others only if that leaves a used block without
-        /// owner, because then the marks may be what is damaged.
+        /// Searches the inodes that are marked used. The others are searched only if a used block is left without an
+        /// owner, because the bitmap may then be damaged.
         /// </summary>
         private void FindClaims()
         {
@@ -110,9 +110,9 @@ public static class PageOwners
                     _unclaimed++;
                 }
             }
-            FindRemoved();
+            FindDeferred();
             FindLocks();
-            _volume.MapOf(InodeFlags.None).Visit(_volume.Super.LimitsFile.Map, (block, levels, _) =>
+            _volume.MapOf(InodeFlags.None).Visit(_volume.Super.QuotaFile.Map, (block, levels, _) =>
                 OnBlock(block, PageKind.Quotas, null) && levels > 0 && _read.Add((block, PageKind.Quotas, levels)));
             ClaimFor(marked: true);
             foreach ((long block, Claim claim) in _claims)
@@ -125,15 +125,15 @@ public static class PageOwners
             }
         }
 
-        private void FindRemoved()
+        private void FindDeferred()
         {
-            bool OnRemoved(long block, int levels) => OnBlock(block, PageKind.RemovedBlock, null)
+            bool OnDeferred(long block, int levels) => OnBlock(block, PageKind.RemovedBlock, null)
                 && levels > 0 && _read.Add((block, PageKind.RemovedBlock, levels));
             const int list = int.MaxValue;
-            for (long at = _volume.Super.FirstRemains; OnRemoved(at, list); at = _volume.GetRemains(at).Next)
+            for (long at = _volume.Super.FirstDeferred; OnDeferred(at, list); at = _volume.GetDeferred(at).Next)
             {
-                ref readonly Remains remains = ref _volume.GetRemains(at);
-                _volume.MapOf(remains.Flags).Visit(remains.Map, (block, levels, _) => OnRemoved(block, levels));
+                ref readonly DeferredFree entry = ref _volume.GetDeferred(at);
+                _volume.MapOf(entry.Flags).Visit(entry.Map, (block, levels, _) => OnDeferred(block, levels));
             }
         }
 
@@ -157,9 +157,9 @@ public static class PageOwners
                 {
                     continue;
                 }
-                if (inode.HasExtended)
+                if (inode.HasXattrs)
                 {
-                    OnBlock(inode.ExtendedBlock, PageKind.ExtendedAttributes, null);
+                    OnBlock(inode.XattrBlock, PageKind.ExtendedAttributes, null);
                 }
                 if (inode.IsDirectory)
                 {
@@ -184,9 +184,7 @@ public static class PageOwners
             return OnBlock(block, kind, null) && isIndex && _read.Add((block, kind, level));
         }
 
-        /// <summary>
-        /// Of several that refer to a block, which only damage brings about, the lowest inode counts.
-        /// </summary>
+        /// <summary>If damage has given a block several owners, the lowest inode wins.</summary>
         /// <returns>Whether there is such a block.</returns>
         private bool OnBlock(long block, PageKind kind, long? index)
         {
@@ -248,9 +246,9 @@ public static class PageOwners
             switch (kind)
             {
                 case PageKind.Superblock:
-                    return new PageOwner(page, kind) { IsUnreadable = !SuperblockIsRight() };
+                    return new PageOwner(page, kind) { IsUnreadable = !IsSuperblockValid() };
                 case PageKind.OrphanLists:
-                    return new PageOwner(page, kind) { IsUnreadable = !OrphanListsAreRight() };
+                    return new PageOwner(page, kind) { IsUnreadable = !AreOrphanListsValid() };
                 case PageKind.InodeTable:
                     InodesOn(page, out List<uint> named, out int more);
                     return new PageOwner(page, kind) { Inodes = named.ConvertAll(Name), MoreInodes = more };
@@ -270,7 +268,7 @@ public static class PageOwners
                 {
                     Inodes = [Name(claim.Inode)],
                     BlockIndex = claim.Index,
-                    IsUnreadable = !IsRight(claim, block),
+                    IsUnreadable = !IsValid(claim, block),
                 };
             }
             return claim.IsFound ? new PageOwner(page, claim.Kind)
@@ -278,11 +276,11 @@ public static class PageOwners
                 : new PageOwner(page, PageKind.FreeBlock);
         }
 
-        private bool SuperblockIsRight()
+        private bool IsSuperblockValid()
         {
             ref readonly Superblock super = ref _volume.Super;
             return !_volume.Page(0).ContainsAnyExcept((byte)0)
-                || (super.Magic == Superblock.RightMagic && super.Version == Superblock.RightVersion
+                || (super.Magic == Superblock.ExpectedMagic && super.Version == Superblock.ExpectedVersion
                     && super.InodeCount == _layout.InodeCount && super.BlockCount == _layout.NarrowBlockCount
                     && super.InodeBitmapPage == _layout.InodeBitmapPage
                     && super.BlockBitmapPage == _layout.BlockBitmapPage
@@ -291,7 +289,7 @@ public static class PageOwners
                     && super.DelegatedTo <= Volume.MaxClients);
         }
 
-        private bool OrphanListsAreRight()
+        private bool AreOrphanListsValid()
         {
             for (int client = 0; client < Volume.MaxClients; client++)
             {
@@ -303,9 +301,9 @@ public static class PageOwners
             return true;
         }
 
-        private bool IsRight(Claim claim, long block) => claim.Kind switch
+        private bool IsValid(Claim claim, long block) => claim.Kind switch
         {
-            PageKind.DirectoryLeaf => Leaf.IsRight(_volume.Block(block)),
+            PageKind.DirectoryLeaf => Leaf.IsValid(_volume.Block(block)),
             PageKind.DirectoryIndex => MemoryMarshal.Cast<byte, uint>(_volume.Block(block)).ToArray()
                 .All(pointer => pointer == 0 || _layout.HasBlock(Directory.BlockOf(pointer))),
             PageKind.IndirectBlock => _volume.MapOf(_volume.GetInode(claim.Inode).Flags).Below(block)

@@ -1,18 +1,18 @@
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// What one request may still do. A Changes holds 64 operations, and a WriteParts 32 writes: limits for each of those
-/// would multiply. The numbers are part of version 8; earlier versions have no budget.
+/// Bounds the work of a whole request. A Changes holds 64 operations and a WriteParts 32 writes, so limits for each of
+/// those would multiply. The numbers are part of <see cref="Feature.BoundedWork"/>.
 /// </summary>
 internal sealed class WorkBudget
 {
-    /// <summary>Orphans and kept files that a request frees besides those that it names.</summary>
+    /// <summary>Orphans and retained files that a request frees besides those that it names.</summary>
     public const int MaxFreedFiles = 256;
 
-    /// <summary>Waiting blocks that a request frees because the drive is full.</summary>
+    /// <summary>Deferred blocks that a request frees because the drive is full.</summary>
     private const int MaxFreedForDrive = 4096;
 
-    /// <summary>The same because the replicas' disks are.</summary>
+    /// <summary>Deferred blocks that it frees because the replicas' disks are full.</summary>
     private const int MaxFreedForDisks = 1024;
 
     /// <summary>Parents that the renames of a request visit to rule out a cycle.</summary>
@@ -30,20 +30,21 @@ internal sealed class WorkBudget
     /// <summary>How many more parents may be visited.</summary>
     public ref int Ancestors => ref _ancestors;
 
-    /// <summary>The present change was stopped by <see cref="MayTakeBlocks"/>.</summary>
+    /// <summary>The current change was stopped by <see cref="MayAllocate"/>.</summary>
     public bool IsTooScattered { get; private set; }
 
-    public void BeginRequest(int version) => (_files, _forDrive, _forDisks, _ancestors) = version >= 8
-        ? (MaxFreedFiles, MaxFreedForDrive, MaxFreedForDisks, MaxAncestors)
-        : (int.MaxValue, int.MaxValue, int.MaxValue, int.MaxValue);
+    public void BeginRequest(int version) =>
+        (_files, _forDrive, _forDisks, _ancestors) = Feature.BoundedWork.IsIn(version)
+            ? (MaxFreedFiles, MaxFreedForDrive, MaxFreedForDisks, MaxAncestors)
+            : (int.MaxValue, int.MaxValue, int.MaxValue, int.MaxValue);
 
-    /// <param name="taken"><see cref="Zones.Taken"/>.</param>
+    /// <param name="allocated"><see cref="Zones.Allocated"/>.</param>
     /// <param name="changeBytes">The length of an operation that is part of a Changes; null for no limit.</param>
-    public void BeginOperation(long taken, int? changeBytes) => (_lastBlock, IsTooScattered) =
-        (changeBytes is { } bytes ? taken + (bytes / Volume.BlockBytes) + MaxBlocksBesideData : long.MaxValue, false);
+    public void BeginOperation(long allocated, int? changeBytes) => (_lastBlock, IsTooScattered) =
+        (changeBytes is { } size ? allocated + (size / Volume.BlockBytes) + MaxBlocksBesideData : long.MaxValue, false);
 
-    /// <summary>Whether the next part of a write may take new blocks.</summary>
-    public bool MayTakeBlocks(long taken) => !(IsTooScattered = taken > _lastBlock);
+    /// <summary>Whether the next part of a write may allocate blocks.</summary>
+    public bool MayAllocate(long allocated) => !(IsTooScattered = allocated > _lastBlock);
 
     public bool TryFreeFile() => Take(ref _files, 1) == 1;
 

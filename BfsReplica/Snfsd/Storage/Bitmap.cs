@@ -17,10 +17,10 @@ internal readonly struct Bitmap(StateRegion region, uint firstPage)
         region.Modify<ulong>(OffsetOf(bit)) ^= 1UL << (int)(bit % 64);
     }
 
-    /// <summary>A bit, and those behind it in its word.</summary>
+    /// <summary>A bit and the higher bits of its word.</summary>
     public ulong WordFrom(long bit) => region.Get<ulong>(OffsetOf(bit)) >> (int)(bit % 64);
 
-    /// <summary>The first one of a range that is in use, or free; the range's end if none is.</summary>
+    /// <summary>The first used, or free, bit of a range; the range's end if there is none.</summary>
     public long Find(long bit, long end, bool used)
     {
         ulong others = used ? 0 : ulong.MaxValue;
@@ -40,7 +40,7 @@ internal readonly struct Bitmap(StateRegion region, uint firstPage)
         return end;
     }
 
-    /// <summary>The first free one of a range from a hint on, going round once. There must be one.</summary>
+    /// <summary>The first free bit of a range from a hint on, wrapping around once. There must be one.</summary>
     public long FindFree(long first, long hint, long end)
     {
         long bit = Find(hint, end, used: false);
@@ -49,12 +49,12 @@ internal readonly struct Bitmap(StateRegion region, uint firstPage)
         return bit;
     }
 
-    /// <summary>How many of a range are in use, and where they end.</summary>
-    /// <param name="most">No more are: nothing is read behind the last.</param>
-    public (long Count, long End) CountUsed(long bit, long end, long most)
+    /// <summary>The number of used bits in a range, and where they end.</summary>
+    /// <param name="max">An upper bound of the count; the search stops when it is reached.</param>
+    public (long Count, long End) CountUsed(long bit, long end, long max)
     {
         long count = 0;
-        while (count < most && bit < end)
+        while (count < max && bit < end)
         {
             long first = Find(bit, end, used: true);
             bit = Find(first, end, used: false);

@@ -3,27 +3,27 @@ using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>Takes the blocks that a file's map names one by one.</summary>
-/// <param name="block">A block's number, as it stands in the map: the visitor judges it before it is read.</param>
+/// <summary>Visits the blocks of a file's map.</summary>
+/// <param name="block">The block number as stored, which the visitor must validate.</param>
 /// <param name="levels">0 for content, else how many levels of pointers start in this block.</param>
 /// <param name="index">Which block of the file it is; for an indirect block, the first one below it.</param>
 /// <returns>Whether to read what an indirect block points to.</returns>
 internal delegate bool MapVisitor(long block, int levels, long index);
 
 /// <summary>
-/// Where a file's blocks are: 12 direct pointers in the inode, then trees of indirect blocks with one, two and three
-/// levels. A zero pointer is a hole. A sequential gigabyte costs one pointer per block; a byte at a terabyte costs
-/// three indirect blocks. Narrow pointers are a word of 32 bits, 1024 to a block. Wide ones are two, and nine trees of
-/// three levels make up for that.
+/// Maps a file's block indexes to blocks: 12 direct pointers in the inode, then trees of indirect blocks with one, two
+/// and three levels. A zero pointer is a hole. A sequential gigabyte costs one pointer per block; a byte at a terabyte
+/// costs three indirect blocks. Narrow pointers are one 32-bit word, 1024 to a block. Wide pointers are two words, and
+/// nine trees of three levels compensate for the smaller fanout.
 /// </summary>
 internal sealed class BlockMap(Volume volume, Reach reach)
 {
     public const int DirectCount = FileRules.DirectBlocks;
-    public const int MostRootWords = 2 * WideRoots;
+    public const int MaxRootWords = 2 * WideRoots;
     private const int NarrowRoots = DirectCount + 3;
     private const int WideRoots = DirectCount + 2 + 9;
 
-    /// <summary>Most indirect blocks that one new data block can need.</summary>
+    /// <summary>The most indirect blocks that one new data block can need.</summary>
     public const int MaxIndirect = 3;
 
     /// <summary>Blocks that a file can have: what a narrow map spans.</summary>
@@ -49,7 +49,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         return block;
     }
 
-    /// <summary>How many blocks it takes exactly that there are no holes in a range of a file's blocks.</summary>
+    /// <summary>The exact number of blocks, including indirect ones, that fill the holes of a range.</summary>
     public long CountMissing(in MapRoots map, long first, long last)
     {
         long missing = 0;
@@ -72,15 +72,17 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         return missing;
     }
 
-    /// <summary>The first block from an index on that is there, or is a hole.</summary>
-    /// <param name="most">How many indirect blocks may be read; negative if that was too few: then the search has come
-    /// as far as it returns.</param>
-    public long Seek(in Inode inode, long first, SeekTarget target, ref int most)
+    /// <summary>The index of the first data block or hole from an index on.</summary>
+    /// <param name="budget">
+    /// How many indirect blocks may be read. Negative afterwards if they ran out; the result is then where the search
+    /// stopped.
+    /// </param>
+    public long Seek(in Inode inode, long first, SeekTarget target, ref int budget)
     {
         for (int root = Locate(Math.Min(first, MaxBlocks)).Root; root < Roots; root++)
         {
             (int levels, long start) = (LevelsOf(root), StartOf(root));
-            long within = SeekTree(Get(inode.Map, root), levels, Math.Max(0, first - start), target, ref most);
+            long within = SeekTree(Get(inode.Map, root), levels, Math.Max(0, first - start), target, ref budget);
             if (within < SpanOf(levels))
             {
                 return start + within;
@@ -89,14 +91,14 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         return MaxBlocks;
     }
 
-    /// <returns>As many blocks as the tree spans if it has none.</returns>
-    private long SeekTree(long block, int levels, long first, SeekTarget target, ref int most)
+    /// <returns>The tree's span if it has no match.</returns>
+    private long SeekTree(long block, int levels, long first, SeekTarget target, ref int budget)
     {
         if (block == 0 || levels == 0)
         {
             return (block == 0) == (target == SeekTarget.Hole) ? first : SpanOf(levels);
         }
-        if (--most < 0)
+        if (--budget < 0)
         {
             return first;
         }
@@ -105,7 +107,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         for (int i = (int)(first / childSpan); i < Fanout; i++)
         {
             long start = i * childSpan;
-            long within = SeekTree(Get(children, i), levels - 1, Math.Max(0, first - start), target, ref most);
+            long within = SeekTree(Get(children, i), levels - 1, Math.Max(0, first - start), target, ref budget);
             if (within < childSpan)
             {
                 return start + within;
@@ -141,7 +143,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         return block;
     }
 
-    /// <summary>Makes a hole of the block at an index. Indirect blocks stay.</summary>
+    /// <summary>Frees the block at an index. Indirect blocks stay.</summary>
     public void Remove(ref Inode inode, long index)
     {
         (int slot, long within) = Locate(index);
@@ -161,7 +163,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
 
     private long NewBlock(ref Inode inode, bool clear)
     {
-        long block = volume.Zones.Take(reach);
+        long block = volume.Zones.Allocate(reach);
         inode.Blocks++;
         if (clear)
         {
@@ -171,15 +173,15 @@ internal sealed class BlockMap(Volume volume, Reach reach)
     }
 
     /// <summary>Frees every block from an index on, and indirect blocks that become empty.</summary>
-    /// <param name="most">How many may be freed now; less by those that were.</param>
+    /// <param name="budget">How many blocks may be freed; reduced by those that were.</param>
     /// <returns>Whether none is left.</returns>
-    public bool FreeFrom(ref MapRoots map, long first, ref int most)
+    public bool FreeFrom(ref MapRoots map, long first, ref int budget)
     {
         for (int i = 0; i < Roots; i++)
         {
             int root = InOrder(i, 0, Roots);
             if (Get(map, root) != 0 && first < StartOf(root + 1)
-                && !FreeTree(map, root, LevelsOf(root), Math.Max(0, first - StartOf(root)), ref most))
+                && !FreeTree(map, root, LevelsOf(root), Math.Max(0, first - StartOf(root)), ref budget))
             {
                 return false;
             }
@@ -187,11 +189,11 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         return true;
     }
 
-    private bool FreeTree(Span<uint> pointers, int slot, int levels, long first, ref int most)
+    private bool FreeTree(Span<uint> pointers, int slot, int levels, long first, ref int budget)
     {
         if (levels == 0)
         {
-            return Free(pointers, slot, ref most);
+            return Free(pointers, slot, ref budget);
         }
         long pointer = Get(pointers, slot), childSpan = SpanOf(levels - 1);
         int firstChild = (int)(first / childSpan);
@@ -202,12 +204,12 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         while (isDone && Find(children[(next * Words)..(end * Words)]) is >= 0 and var found)
         {
             int i = next + (found / Words);
-            (next, end) = volume.Version > 0 ? (i + 1, end) : (next, i);
-            isDone = FreeTree(children, i, levels - 1, i == firstChild ? first % childSpan : 0, ref most);
+            (next, end) = volume.Has(Feature.AscendingFree) ? (i + 1, end) : (next, i);
+            isDone = FreeTree(children, i, levels - 1, i == firstChild ? first % childSpan : 0, ref budget);
         }
-        if (isDone && first == 0 && Free(pointers, slot, ref most))
+        if (isDone && first == 0 && Free(pointers, slot, ref budget))
         {
-            // Nobody has to write into a block that is no more.
+            // A freed indirect block need not be updated.
             return true;
         }
         if ((first > 0 || volume.ClearsFreed) && !Pointers(pointer).SequenceEqual(children))
@@ -219,31 +221,32 @@ internal sealed class BlockMap(Volume volume, Reach reach)
 
     /// <summary>A word of the child that is freed first, see <see cref="InOrder"/>.</summary>
     private int Find(ReadOnlySpan<uint> children) =>
-        volume.Version > 0 ? children.IndexOfAnyExcept(0u) : children.LastIndexOfAnyExcept(0u);
+        volume.Has(Feature.AscendingFree) ? children.IndexOfAnyExcept(0u) : children.LastIndexOfAnyExcept(0u);
 
     /// <summary>
-    /// What is freed first is taken again first, while the rest waits: from the start of a file on, new files get
-    /// blocks beside each other. Before version 1 of the protocol the last ones came first.
+    /// The blocks that are freed first are reused first while the rest is deferred, so ascending order gives new files
+    /// adjacent blocks.
     /// </summary>
-    private int InOrder(int index, int first, int end) => volume.Version > 0 ? index : first + end - 1 - index;
+    private int InOrder(int index, int first, int end) =>
+        volume.Has(Feature.AscendingFree) ? index : first + end - 1 - index;
 
-    private bool Free(Span<uint> pointers, int slot, ref int most)
+    private bool Free(Span<uint> pointers, int slot, ref int budget)
     {
-        if (most == 0)
+        if (budget == 0)
         {
             return false;
         }
         volume.FreeBlock(Get(pointers, slot));
         Set(pointers, slot, 0);
-        most--;
+        budget--;
         return true;
     }
 
     /// <summary>
-    /// Moves all pointers from an index on into an empty map. An indirect block that is needed on both sides is there
-    /// twice then: this takes up to <see cref="MaxIndirect"/> new blocks.
+    /// Moves all pointers from an index on into an empty map. Indirect blocks that both maps need are duplicated, which
+    /// allocates up to <see cref="MaxIndirect"/> blocks.
     /// </summary>
-    /// <returns>How many it took.</returns>
+    /// <returns>The number of blocks allocated.</returns>
     public uint Cut(ref MapRoots map, long first, ref MapRoots tail)
     {
         uint taken = 0;
@@ -262,7 +265,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
             Set(pointers, slot, 0);
             return pointer;
         }
-        long tail = volume.Zones.Take(reach);
+        long tail = volume.Zones.Allocate(reach);
         taken++;
         Span<uint> from = ChangePointers(pointer), to = ChangePointers(tail);
         to.Clear();
@@ -278,7 +281,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         return tail;
     }
 
-    /// <summary>Calls back for every block that a map names, indirect ones included (for checks).</summary>
+    /// <summary>Visits every block of a map, including indirect ones (for checks).</summary>
     public void Visit(in MapRoots map, MapVisitor visitor)
     {
         for (int root = 0; root < Roots; root++)
@@ -302,7 +305,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         }
     }
 
-    /// <summary>Blocks of the file that are reached through a pointer to so many levels.</summary>
+    /// <summary>File blocks that a tree of this many levels spans.</summary>
     private long SpanOf(int levels) => 1L << (levels * FanoutBits);
 
     private int SlotOf(long within, int levels) => (int)(within >> ((levels - 1) * FanoutBits)) & (Fanout - 1);

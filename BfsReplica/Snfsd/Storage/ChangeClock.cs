@@ -14,7 +14,7 @@ internal struct ChangeClock
     /// <summary>Above this limit the oldest is evicted; its change times are then shown uncorrected.</summary>
     public const int MaxPeriods = 64;
 
-    /// <summary>Smaller steps are waited out. More than a holder of the delegation may be ahead.</summary>
+    /// <summary>Smaller steps are ignored. Exceeds the lead that the holder of the delegation may have.</summary>
     private const long MinStepNanos = 2_000_000_000;
 
     private ulong _count;

@@ -4,35 +4,34 @@ using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>Takes the entries of a directory one by one; false stops the walk.</summary>
+/// <summary>Visits the entries of a directory; false stops the walk.</summary>
 internal delegate bool EntryVisitor<TState>(ref TState state, ulong key, uint inode, scoped ReadOnlySpan<byte> name)
     where TState : allows ref struct;
 
-/// <summary>Takes the blocks of a directory one by one.</summary>
-/// <param name="block">A block's number, as it stands in the directory: the visitor judges it before it is
-/// read.</param>
+/// <summary>Visits the blocks of a directory.</summary>
+/// <param name="block">The block number as stored, which the visitor must validate.</param>
 /// <param name="isIndex">Whether it is an index block, not a leaf.</param>
 /// <param name="level">0 for the root, then one more for each index block on the way.</param>
 /// <returns>Whether to read what an index block points to.</returns>
 internal delegate bool DirectoryVisitor(uint block, bool isIndex, int level);
 
 /// <summary>
-/// Directories: names by hash (extendible hashing in a trie). A small one is one leaf inside the inode, then one leaf
-/// block; a larger one has index blocks of 1024 pointers, each level using ten more bits of the key. Runs of pointers
-/// (always a power of two, aligned) share a leaf, or are empty; a full leaf is split in two, and its run with it; a run
-/// of one becomes an index block of the next level. So finding, adding and removing a name touches two or three blocks
-/// in any directory, and the order of listing, by key, is not disturbed by other names coming and going.
+/// Directories, as extendible hashing in a trie. A small directory is one leaf in the inode, then one leaf block. A
+/// larger one has index blocks of 1024 pointers, and each level uses ten more bits of the key. An aligned run of
+/// pointers, a power of two long, shares a leaf or is empty. A full leaf is split together with its run; a run of one
+/// becomes an index block of the next level. So a lookup, insertion or removal touches two or three blocks in any
+/// directory, and the listing order, by key, is stable under changes.
 /// </summary>
 internal sealed class Directory(Volume volume)
 {
     /// <summary>
-    /// More blocks than this are never needed to add a name, whatever names somebody has made up: an index block on
-    /// each level, and a leaf for each split, which moves at least one entry away, until there is room.
+    /// The most blocks that adding a name can allocate, even with adversarial names: an index block per level, and a
+    /// leaf per split, each of which moves at least one entry.
     /// </summary>
     public const int MaxNewBlocks = MaxLevels + (Leaf.MaxEntryBytes / Leaf.MinEntryBytes) + 1;
 
-    /// <summary>Most names in a directory, so that their count cannot wrap.</summary>
-    public const uint MaxEntries = int.MaxValue;
+    /// <summary>Limits the entries of a directory, so that their count cannot wrap.</summary>
+    private const uint MaxEntries = int.MaxValue;
 
     private const int Slots = Volume.BlockBytes / sizeof(uint);
     private const int SlotBits = 10;
@@ -40,7 +39,7 @@ internal sealed class Directory(Volume volume)
     private const uint IndexMark = 1u << 31;
     private const ulong EndOfKeys = 1UL << NameHash.Bits;
 
-    /// <summary>The way from the root index to a leaf.</summary>
+    /// <summary>The path from the root index to a leaf.</summary>
     private struct Path
     {
         public InlineArrayOfLevels Blocks;
@@ -55,13 +54,16 @@ internal sealed class Directory(Volume volume)
         private uint _first;
     }
 
-    /// <summary>The inode that a name stands for; zero when there is no such name.</summary>
+    /// <summary>The inode of a name; 0 if it does not exist.</summary>
     public uint Find(in Inode directory, ReadOnlySpan<byte> name)
     {
         ulong key = NameHash.KeyOf(name);
         ReadOnlySpan<byte> leaf = LeafFor(directory, key);
         return leaf.Length > 0 && Leaf.Find(leaf, key, name, out int at) ? Leaf.Inode(leaf, at) : 0;
     }
+
+    public bool IsFull(in Inode directory) =>
+        volume.Has(Feature.DirectoryEntryLimit) && directory.Entries >= MaxEntries;
 
     /// <summary>Whether a name can be added without a new block.</summary>
     public bool HasRoom(in Inode directory, ReadOnlySpan<byte> name)
@@ -108,8 +110,8 @@ internal sealed class Directory(Volume volume)
     private static int ShiftOf(int level) => NameHash.Bits - (SlotBits * (level + 1));
 
     /// <summary>
-    /// Adds a name that is not there; the caller made sure of the room. False when names cannot be told apart by their
-    /// keys (which takes more names of one 60-bit hash than a leaf holds).
+    /// Adds a new name; the caller has checked the space. Returns false if more names than a leaf holds have the same
+    /// 60-bit hash.
     /// </summary>
     public bool Add(ref Inode directory, ReadOnlySpan<byte> name, uint inode)
     {
@@ -122,7 +124,7 @@ internal sealed class Directory(Volume volume)
                 InsertInto(content, key, name, inode, ref directory);
                 return true;
             }
-            MoveOut(ref directory);
+            MoveToBlock(ref directory);
         }
         if ((directory.Flags & InodeFlags.Indexed) == 0)
         {
@@ -131,7 +133,7 @@ internal sealed class Directory(Volume volume)
                 InsertInto(volume.ChangeBlock(directory.Map[0]), key, name, inode, ref directory);
                 return true;
             }
-            directory.Map[0] = NewIndex(BringNear(directory.Map[0], ref directory), ref directory);
+            directory.Map[0] = NewIndex(MoveIntoReach(directory.Map[0], ref directory), ref directory);
             directory.Flags |= InodeFlags.Indexed;
         }
         return AddIndexed(ref directory, key, name, inode);
@@ -165,7 +167,7 @@ internal sealed class Directory(Volume volume)
         directory.Entries++;
     }
 
-    private void MoveOut(ref Inode directory)
+    private void MoveToBlock(ref Inode directory)
     {
         uint block = NewBlock(ref directory);
         Span<byte> content = directory.Content;
@@ -175,8 +177,10 @@ internal sealed class Directory(Volume volume)
         directory.Map[0] = block;
     }
 
-    /// <summary>Before version 5 a directory's only leaf may have got a block that no index can point to.</summary>
-    private uint BringNear(uint leaf, ref Inode directory)
+    /// <summary>
+    /// Before version 5 a directory's only leaf may have been allocated beyond the reach of an index.
+    /// </summary>
+    private uint MoveIntoReach(uint leaf, ref Inode directory)
     {
         if (volume.Zones.Of(leaf) == 0)
         {
@@ -242,7 +246,7 @@ internal sealed class Directory(Volume volume)
         int boundary = Leaf.FindBoundary(leaf, KeyAt(key, path.Levels - 1, middle), out int below);
         if (below == 0 || below == Leaf.Count(leaf))
         {
-            // Names that crowd in one half: the other one gets a leaf when a name comes there.
+            // All names are in one half. The other half gets a leaf when it is needed.
             ChangePointers(index).Slice(below == 0 ? start : middle, size / 2).Clear();
             return true;
         }
@@ -278,7 +282,7 @@ internal sealed class Directory(Volume volume)
         return prefix + ((ulong)slot << shift);
     }
 
-    /// <summary>Lets a name that is there stand for another inode.</summary>
+    /// <summary>Points an existing name at another inode.</summary>
     public void Replace(ref Inode directory, ReadOnlySpan<byte> name, uint inode)
     {
         ulong key = NameHash.KeyOf(name);
@@ -292,7 +296,7 @@ internal sealed class Directory(Volume volume)
         : volume.ChangeBlock((directory.Flags & InodeFlags.Indexed) == 0
         ? directory.Map[0] : Walk(directory.Map[0], key).Leaf);
 
-    /// <summary>Removes a name that is there; blocks that become empty are freed.</summary>
+    /// <summary>Removes an existing name, and frees blocks that become empty.</summary>
     public void Remove(ref Inode directory, ReadOnlySpan<byte> name)
     {
         ulong key = NameHash.KeyOf(name);
@@ -324,7 +328,7 @@ internal sealed class Directory(Volume volume)
         }
     }
 
-    /// <summary>An empty directory holds no block.</summary>
+    /// <summary>Frees the blocks of an empty directory.</summary>
     public void MakeInline(ref Inode directory)
     {
         if (!directory.IsInline)
@@ -375,7 +379,7 @@ internal sealed class Directory(Volume volume)
         }
     }
 
-    /// <summary>The same for a background step, as far as its budget reaches.</summary>
+    /// <summary>Walks entries for a background step, until its budget is spent.</summary>
     /// <param name="visitor">Takes an entry's inode, and returns the cost of that.</param>
     /// <returns>The key at which to continue; null if no entry is left.</returns>
     public ulong? VisitSome(in Inode directory, ulong from, ref int budget, Func<uint, int> visitor)
@@ -396,7 +400,7 @@ internal sealed class Directory(Volume volume)
         return state.Next;
     }
 
-    /// <summary>How many slots at the beginning lead nowhere.</summary>
+    /// <summary>The number of leading empty slots.</summary>
     private static int EmptyFrom(ReadOnlySpan<uint> pointers) =>
         pointers.IndexOfAnyExcept(0u) is var used and >= 0 ? used : pointers.Length;
 
@@ -417,7 +421,7 @@ internal sealed class Directory(Volume volume)
     }
 
     /// <summary>
-    /// Calls back for every block of the directory (for checks); index blocks too deep to be right are not read.
+    /// Visits every block of a directory (for checks). Index blocks below the deepest valid level are not read.
     /// </summary>
     public void VisitBlocks(in Inode directory, DirectoryVisitor visitor)
     {

@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Directories that joined a quota's tree after the count had passed their inodes, and whose entries must follow. So a
-/// tree is marked from the top down, in time linear in its size however deep it is. Linked through the inodes.
+/// Directories that joined a quota tree after the scan had passed them, and whose entries must still be marked. So a
+/// tree is marked from the top down, in linear time at any depth. Linked through the inodes.
 /// </summary>
 internal sealed class DirectoryQueue(Volume volume)
 {

@@ -15,20 +15,20 @@ internal enum InodeFlags : uint
     /// <summary>The directory's root is an index block; otherwise, unless inline, one leaf.</summary>
     Indexed = 2,
 
-    /// <summary>It has lost its last name, and a client said since then that it is open.</summary>
+    /// <summary>The file is retained, and a client has reported it as open.</summary>
     Claimed = 4,
 
-    /// <summary>It has extended attributes, in a block of their own.</summary>
-    Extended = 8,
+    /// <summary>The inode has a block of extended attributes.</summary>
+    Xattrs = 8,
 
-    /// <summary>It was made without a name, and may still get one.</summary>
+    /// <summary>Created by O_TMPFILE, and not linked yet.</summary>
     Unnamed = 16,
 
-    /// <summary>Its extended attributes have an access control list, which says more than its mode.</summary>
-    AccessList = 32,
+    /// <summary>The inode has an access ACL that differs from its mode.</summary>
+    Acl = 32,
 
-    /// <summary>The same of a directory, for what is made in it.</summary>
-    DefaultList = 64,
+    /// <summary>The directory has a default ACL.</summary>
+    DefaultAcl = 64,
 
     /// <summary>As <see cref="AttributeFlags.IsImmutable"/>.</summary>
     Immutable = 128,
@@ -42,26 +42,26 @@ internal enum InodeFlags : uint
     /// <summary>As <see cref="AttributeFlags.HasCapabilities"/>.</summary>
     Capabilities = 1024,
 
-    /// <summary>The block of its extended attributes counts for quotas; not one from before version 8.</summary>
-    ExtendedCounts = 2048,
+    /// <summary>The block of extended attributes is charged to quotas; those from before version 8 are not.</summary>
+    XattrsCharged = 2048,
 
     /// <summary>The directory is in the <see cref="DirectoryQueue"/>.</summary>
     Queued = 4096,
 
-    /// <summary>Of a file without a name: see <see cref="Reachability.HiddenBy"/>.</summary>
+    /// <summary>Of a file without a name: which users could not reach it when it had one.</summary>
     HiddenFromOthers = 8192,
     HiddenFromGroup = 16_384,
     Hidden = HiddenFromOthers | HiddenFromGroup,
 
     /// <summary>
-    /// Since the file was last locked, a client other than <see cref="Inode.LockedBy"/> has changed it; if it never
-    /// was, several clients have.
+    /// A client other than <see cref="Inode.LockedBy"/> has changed the file since it was last locked; or, if it never
+    /// was locked, several clients have.
     /// </summary>
     ChangedByOthers = 32_768,
 }
 
 /// <summary>The pointers with which a <see cref="BlockMap"/> begins; a directory's root is the first word.</summary>
-[InlineArray(BlockMap.MostRootWords)]
+[InlineArray(BlockMap.MaxRootWords)]
 internal struct MapRoots
 {
     private uint _first;
@@ -85,9 +85,7 @@ internal struct Inode
 
     [FieldOffset(0)] private ushort _mode;
 
-    /// <summary>
-    /// The number of the limited directory that it is in, or is itself; 0: none. See <see cref="Quota"/>.
-    /// </summary>
+    /// <summary>The quota tree that it belongs to; 0: none. See <see cref="Quota"/>.</summary>
     [FieldOffset(2)] public ushort Tree;
     [FieldOffset(4)] public uint Nlink;
     [FieldOffset(8)] public uint Uid;
@@ -102,26 +100,24 @@ internal struct Inode
     /// <summary>Of a device.</summary>
     [FieldOffset(60)] public uint Rdev;
 
-    [FieldOffset(60)] private uint _extendedBlock;
+    [FieldOffset(60)] private uint _xattrBlock;
 
-    /// <summary>Blocks of 4 KB taken, indirect and index blocks included.</summary>
+    /// <summary>Allocated blocks of 4 KB, including indirect and index blocks.</summary>
     [FieldOffset(64)] public uint Blocks;
 
     /// <summary>A directory's parent.</summary>
     [FieldOffset(68)] public uint Parent;
 
-    /// <summary>
-    /// Of a file that counts blocks which it has lost, until they are free: a number that no other such file has.
-    /// </summary>
-    [FieldOffset(68)] public uint Shortened;
-    [FieldOffset(68)] private uint _extendedBlockOfDevice;
+    /// <summary>Of a file that still counts deferred blocks: the unique ID that ties them to it.</summary>
+    [FieldOffset(68)] public uint TruncationId;
+    [FieldOffset(68)] private uint _xattrBlockOfDevice;
 
     /// <summary>A directory's entries, without <c>.</c> and <c>..</c>.</summary>
     [FieldOffset(72)] public uint Entries;
 
     /// <summary>
-    /// Of a file: blocks that it still counts though they are free. Clients that keep its attributes are told of its
-    /// own changes only, so these end the count.
+    /// Of a file: blocks that <see cref="Blocks"/> includes although they are free. Cached attributes are invalidated
+    /// only when the file changes, so the count is corrected then.
     /// </summary>
     [FieldOffset(72)] public uint Freed;
     [FieldOffset(76)] public InodeFlags Flags;
@@ -133,14 +129,14 @@ internal struct Inode
     [FieldOffset(78)] public ushort LockedBy;
 
     /// <summary>
-    /// Of an unlinked file that is held open, or of a reserved inode: one more than the index of the client that holds
-    /// it. Of one that is kept for whoever has it open, more than there are clients: see <see cref="KeptUntilNanos"/>.
+    /// Of an orphan or a reserved inode: the index of its client plus one. Of a retained file: a value above all
+    /// clients that encodes <see cref="RetainedUntilNanos"/>.
     /// </summary>
     [FieldOffset(80)] public uint OrphanOwner;
     [FieldOffset(84)] public uint OrphanNext;
     [FieldOffset(88)] public uint OrphanPrevious;
 
-    /// <summary>Of a file that has a name, see <see cref="FileParents"/>; 0: none is known.</summary>
+    /// <summary>Of a file that has a name: up to two directories that hold one; 0: none is known.</summary>
     [FieldOffset(84)] public uint FirstParent;
     [FieldOffset(88)] public uint SecondParent;
 
@@ -148,10 +144,7 @@ internal struct Inode
     [FieldOffset(84)] public uint QueueNext;
     [FieldOffset(88)] public uint QueuePrevious;
 
-    /// <summary>
-    /// Who changed it last: one more than the client's index; <see cref="Several"/>: not one alone; 0: that was not
-    /// noted then.
-    /// </summary>
+    /// <summary>The last writer: a client's index plus one, or <see cref="SeveralClients"/>; 0: not recorded.</summary>
     [FieldOffset(92)] public uint ChangedBy;
     [FieldOffset(ContentAt)] public MapRoots Map;
     [FieldOffset(ContentAt)] public InlineContent Content;
@@ -159,8 +152,8 @@ internal struct Inode
     private const long NanosPerSecond = 1_000_000_000;
     private const uint GroupPermissions = 0x38;
 
-    /// <summary>In place of a client where a late change came after others' changes, to a directory.</summary>
-    private const uint Several = uint.MaxValue;
+    /// <summary>Marks a directory in which a late change followed other clients' changes.</summary>
+    public const uint SeveralClients = uint.MaxValue;
 
     public uint Mode
     {
@@ -168,29 +161,29 @@ internal struct Inode
         set => _mode = (ushort)value;
     }
 
-    /// <summary>Where the extended attributes are, if it has any; not counted in <see cref="Blocks"/>.</summary>
-    public uint ExtendedBlock
+    /// <summary>The block of extended attributes, if any; not counted in <see cref="Blocks"/>.</summary>
+    public uint XattrBlock
     {
-        readonly get => IsDevice ? _extendedBlockOfDevice : _extendedBlock;
-        set => (IsDevice ? ref _extendedBlockOfDevice : ref _extendedBlock) = value;
+        readonly get => IsDevice ? _xattrBlockOfDevice : _xattrBlock;
+        set => (IsDevice ? ref _xattrBlockOfDevice : ref _xattrBlock) = value;
     }
 
     public readonly bool IsInline => (Flags & InodeFlags.Inline) != 0;
     public readonly bool IsDirectory => (Mode & ModeBits.TypeMask) == ModeBits.Directory;
     public readonly bool IsRegular => (Mode & ModeBits.TypeMask) == ModeBits.Regular;
-    public readonly bool HasExtended => (Flags & InodeFlags.Extended) != 0;
+    public readonly bool HasXattrs => (Flags & InodeFlags.Xattrs) != 0;
     public readonly bool IsUnnamed => (Flags & InodeFlags.Unnamed) != 0;
-    public readonly bool HasAccessList => (Flags & InodeFlags.AccessList) != 0;
+    public readonly bool HasAcl => (Flags & InodeFlags.Acl) != 0;
 
     /// <summary>Linux goes by the mode alone if the ACL's mask, which the group's bits show, is empty.</summary>
-    public readonly bool AppliesAccessList(int version) =>
-        HasAccessList && (version < 8 || (Mode & GroupPermissions) != 0);
+    public readonly bool AppliesAcl(int version) =>
+        HasAcl && (!Feature.EmptyAclMask.IsIn(version) || (Mode & GroupPermissions) != 0);
 
-    public readonly bool HasDefaultList => (Flags & InodeFlags.DefaultList) != 0;
+    public readonly bool HasDefaultAcl => (Flags & InodeFlags.DefaultAcl) != 0;
     public readonly bool HasCapabilities => (Flags & InodeFlags.Capabilities) != 0;
     public readonly bool IsImmutable => (Flags & InodeFlags.Immutable) != 0;
 
-    /// <summary>It may not be changed, or only grow: then it stays where it is, with its mode and owner.</summary>
+    /// <summary>Immutable or append-only: its names, mode and owner cannot change.</summary>
     public readonly bool IsProtected => (Flags & (InodeFlags.Immutable | InodeFlags.AppendOnly)) != 0;
     public readonly bool IsDevice => (Mode & ModeBits.TypeMask) is ModeBits.CharDevice or ModeBits.BlockDevice;
     public readonly bool IsSymlink => (Mode & ModeBits.TypeMask) == ModeBits.Symlink;
@@ -202,36 +195,20 @@ internal struct Inode
     public readonly bool HasUnrecordedNames =>
         !HasAllNamesInOneDirectory && Nlink > (FirstParent == 0 ? 0 : SecondParent == 0 ? 1 : 2);
 
-    /// <summary>Of an inode in use: it came with a delegation, and no file was made of it yet.</summary>
+    /// <summary>Of an allocated inode: it was reserved with a delegation, and is not a file yet.</summary>
     public readonly bool IsReserved => Nlink == 0 && CtimeNanos == 0;
 
-    /// <summary>It has lost its last name, and stays for a while for clients that have it open.</summary>
-    public readonly bool IsKept => OrphanOwner > Volume.MaxClients;
+    /// <summary>The file has no name, and is retained for clients that may have it open.</summary>
+    public readonly bool IsRetained => OrphanOwner > Volume.MaxClients;
 
-    /// <summary>Until when, to the second.</summary>
-    public readonly long KeptUntilNanos => (OrphanOwner - Volume.MaxClients - 1) * NanosPerSecond;
+    /// <summary>The expiry of a retained file, to the second.</summary>
+    public readonly long RetainedUntilNanos => (OrphanOwner - Volume.MaxClients - 1) * NanosPerSecond;
 
-    public void KeepUntil(long nanos) =>
+    public void RetainUntil(long nanos) =>
         OrphanOwner = (uint)Math.Clamp(Volume.MaxClients + 1 + (nanos / NanosPerSecond), Volume.MaxClients + 1,
             uint.MaxValue);
 
-    /// <summary>Whether others have changed it since what the caller's change rests on.</summary>
-    public readonly bool IsChangedByOthers(scoped in Caller caller) =>
-        CtimeNanos > caller.RestsOnNanos && ChangedBy != caller.Client + 1;
-
-    /// <summary>The caller changes it now.</summary>
-    public void Change(long nowNanos, scoped in Caller caller)
-    {
-        uint user = LockedBy != 0 ? LockedBy : ChangedBy;
-        if (IsRegular && user != 0 && user != caller.Client + 1 && caller.Volume.Version >= 8)
-        {
-            Flags |= InodeFlags.ChangedByOthers;
-        }
-        ChangedBy = caller.Rules == 0 ? ChangedBy : IsChangedByOthers(caller) ? Several : (uint)caller.Client + 1;
-        CtimeNanos = nowNanos;
-    }
-
-    /// <summary>A client takes a lock on it.</summary>
+    /// <summary>Records that a client has locked the file.</summary>
     public void NoteLock(int client)
     {
         Flags &= ~InodeFlags.ChangedByOthers;
@@ -239,21 +216,21 @@ internal struct Inode
     }
 
     /// <summary>
-    /// Whether it is certain that no other client has locked or changed it since a client, which took a lock then, saw
+    /// Whether it is certain that no other client has locked or changed the file since a client locked it locally at
     /// this change time.
     /// </summary>
     public readonly bool IsUnusedByOthers(int client, long ctimeNanos) => (LockedBy == 0 || LockedBy == client + 1)
-        // Not "later than": a power failure takes change times back.
+        // Not "later than": a power failure can roll change times back.
         && (CtimeNanos == ctimeNanos || (ChangedBy == client + 1 && (Flags & InodeFlags.ChangedByOthers) == 0));
 
-    /// <summary>What it counts for quotas. Blocks that a file has lost do not count once they are free.</summary>
+    /// <summary>The blocks that are charged to quotas. Deferred blocks are charged until they are free.</summary>
     public readonly uint QuotaBlocks =>
-        Blocks - (IsRegular ? Freed : 0) + ((Flags & InodeFlags.ExtendedCounts) != 0 ? 1u : 0);
+        Blocks - (IsRegular ? Freed : 0) + ((Flags & InodeFlags.XattrsCharged) != 0 ? 1u : 0);
 
-    /// <summary>A file changes, and no longer counts what is free.</summary>
-    public void ForgetFreed() => (Blocks, Freed) = (Blocks - Freed, 0);
+    /// <summary>Corrects the block count for the deferred blocks that have been freed.</summary>
+    public void DropFreed() => (Blocks, Freed) = (Blocks - Freed, 0);
 
-    /// <summary>Whether the fields agree as they do in every inode that is in use.</summary>
+    /// <summary>Whether the fields satisfy the invariants of an allocated inode.</summary>
     public readonly bool IsPlausible =>
         (Mode & ModeBits.TypeMask) is ModeBits.Fifo or ModeBits.CharDevice or ModeBits.Directory or ModeBits.BlockDevice
             or ModeBits.Regular or ModeBits.Symlink or ModeBits.Socket

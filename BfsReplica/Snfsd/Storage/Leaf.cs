@@ -14,10 +14,10 @@ internal static class Leaf
     public const int HeaderBytes = 4;
     public const int EntryHeaderBytes = 13;
 
-    /// <summary>Least bytes that an entry takes.</summary>
+    /// <summary>The size of the smallest entry.</summary>
     public const int MinEntryBytes = EntryHeaderBytes + 1;
 
-    /// <summary>Most bytes that an entry takes.</summary>
+    /// <summary>The size of the largest entry.</summary>
     public const int MaxEntryBytes = EntryHeaderBytes + BfsCore.FileProtocol.FileLimits.MaxNameBytes;
 
     public static int Count(ReadOnlySpan<byte> leaf) => BinaryPrimitives.ReadUInt16LittleEndian(leaf);
@@ -37,7 +37,7 @@ internal static class Leaf
     public static int Next(ReadOnlySpan<byte> leaf, int at) => at + EntryHeaderBytes + leaf[at + 12];
 
     /// <summary>
-    /// Whether a whole entry is at a place, in a leaf that may be damaged; if not, nothing can be read from there on.
+    /// Whether a possibly damaged leaf has a complete entry at an offset. If not, the rest is unreadable.
     /// </summary>
     public static bool HasEntry(ReadOnlySpan<byte> leaf, int at)
     {
@@ -45,8 +45,8 @@ internal static class Leaf
         return at + EntryHeaderBytes <= end && Next(leaf, at) <= end;
     }
 
-    /// <summary>Whether a leaf is whole: entries that are where they belong, and nothing behind them.</summary>
-    public static bool IsRight(ReadOnlySpan<byte> leaf)
+    /// <summary>Whether a leaf is intact: sorted entries with the right keys, followed by zeros.</summary>
+    public static bool IsValid(ReadOnlySpan<byte> leaf)
     {
         int at = HeaderBytes;
         int count = 0;
@@ -60,7 +60,7 @@ internal static class Leaf
         return at == Used(leaf) && count == Count(leaf) && !leaf[at..].ContainsAnyExcept((byte)0);
     }
 
-    /// <summary>Where an entry is, or, if it is not there, where it belongs.</summary>
+    /// <summary>Finds the offset of an entry, or else its insertion point.</summary>
     public static bool Find(ReadOnlySpan<byte> leaf, ulong key, ReadOnlySpan<byte> name, out int at)
     {
         int used = Used(leaf);
@@ -79,7 +79,7 @@ internal static class Leaf
     public static bool HasRoom(ReadOnlySpan<byte> leaf, int nameBytes) =>
         Used(leaf) + EntryHeaderBytes + nameBytes <= leaf.Length;
 
-    /// <summary>Puts an entry in its place; there is room.</summary>
+    /// <summary>Inserts an entry; the leaf must have room.</summary>
     public static void Insert(Span<byte> leaf, int at, ulong key, uint inode, ReadOnlySpan<byte> name)
     {
         int used = Used(leaf);
@@ -116,7 +116,7 @@ internal static class Leaf
         return at;
     }
 
-    /// <summary>Moves the entries from a place on to an empty leaf; <paramref name="stay"/> are before it.</summary>
+    /// <summary>Moves the entries from an offset on to an empty leaf; <paramref name="stay"/> precede it.</summary>
     public static void Split(Span<byte> leaf, int at, int stay, Span<byte> upper)
     {
         int used = Used(leaf);

@@ -23,14 +23,14 @@ internal sealed class LockRanges
     public bool Excludes(in HeldLock other)
     {
         List<(ulong First, ulong Last)> ranges = Covered(other, onlyExclusive: other.Kind == (byte)LockKind.Shared);
-        // Of those that begin before its end, the last one reaches furthest.
+        // Of the ranges that begin before its end, the last one extends furthest.
         int found = ranges.BinarySearch((other.Last, ulong.MaxValue));
         int last = found >= 0 ? found : ~found - 1;
         return last >= 0 && ranges[last].Last >= other.First;
     }
 
     private List<(ulong First, ulong Last)> Covered(in HeldLock like, bool onlyExclusive) =>
-        _covered[(2 * like.OfWhole) + (onlyExclusive ? 1 : 0)];
+        _covered[(2 * like.Flock) + (onlyExclusive ? 1 : 0)];
 
     private static void Add(List<(ulong First, ulong Last)> ranges, in HeldLock held)
     {

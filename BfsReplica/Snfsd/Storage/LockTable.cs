@@ -16,28 +16,26 @@ internal struct HeldLock
     /// <summary><see cref="BfsCore.FileProtocol.LockKind"/>.</summary>
     public byte Kind;
 
-    /// <summary>1: of flock(2), which does not know those of fcntl(2).</summary>
-    public byte OfWhole;
+    /// <summary>1 for a flock(2) lock, which is independent of fcntl(2) locks.</summary>
+    public byte Flock;
     private ushort _serialLow;
     public ulong First;
     public ulong Last;
 
-    /// <summary>When somebody else wanted it last; 0: nobody did since its client confirmed it.</summary>
-    public long WantedNanos;
+    /// <summary>When another client last conflicted with it; 0: none has since it was renewed.</summary>
+    public long ContendedNanos;
 
-    /// <summary>For so long others have wanted it, and its client did not confirm it.</summary>
-    public long UnconfirmedNanos;
+    /// <summary>How long it has been contended without being renewed.</summary>
+    public long UnrenewedNanos;
 
-    /// <summary>The client's place in the cluster file.</summary>
+    /// <summary>The client's index in the cluster file.</summary>
     public int Client
     {
         readonly get => _client;
         set => _client = (ushort)value;
     }
 
-    /// <summary>
-    /// What its client numbered the SetLocks; 0 if it did not. In bytes that were zero before version 8.
-    /// </summary>
+    /// <summary>The serial number of its SetLocks; 0: none. Stored in bytes that were zero before version 8.</summary>
     public uint Serial
     {
         readonly get => ((uint)_serialHigh << 16) | _serialLow;
@@ -48,8 +46,8 @@ internal struct HeldLock
 }
 
 /// <summary>
-/// All locks on files, without order, in a list of blocks: few are held at a time. A block has the number of the next
-/// one, then locks; all but the last are full.
+/// All file locks, unordered, in a linked list of blocks: few are held at a time. A block holds the number of the next
+/// one, then locks. All but the last block are full.
 /// </summary>
 internal sealed class LockTable(Volume volume)
 {
@@ -59,16 +57,16 @@ internal sealed class LockTable(Volume volume)
 
     public static int PerBlock { get; } = (Volume.BlockBytes - HeadBytes) / s_lockBytes;
 
-    // Found anew for each operation.
+    // Rebuilt for each operation.
     private readonly List<uint> _blocks = [];
 
     public int Count => (int)volume.Super.Locks;
 
-    /// <summary>New blocks that so many locks more take.</summary>
+    /// <summary>The new blocks that this many additional locks need.</summary>
     public int BlocksFor(int more) =>
         Math.Max(0, ((Count + more + PerBlock - 1) / PerBlock) - ((Count + PerBlock - 1) / PerBlock));
 
-    /// <summary>To be called at the beginning of an operation.</summary>
+    /// <summary>Must be called at the start of an operation.</summary>
     public void Open()
     {
         _blocks.Clear();
@@ -87,7 +85,7 @@ internal sealed class LockTable(Volume volume)
             in value);
     }
 
-    /// <summary>The locks on a file with their places, in order. Nothing may be removed in between.</summary>
+    /// <summary>The locks on a file with their indexes, ascending. None may be removed meanwhile.</summary>
     public IEnumerable<(int Index, HeldLock Held)> On(FileHandle file)
     {
         for (int i = NextOn(file, 0); i < Count; i = NextOn(file, i + 1))
@@ -112,7 +110,7 @@ internal sealed class LockTable(Volume volume)
         return Count;
     }
 
-    /// <summary>The places of a client's locks, in order.</summary>
+    /// <summary>The indexes of a client's locks, ascending.</summary>
     /// <param name="file">Null: on all files.</param>
     public List<int> Of(int client, FileHandle? file)
     {
@@ -150,7 +148,7 @@ internal sealed class LockTable(Volume volume)
         this[Count - 1] = held;
     }
 
-    /// <summary>The last one takes its place.</summary>
+    /// <summary>Removes a lock by moving the last one into its slot.</summary>
     public void RemoveAt(int index)
     {
         int last = Count - 1;
@@ -167,7 +165,7 @@ internal sealed class LockTable(Volume volume)
         }
     }
 
-    /// <summary>Makes a block the one at a place in the list.</summary>
+    /// <summary>Links a block at a position in the list.</summary>
     private void Link(int place, uint block)
     {
         if (place == 0)

@@ -2,14 +2,14 @@ using System.Runtime.InteropServices;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>What a user, or a directory with all below it, may take of the drive, and what they take.</summary>
+/// <summary>The limits and the usage of a user or of a directory tree.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct Quota
 {
     public const int SizeBytes = 32;
 
-    /// <summary>What the numbers of blocks can say: 32 bits before version 5.</summary>
-    public const long MostBlocks = (1L << 48) - 1;
+    /// <summary>Block counts have 48 bits; 32 before version 5.</summary>
+    public const long LargestLimit = (1L << 48) - 1;
 
     private uint _maxBlocks;
 
@@ -19,14 +19,15 @@ internal struct Quota
     public uint Inodes;
 
     /// <summary>
-    /// The inode of a limited directory. It stays when the limits are gone, as long as inodes may have its number.
+    /// The top directory of a tree. It stays set after the limits are removed, while inodes may still have the tree's
+    /// number.
     /// </summary>
     public uint Directory;
     private ushort _maxBlocksHigh;
     private ushort _blocksHigh;
 
     /// <summary>
-    /// <see cref="Superblock.Counted"/> when the limit was set: what was looked at since then is counted.
+    /// <see cref="Superblock.Counted"/> when the quota was set: inodes scanned since then are charged.
     /// </summary>
     public ulong CountedFrom;
 
@@ -48,7 +49,7 @@ internal struct Quota
     public readonly long BlocksLeft => MaxBlocks - Math.Min(Blocks, MaxBlocks);
     public readonly uint InodesLeft => MaxInodes - Math.Min(Inodes, MaxInodes);
 
-    /// <summary>Whether there is room for so much more.</summary>
+    /// <summary>Whether this much more usage stays within the limits.</summary>
     public readonly bool Allows(uint inodes, long blocks) =>
         (inodes == 0 || MaxInodes == 0 || (ulong)Inodes + inodes <= MaxInodes)
         && (blocks == 0 || MaxBlocks == 0 || Blocks + blocks <= MaxBlocks);

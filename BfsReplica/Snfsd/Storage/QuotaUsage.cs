@@ -3,34 +3,49 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Keeps the counts of the <see cref="QuotaTable"/> right whatever operations do: it is told of each inode before that
-/// is changed, and compares afterwards.
+/// Maintains the usage in the <see cref="QuotaTable"/> for every operation alike: it records each inode before it is
+/// changed, and charges the difference afterwards.
 /// </summary>
 internal sealed class QuotaUsage(Volume volume, QuotaTable table)
 {
     private readonly Dictionary<uint, Share> _before = [];
 
-    /// <summary>What an inode counts, and for whom.</summary>
+    /// <summary>What an inode is charged, and to which user and tree.</summary>
     private readonly record struct Share(uint Uid, ushort Tree, uint Inodes, uint Blocks)
     {
         /// <summary>
-        /// A file without a name that is kept for other clients does not count: they say that they have it open at any
-        /// time, also while somebody has the delegation, who has to know what limits leave.
+        /// A retained file is not charged. Other clients can claim it at any time, even during a delegation, whose
+        /// holder must know the remaining quota.
         /// </summary>
-        public static Share Of(in Inode inode) => inode.Mode == 0 || inode.IsKept ? default
+        public static Share Of(in Inode inode) => inode.Mode == 0 || inode.IsRetained ? default
             : new Share(inode.Uid, inode.Tree, 1, inode.QuotaBlocks);
     }
 
-    /// <summary>An operation begins; the one before may have been given up.</summary>
-    public void Begin() => _before.Clear();
+    /// <summary>Discards what an aborted request has left.</summary>
+    public void BeginRequest() => _before.Clear();
+
+    /// <summary>Records inode changes from now on, if the drive has quotas.</summary>
+    public void Track() => volume.Usage = table.IsUsed ? this : null;
+
+    /// <summary>Ends a mutation: charges its changes, and frees the table after the last quota.</summary>
+    public void Commit()
+    {
+        if (volume.Usage is not null)
+        {
+            Settle();
+            table.FreeIfUnused();
+        }
+    }
 
     /// <summary>An inode is about to be changed.</summary>
     public void Note(uint number, in Inode inode) => _before.TryAdd(number, Share.Of(inode));
 
-    /// <summary>Counts what has changed. Who goes on changing an inode has to ask for it anew.</summary>
+    /// <summary>
+    /// Charges the changes so far. An inode that is changed further must be requested from the volume again.
+    /// </summary>
     public void Settle()
     {
-        // Sums, to which the order does not matter.
+        // Only sums result, so the order does not matter.
         foreach ((uint number, Share before) in _before)
         {
             Share after = Share.Of(volume.GetInode(number));
@@ -43,7 +58,7 @@ internal sealed class QuotaUsage(Volume volume, QuotaTable table)
         _before.Clear();
     }
 
-    /// <summary>An inode is looked at that may be older than the limit of its owner.</summary>
+    /// <summary>Charges a scanned inode that may be older than its owner's quota.</summary>
     public void CountExisting(uint number)
     {
         var share = Share.Of(volume.GetInode(number));

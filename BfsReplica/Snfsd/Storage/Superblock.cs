@@ -7,8 +7,8 @@ namespace BfsReplica.Snfsd;
 [StructLayout(LayoutKind.Sequential)]
 internal struct Superblock
 {
-    public const ulong RightMagic = 0x3144_5346_4e53_4642;
-    public const uint RightVersion = 1;
+    public const ulong ExpectedMagic = 0x3144_5346_4e53_4642;
+    public const uint ExpectedVersion = 1;
 
     public ulong Magic;
     public uint Version;
@@ -18,7 +18,7 @@ internal struct Superblock
     public uint BlockCount;
     public uint InodesFree;
 
-    /// <summary>Of the first <see cref="Zone"/>, as are the two hints below.</summary>
+    /// <summary>Of the first <see cref="Zone"/>, like the two block hints below.</summary>
     public uint BlocksFree;
 
     /// <summary>No inode below this one is free.</summary>
@@ -29,7 +29,7 @@ internal struct Superblock
     public uint InodeTablePage;
     public uint DataPage;
 
-    /// <summary>The next <see cref="Inode.Shortened"/>; before version 8 also the next generation.</summary>
+    /// <summary>The next <see cref="Inode.TruncationId"/>; before version 8 also the next generation.</summary>
     public uint NextGeneration;
 
     /// <summary>The time of the last change to any inode: times are strictly increasing per change.</summary>
@@ -39,67 +39,61 @@ internal struct Superblock
     /// <summary>One more than the index of the client that has the delegation; 0: nobody.</summary>
     public uint DelegatedTo;
 
-    /// <summary>When somebody asked for the delegation to be returned; 0: nobody did.</summary>
+    /// <summary>When the delegation was recalled; 0: it was not.</summary>
     public long RecalledNanos;
 
-    /// <summary>Until then nobody gets a delegation.</summary>
+    /// <summary>No delegation is granted before this time.</summary>
     public long UndelegatedUntilNanos;
 
-    /// <summary>Changes that came under the present delegation.</summary>
+    /// <summary>Changes executed under the current delegation.</summary>
     public ulong DelegatedChanges;
 
-    /// <summary>
-    /// The client that said last that it has files open, one more than its index, and until when that counts; and the
-    /// one before it.
-    /// </summary>
-    public uint LastUser;
-    public uint OtherUser;
-    public long LastUserUntilNanos;
-    public long OtherUserUntilNanos;
+    /// <summary>The last two clients (index plus one) that reported open files, and when each report expires.</summary>
+    public uint LastOpener;
+    public uint OtherOpener;
+    public long LastOpenerUntilNanos;
+    public long OtherOpenerUntilNanos;
+
+    /// <summary>Retained files: those that no client has reported as open, and those that one has.</summary>
+    public RetainedFiles Unclaimed;
+    public RetainedFiles Claimed;
 
     /// <summary>
-    /// Files without a name that others than who removed them may have open, and those that somebody said to have open.
-    /// </summary>
-    public KeptFiles Unclaimed;
-    public KeptFiles Claimed;
-
-    /// <summary>
-    /// Which rules operations follow, see <see cref="FileLimits.Rules"/>. A replica may execute again what was logged
-    /// by an earlier build, and must come to the same state as that; so newer rules hold from an operation on.
+    /// Selects the <see cref="Rule"/>s in force. A replica may replay the log of an earlier build and must reach the
+    /// same state, so newer rules apply only from an agreed operation on.
     /// </summary>
     public uint Rules;
-    private uint _firstRemains;
-    private uint _remainsBlocks;
+    private uint _firstDeferred;
+    private uint _deferredBlocks;
 
-    /// <summary>When some of what waits was freed last.</summary>
+    /// <summary>When deferred blocks were last freed.</summary>
     public long LastFreedNanos;
 
     /// <summary>The first block of the <see cref="LockTable"/>, and how many locks that has.</summary>
     public uint FirstLocks;
     public uint Locks;
 
-    /// <summary>How many limits there are in the <see cref="QuotaTable"/>.</summary>
-    public uint Limits;
+    /// <summary>The number of quotas in the <see cref="QuotaTable"/>.</summary>
+    public uint QuotaCount;
 
     /// <summary>
-    /// Inodes that were looked at to count what there was before a limit: after the last one comes the first again. And
-    /// how many that will be when all is counted.
+    /// How many inodes the quota scan has visited, wrapping from the last to the first; and the count at which it ends.
     /// </summary>
     public ulong Counted;
     public ulong ToCount;
 
-    /// <summary>Where in the names of the next inode, a directory, the count goes on.</summary>
+    /// <summary>The key at which the scan resumes within the next inode, if that is a directory.</summary>
     public ulong CountedNames;
 
-    /// <summary>The file that the table is.</summary>
-    public Inode LimitsFile;
+    /// <summary>The file that holds the <see cref="QuotaTable"/>.</summary>
+    public Inode QuotaFile;
 
-    /// <summary>No inode from this one on is in use; 0 before version 5, as all that follows.</summary>
+    /// <summary>No inode from this one on is in use. Zero before version 5, like all later fields.</summary>
     public uint InodesEnd;
 
-    // The upper halves of numbers that had 32 bits until then.
-    private uint _firstRemainsHigh;
-    private uint _remainsBlocksHigh;
+    // The upper halves of numbers that had 32 bits before version 5.
+    private uint _firstDeferredHigh;
+    private uint _deferredBlocksHigh;
     private uint _unclaimedBlocksHigh;
     private uint _claimedBlocksHigh;
     private LaterZones _laterZones;
@@ -109,8 +103,8 @@ internal struct Superblock
     public ChangeClock Clock;
 
     /// <summary>
-    /// When the last delegation was given, as a change time. Late changes recognize those of others by a later one, so
-    /// it counts like a change when the clock steps back.
+    /// When the last delegation was granted, as a change time. Late changes detect conflicts by comparing with it, so
+    /// it counts as a change when the clock steps back.
     /// </summary>
     public long DelegatedNanos;
     public QueuedDirectories Uncounted;
@@ -119,21 +113,21 @@ internal struct Superblock
     /// <summary>Revoked clients that hold nothing any more.</summary>
     public ClientSet Reclaimed;
 
-    /// <summary>Whether it has what version 5 adds.</summary>
+    /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>
     public readonly bool HasZones => InodesEnd != 0;
 
-    /// <summary>The block with the first <see cref="Remains"/>; 0: nothing waits to be freed.</summary>
-    public long FirstRemains
+    /// <summary>The block of the first <see cref="DeferredFree"/>; 0: there is none.</summary>
+    public long FirstDeferred
     {
-        readonly get => Halves.Join(_firstRemainsHigh, _firstRemains);
-        set => (_firstRemainsHigh, _firstRemains) = Halves.Of(value);
+        readonly get => Halves.Join(_firstDeferredHigh, _firstDeferred);
+        set => (_firstDeferredHigh, _firstDeferred) = Halves.Of(value);
     }
 
-    /// <summary>Blocks that wait to be freed and belong to no inode any more.</summary>
-    public long RemainsBlocks
+    /// <summary>Deferred blocks that no inode counts any more.</summary>
+    public long DeferredBlocks
     {
-        readonly get => Halves.Join(_remainsBlocksHigh, _remainsBlocks);
-        set => (_remainsBlocksHigh, _remainsBlocks) = Halves.Of(value);
+        readonly get => Halves.Join(_deferredBlocksHigh, _deferredBlocks);
+        set => (_deferredBlocksHigh, _deferredBlocks) = Halves.Of(value);
     }
 
     public long UnclaimedBlocks
@@ -170,7 +164,7 @@ internal struct Superblock
     }
 }
 
-/// <summary>One bit for each place in the cluster file.</summary>
+/// <summary>One bit for each client in the cluster file.</summary>
 [InlineArray(Volume.MaxClients / 64)]
 internal struct ClientSet
 {
@@ -190,25 +184,25 @@ internal static class Halves
 }
 
 /// <summary>
-/// What was left of a file when it was removed or made shorter, and is freed by and by. It is at the start of a block.
+/// The blocks that a removal or truncation left to be freed incrementally. Stored at the start of a block.
 /// </summary>
 [StructLayout(LayoutKind.Sequential)]
-internal struct Remains
+internal struct DeferredFree
 {
     private uint _next;
 
     /// <summary>
-    /// The file that counts these blocks as its own, as long as it has this <see cref="Inode.Shortened"/>.
+    /// The file that counts these blocks as its own, as long as it has this <see cref="Inode.TruncationId"/>.
     /// </summary>
     public uint Owner;
-    public uint Shortened;
+    public uint TruncationId;
     public MapRoots Map;
     private uint _nextHigh;
 
     /// <summary><see cref="InodeFlags.Wide"/> if the file was.</summary>
     public InodeFlags Flags;
 
-    /// <summary>The block with the next one.</summary>
+    /// <summary>The block of the next entry.</summary>
     public long Next
     {
         readonly get => Halves.Join(_nextHigh, _next);
@@ -216,9 +210,9 @@ internal struct Remains
     }
 }
 
-/// <summary>A list of inodes, those first whose time is over first, with what they take.</summary>
+/// <summary>A list of retained files in order of expiry, with their totals.</summary>
 [StructLayout(LayoutKind.Sequential)]
-internal struct KeptFiles
+internal struct RetainedFiles
 {
     public uint First;
     public uint Last;

@@ -4,37 +4,36 @@ using BfsCore.State;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// The volume's places and its free lists. All state is in the region; nothing is cached here but the layout.
+/// The on-disk structures of a drive, and its allocators. All state is in the region; only the layout is cached.
 /// </summary>
 internal sealed class Volume
 {
     public const int BlockBytes = PagedState.PageBytes;
 
-    /// <summary>Blocks that only removals may use, so that a full drive can always be emptied.</summary>
+    /// <summary>Blocks reserved for removals, so that a full drive can always be emptied.</summary>
     public const uint ReservedBlocks = 16;
 
     private readonly StateRegion _region;
-    // Never as the superblock has it: while a replica recovers, that may be what an attacker left (simulator seed
-    // 9200594).
+    // Not read from the superblock, which an attacker may have changed before a recovery (simulator seed 9200594).
     private readonly VolumeLayout _layout;
     private readonly Bitmap _inodes;
     private readonly BlockMap _narrow;
     private readonly BlockMap _wide;
 
-    /// <param name="ownerUid">Who owns the root directory if the region is blank.</param>
+    /// <param name="ownerUid">The owner of the root directory, if the region is blank.</param>
     /// <param name="ownerGid">Its group.</param>
-    public Volume(StateRegion region, uint ownerUid, uint ownerGid, long zoneBlocks = Zone.UsualBlocks)
+    public Volume(StateRegion region, uint ownerUid, uint ownerGid, long zoneBlocks = Zone.DefaultBlocks)
         : this(region, VolumeLayout.For(region.SizeBytes) with { ZoneBlocks = zoneBlocks })
     {
         if (region.Get<Superblock>(0).Magic == 0)
         {
             Format(ownerUid, ownerGid);
         }
-        BfsCore.BfsAssert.That(Super.Magic == Superblock.RightMagic && Super.Version == Superblock.RightVersion);
+        BfsCore.BfsAssert.That(Super.Magic == Superblock.ExpectedMagic && Super.Version == Superblock.ExpectedVersion);
     }
 
     /// <summary>
-    /// To look at a region whatever it holds; the superblock is not believed, and nothing is changed.
+    /// Opens a region of any content for inspection: the superblock is not trusted, and nothing is changed.
     /// </summary>
     public Volume(StateRegion region, in VolumeLayout layout)
     {
@@ -48,24 +47,22 @@ internal sealed class Volume
 
     public Zones Zones { get; }
 
-    /// <summary>
-    /// The map of a file with these flags; if its content is in the inode, the one that it gets when it grows.
-    /// </summary>
+    /// <summary>The block map for a file with these flags; for an inline file, the one it gets when it grows.</summary>
     public BlockMap MapOf(InodeFlags flags) =>
         ((flags & InodeFlags.Inline) != 0 ? Zones.Count > (int)Reach.Narrow : (flags & InodeFlags.Wide) != 0)
             ? _wide : _narrow;
 
     /// <summary>
-    /// Before each change: the first of version 5 adds to the superblock what that has more. The bitmaps are read as
-    /// far as they are in use.
+    /// Before each mutation: the first one with <see cref="Feature.LargeDrives"/> initializes the superblock's new
+    /// fields. Only the used part of the bitmaps is read.
     /// </summary>
-    public void FollowVersion()
+    public void Upgrade()
     {
-        if (Version >= 5 && !Super.HasZones)
+        if (Has(Feature.LargeDrives) && !Super.HasZones)
         {
             long bits = _layout.InodeCount + 1;
             ChangeSuper().InodesEnd = (uint)_inodes.CountUsed(0, bits, bits - Super.InodesFree).End;
-            Zones.Divide();
+            Zones.Split();
         }
     }
 
@@ -75,13 +72,13 @@ internal sealed class Volume
     /// <summary>The superblock, to change.</summary>
     public ref Superblock ChangeSuper() => ref _region.Modify<Superblock>(0);
 
-    /// <summary>Writes superblock and root directory; bitmaps that are all zero mean that all is free.</summary>
+    /// <summary>Writes the superblock and the root directory. Zeroed bitmaps mean that everything is free.</summary>
     private void Format(uint ownerUid, uint ownerGid)
     {
         VolumeLayout layout = _layout;
         ref Superblock super = ref ChangeSuper();
-        super.Magic = Superblock.RightMagic;
-        super.Version = Superblock.RightVersion;
+        super.Magic = Superblock.ExpectedMagic;
+        super.Version = Superblock.ExpectedVersion;
         super.InodeBitmapPage = layout.InodeBitmapPage;
         super.BlockBitmapPage = layout.BlockBitmapPage;
         super.InodeTablePage = layout.InodeTablePage;
@@ -105,10 +102,10 @@ internal sealed class Volume
 
     public bool InodeExists(uint number) => number >= 1 && number <= Super.InodeCount;
 
-    /// <summary>Told which inodes an operation reads and changes; null while nobody asks.</summary>
+    /// <summary>Records the inodes that a request reads and changes, for leases; null if not needed.</summary>
     public BfsCore.TouchedParts? Touched { get; set; }
 
-    /// <summary>Told of each inode before it is changed; null while there are no limits.</summary>
+    /// <summary>Notified before each inode is changed; null while there are no quotas.</summary>
     public QuotaUsage? Usage { get; set; }
 
     /// <summary>An inode, to read.</summary>
@@ -118,7 +115,7 @@ internal sealed class Volume
         return ref PeekInode(number);
     }
 
-    /// <summary>The same without a lease: what clients cache does not depend on it.</summary>
+    /// <summary>An inode, to read without a lease: no cached result depends on it.</summary>
     public ref readonly Inode PeekInode(uint number)
     {
         InodeReads++;
@@ -128,15 +125,13 @@ internal sealed class Volume
     /// <summary>An inode, to change fields that neither clients nor quotas see.</summary>
     public ref Inode ChangeBookkeeping(uint number) => ref _region.Modify<Inode>(InodeAt(number));
 
-    /// <summary>How often an inode was read. Not part of the state: only differences mean anything.</summary>
+    /// <summary>Counts inode reads. Not part of the state: only differences are meaningful.</summary>
     public long InodeReads { get; private set; }
 
-    /// <summary>The same for data blocks.</summary>
+    /// <summary>Counts block reads, like <see cref="InodeReads"/>.</summary>
     public long BlockReads { get; private set; }
 
-    /// <summary>
-    /// An inode, to change. What belongs to it, a file's blocks or a directory's names, is never changed without.
-    /// </summary>
+    /// <summary>An inode, to change. Must also be called to change a file's blocks or a directory's entries.</summary>
     public ref Inode ChangeInode(uint number)
     {
         Touched?.Change(number);
@@ -163,98 +158,95 @@ internal sealed class Volume
 
     public Span<byte> ChangeBlock(long number) => _region.Modify(OffsetOf(number), BlockBytes);
 
-    /// <summary>Makes a data block zeros; one that has been that takes no time and no memory.</summary>
+    /// <summary>Zeroes a data block; costs nothing if it is zero already.</summary>
     public void ClearBlock(long number) => _region.ClearPage(OffsetOf(number));
 
-    /// <summary>What waits to be freed and is noted in a data block, to read.</summary>
-    public ref readonly Remains GetRemains(long number) => ref _region.Get<Remains>(OffsetOf(number));
+    /// <summary>The deferred free that is stored in a data block, to read.</summary>
+    public ref readonly DeferredFree GetDeferred(long number) => ref _region.Get<DeferredFree>(OffsetOf(number));
 
-    /// <summary>The same, to change.</summary>
-    public ref Remains ChangeRemains(long number) => ref _region.Modify<Remains>(OffsetOf(number));
+    /// <summary>The deferred free that is stored in a data block, to change.</summary>
+    public ref DeferredFree ChangeDeferred(long number) => ref _region.Modify<DeferredFree>(OffsetOf(number));
 
-    /// <summary>Whether a file still counts the blocks that wait to be freed; else the superblock does.</summary>
-    public bool IsCountedByOwner(in Remains remains)
+    /// <summary>Whether the deferred blocks are counted by their file; otherwise the superblock counts them.</summary>
+    public bool IsCountedByOwner(in DeferredFree entry)
     {
-        ref readonly Inode inode = ref GetInode(remains.Owner);
-        return inode.IsRegular && inode.Shortened == remains.Shortened;
+        ref readonly Inode inode = ref GetInode(entry.Owner);
+        return inode.IsRegular && inode.TruncationId == entry.TruncationId;
     }
 
     /// <summary>Makes a data block a copy of <paramref name="content"/>.</summary>
     public void SetBlock(long number, ReadOnlySpan<byte> content) => _region.SetPage(OffsetOf(number), content);
 
-    /// <summary>Where in the region a data block starts: a page's start.</summary>
+    /// <summary>The page-aligned offset of a data block in the region.</summary>
     public long OffsetOf(long number) => (_layout.DataPage + number - 1) * BlockBytes;
 
-    /// <summary>Free blocks that content may take.</summary>
+    /// <summary>Free blocks that file content may use.</summary>
     public long BlocksAvailable =>
-        Math.Min(BlocksUnused - Math.Min(BlocksUnused, ReservedBlocks + BlocksForNames), BlocksOfHosts);
+        Math.Min(BlocksUnused - Math.Min(BlocksUnused, ReservedBlocks + BlocksForNames), BlocksOnDisks);
 
     /// <summary>
-    /// Those that a client may count on when it answers changes itself: none if directories may find no room.
+    /// Blocks that the holder of the delegation may rely on: none if directories could run out of space.
     /// </summary>
     public long BlocksPromised =>
         Zones.Count > 1 && Zones.FreeIn(Reach.Near) < BlocksForNames / 2 ? 0 : BlocksAvailable;
 
-    /// <summary>Free blocks with those that are reserved.</summary>
-    public long BlocksFree => Math.Min(BlocksUnused, BlocksOfHosts);
+    /// <summary>Free blocks, including the reserved ones.</summary>
+    public long BlocksFree => Math.Min(BlocksUnused, BlocksOnDisks);
 
-    /// <summary>Blocks that there are, or would be if the hosts' disks were large enough.</summary>
-    public long BlockCount => Zones.Blocks + BlocksToCome - BlocksUnused + BlocksFree;
+    /// <summary>The size of the drive in blocks, reduced to what the hosts' disks can hold.</summary>
+    public long BlockCount => Zones.Blocks + BlocksAfterUpgrade - BlocksUnused + BlocksFree;
 
-    /// <summary>With those of files that are kept only while there is room, or are being freed.</summary>
-    private long BlocksUnused => Zones.FreeIn(Reach.Wide) + BlocksToCome + Super.UnclaimedBlocks + Super.RemainsBlocks;
+    /// <summary>Free blocks, plus deferred ones and those of retained files that can be evicted.</summary>
+    private long BlocksUnused => Zones.FreeIn(Reach.Wide) + BlocksAfterUpgrade + Super.UnclaimedBlocks + Super.DeferredBlocks;
 
-    /// <summary>Those that the next change finds, see <see cref="FollowVersion"/>.</summary>
-    private long BlocksToCome => Version >= 5 ? _layout.BlockCount - Zones.Blocks : 0;
+    /// <summary>Blocks that the next <see cref="Upgrade"/> adds.</summary>
+    private long BlocksAfterUpgrade => Has(Feature.LargeDrives) ? _layout.BlockCount - Zones.Blocks : 0;
 
-    /// <summary>
-    /// So many bytes may be in use as the hosts' disks can take, which the replicas have agreed on; null while there is
-    /// no limit. Of the operation that is being executed.
-    /// </summary>
+    /// <summary>The agreed limit of <see cref="SpaceUsed"/> for the current request; null if there is none.</summary>
     public long? SpaceLimit { get; set; }
 
-    /// <summary>Of the operation that is executed: the version that the replicas agreed to use.</summary>
+    /// <summary>The protocol version in force for the current request.</summary>
     public int Version { get; set; }
 
-    /// <summary>What the drive takes of the hosts' disks.</summary>
+    public bool Has(Feature feature) => feature.IsIn(Version);
+
+    public bool Has(Rule rule) => rule.IsIn(Super.Rules);
+
+    /// <summary>Bytes that the drive occupies on the hosts' disks.</summary>
     public long SpaceUsed => ((Zones.Blocks - Zones.FreeIn(Reach.Wide)) * BlockBytes)
         + ((long)(Super.InodeCount - Super.InodesFree) * Inode.SizeBytes);
 
-    /// <summary>
-    /// What they can take beyond that, once what waits to be freed is free; negative if they have less.
-    /// </summary>
+    /// <summary>Bytes left under the limit once the deferred blocks are free; negative above the limit.</summary>
     public long SpaceLeft =>
-        SpaceLimit is { } limit ? limit - SpaceUsed + (Super.RemainsBlocks * BlockBytes) : long.MaxValue;
+        SpaceLimit is { } limit ? limit - SpaceUsed + (Super.DeferredBlocks * BlockBytes) : long.MaxValue;
 
-    private long BlocksOfHosts =>
+    private long BlocksOnDisks =>
         SpaceLimit is null ? long.MaxValue : Math.Max(0, (SpaceLeft / BlockBytes) + Super.UnclaimedBlocks);
 
     /// <summary>
-    /// Blocks that only directories may take, so that files can be made, linked and moved on a full drive: one in 64,
-    /// at most 4 MB, and always enough for one name. With several zones one in 256, as directories have nothing of what
-    /// becomes free in the others.
+    /// Blocks reserved for directories, so that files can be created, linked and moved on a full drive: one in 64, at
+    /// most 4 MB, and always enough for one name. With several zones one in 256, because directories cannot use blocks
+    /// that are freed in the other zones.
     /// </summary>
-    public long BlocksForNames => Super.Rules < 2 ? 0
+    public long BlocksForNames => !Has(Rule.BlocksForNames) ? 0
         : Math.Max(Directory.MaxNewBlocks, Zones.Count > 1 ? Zones.Blocks / 256 : Math.Min(Zones.Blocks / 64, 1024));
 
-    /// <summary>Whether a freed block becomes zeros, which take no room on the disks of the replicas.</summary>
-    public bool ClearsFreed => Super.Rules > 1;
+    /// <summary>Whether freed blocks are zeroed, so that they take no space on the replicas' disks.</summary>
+    public bool ClearsFreed => Has(Rule.ZeroedFreeBlocks);
 
-    /// <summary>
-    /// A free block for what is no file's content, with whatever it held before. The caller made sure of one.
-    /// </summary>
-    public uint AllocateBlock() => (uint)Zones.Take(Reach.Near);
+    /// <summary>Allocates a metadata block, without clearing it. The caller has checked the space.</summary>
+    public uint AllocateBlock() => (uint)Zones.Allocate(Reach.Near);
 
     public void FreeBlock(long number)
     {
-        Zones.GiveBack(number);
+        Zones.Free(number);
         if (ClearsFreed)
         {
             ClearBlock(number);
         }
     }
 
-    /// <summary>A free inode's number, lowest first; zero when there is none.</summary>
+    /// <summary>Allocates the lowest free inode; 0 if there is none.</summary>
     public uint AllocateInode()
     {
         ref Superblock super = ref ChangeSuper();
@@ -280,10 +272,10 @@ internal sealed class Volume
 
     public bool InodeUsed(uint number) => _inodes.IsUsed(number);
 
-    /// <summary>No inode behind this one is in use.</summary>
+    /// <summary>No higher inode is in use.</summary>
     public uint LastInode => Super.HasZones ? Math.Min(Super.InodesEnd - 1, _layout.InodeCount) : _layout.InodeCount;
 
-    /// <summary>How many inodes are free from this one on: all that a single look at the bitmap tells.</summary>
+    /// <summary>The length of the run of free inodes from this one, as far as one word of the bitmap shows.</summary>
     public uint InodesFreeFrom(uint number)
     {
         uint free = number > LastInode ? uint.MaxValue
@@ -298,6 +290,6 @@ internal sealed class Volume
     public void SetOrphanHead(int client, uint inode) =>
         _region.Modify<uint>((VolumeLayout.OrphanPage * BlockBytes) + (client * sizeof(uint))) = inode;
 
-    /// <summary>Clients whose orphans the volume can list.</summary>
+    /// <summary>The number of orphan lists.</summary>
     public const int MaxClients = BlockBytes / sizeof(uint);
 }

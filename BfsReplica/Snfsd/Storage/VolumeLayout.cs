@@ -1,8 +1,6 @@
 namespace BfsReplica.Snfsd;
 
-/// <summary>
-/// Where things are in a region: the first pages of its parts. It follows from the region's size alone.
-/// </summary>
+/// <summary>The first page of each part of a region. The layout depends on the region's size alone.</summary>
 internal readonly record struct VolumeLayout(long Pages, uint InodeCount, uint InodeBitmapPage, uint BlockBitmapPage,
     uint InodeTablePage, uint DataPage)
 {
@@ -30,12 +28,12 @@ internal readonly record struct VolumeLayout(long Pages, uint InodeCount, uint I
     /// <summary>Blocks that the region has room for.</summary>
     public long BlockCount => Math.Clamp(Pages - DataPage, 0, (int)Reach.Wide * ZoneBlocks);
 
-    /// <summary>Those of them that pointers of 32 bits reach: before version 5 there are no others.</summary>
+    /// <summary>The blocks that 32-bit pointers reach; before version 5 there are no others.</summary>
     public uint NarrowBlockCount => (uint)Math.Min(BlockCount, (int)Reach.Narrow * ZoneBlocks);
 
-    /// <summary>Of each <see cref="Zone"/> but the last; fewer in tests.</summary>
-    public long ZoneBlocks { get; init; } = Zone.UsualBlocks;
+    /// <summary>Blocks in each <see cref="Zone"/> but the last; fewer in tests.</summary>
+    public long ZoneBlocks { get; init; } = Zone.DefaultBlocks;
 
-    /// <summary>Whether a number is that of a block.</summary>
+    /// <summary>Whether a block number is valid.</summary>
     public bool HasBlock(long number) => number >= 1 && number <= BlockCount;
 }

@@ -4,21 +4,21 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// The block with a file's extended attributes, one after the other: length of the name u8, of the value u16, name,
-/// value. A zero ends them.
+/// The block of a file's extended attributes. Each entry has: name length u8, value length u16, name, value. A zero
+/// byte ends the list.
 /// </summary>
-internal static class ExtendedEntries
+internal static class XattrEntries
 {
     private const int HeadBytes = 3;
 
-    /// <summary>The entries of a file, without what is behind them.</summary>
+    /// <summary>A file's entries, without the unused rest of the block.</summary>
     public static ReadOnlySpan<byte> Of(Volume volume, in Inode inode)
     {
-        if (!inode.HasExtended)
+        if (!inode.HasXattrs)
         {
             return default;
         }
-        ReadOnlySpan<byte> block = volume.Block(inode.ExtendedBlock);
+        ReadOnlySpan<byte> block = volume.Block(inode.XattrBlock);
         int length = 0;
         while (length < FileLimits.MaxExtendedBytes && block[length] != 0
             && length + BytesAt(block, length) <= FileLimits.MaxExtendedBytes)
@@ -28,7 +28,14 @@ internal static class ExtendedEntries
         return block[..length];
     }
 
-    /// <returns>Where the entry with this name is; -1 if there is none.</returns>
+    /// <summary>The value of an attribute; empty if the file does not have it.</summary>
+    public static ReadOnlySpan<byte> ValueOf(Volume volume, in Inode inode, scoped ReadOnlySpan<byte> name)
+    {
+        ReadOnlySpan<byte> all = Of(volume, inode);
+        return Find(all, name) is >= 0 and var at ? ValueAt(all, at) : default;
+    }
+
+    /// <returns>The offset of the entry with this name; -1 if there is none.</returns>
     public static int Find(scoped ReadOnlySpan<byte> all, scoped ReadOnlySpan<byte> name)
     {
         for (int at = 0; at < all.Length; at += BytesAt(all, at))
@@ -41,7 +48,7 @@ internal static class ExtendedEntries
         return -1;
     }
 
-    /// <summary>What an entry takes.</summary>
+    /// <summary>The size of an entry.</summary>
     public static int BytesAt(ReadOnlySpan<byte> all, int at) => HeadBytes + all[at] + ValueBytesAt(all, at);
 
     public static int BytesOf(scoped ReadOnlySpan<byte> name, scoped ReadOnlySpan<byte> value) =>

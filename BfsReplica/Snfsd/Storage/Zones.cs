@@ -2,20 +2,20 @@ using System.Runtime.InteropServices;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>Up to 8 TiB of blocks, which are counted and searched apart from the others.</summary>
-/// <param name="Free">How many are.</param>
-/// <param name="Hint">Where in it the search for a free block goes on when none was freed lately.</param>
-/// <param name="FreedHint">Where blocks were freed before that; the same if there are none.</param>
+/// <summary>An allocation group of up to 8 TiB, with its own free count and search hints.</summary>
+/// <param name="Free">The number of free blocks.</param>
+/// <param name="Hint">Where the search for a free block resumes if none was freed recently.</param>
+/// <param name="FreedHint">The lowest recently freed block; equal to the hint if there is none.</param>
 [StructLayout(LayoutKind.Sequential)]
 internal readonly record struct Zone(uint Free, uint Hint, uint FreedHint)
 {
-    public const long UsualBlocks = int.MaxValue;
+    public const long DefaultBlocks = int.MaxValue;
 }
 
 /// <summary>How many zones a kind of pointer reaches.</summary>
 internal enum Reach
 {
-    /// <summary>31 bits, as in directories; for all that is no file's content.</summary>
+    /// <summary>31 bits, as in directories; used for all metadata.</summary>
     Near = 1,
 
     /// <summary>32 bits.</summary>
@@ -25,12 +25,10 @@ internal enum Reach
     Wide = 8,
 }
 
-/// <summary>
-/// Which blocks are free (docs/file-protocol.md, "Large drives"). Before version 5 all are one zone.
-/// </summary>
+/// <summary>The block allocator (docs/file-protocol.md, "Large drives"). Before version 5 there is one zone.</summary>
 internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
 {
-    /// <summary>How far freed blocks are looked for: 64 MB of the drive.</summary>
+    /// <summary>How far the search for recently freed blocks extends: 64 MB of the drive.</summary>
     private const int FreedWindowWords = 256;
 
     private readonly int _count = (int)((layout.BlockCount + layout.ZoneBlocks - 1) / layout.ZoneBlocks);
@@ -40,8 +38,8 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
     /// <summary>Of all zones.</summary>
     public long Blocks => Count > 1 ? layout.BlockCount : layout.NarrowBlockCount;
 
-    /// <summary>How many blocks were taken. Not part of the state: only differences mean anything.</summary>
-    public long Taken { get; private set; }
+    /// <summary>Counts allocations. Not part of the state: only differences are meaningful.</summary>
+    public long Allocated { get; private set; }
 
     public bool IsUsed(long block) => bitmap.IsUsed(block - 1);
 
@@ -59,11 +57,11 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
     }
 
     /// <summary>
-    /// A free block; the caller made sure that there is one. What was freed lately comes first: its page is in memory
-    /// and in the image already, and who makes and removes files all day takes no more of the disk than they need at a
-    /// time. What lies further away waits until the search for free blocks comes round.
+    /// Allocates a block; the caller has checked the space. Recently freed blocks come first: their pages are already
+    /// in memory and in the image, so short-lived files do not make the image grow. Other free blocks are found when
+    /// the search wraps around.
     /// </summary>
-    public long Take(Reach reach)
+    public long Allocate(Reach reach)
     {
         int index = Choose(Math.Min(Count, (int)reach));
         (long first, long end) = BitsOf(index);
@@ -81,12 +79,12 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
             hint = freed = bit + 1 == end ? 0 : (uint)(bit + 1 - first);
         }
         bitmap.Set(bit, used: true);
-        Taken++;
+        Allocated++;
         volume.ChangeSuper().SetZone(index, new Zone(free - 1, hint, freed));
         return bit + 1;
     }
 
-    public void GiveBack(long block)
+    public void Free(long block)
     {
         bitmap.Set(block - 1, used: false);
         int index = Of(block);
@@ -95,8 +93,8 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
         volume.ChangeSuper().SetZone(index, new Zone(free + 1, hint, freed));
     }
 
-    /// <summary>The one zone of earlier versions becomes several, if the drive is so large. No block moves.</summary>
-    public void Divide()
+    /// <summary>Splits the single zone of earlier versions if the drive is large enough. No block moves.</summary>
+    public void Split()
     {
         if (Count == 1)
         {
@@ -114,8 +112,8 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
     }
 
     /// <summary>
-    /// What shorter pointers reach is left to them as long as possible. The other zones come in their order, as what is
-    /// behind all that is in use is saved fastest.
+    /// Zones that shorter pointers reach are used last. The others are filled in order, because saving is fastest at
+    /// the end of the used range.
     /// </summary>
     private int Choose(int zones)
     {

@@ -13,9 +13,9 @@ public static partial class MutantList
             Profile = SimProfiles.ReturningName,
         },
         new("late-changes", "a late change does not undo what others have done since", "file-protocol.md, Changes",
-            "BfsReplica/Snfsd/FileService.cs",
-            "caller.IsLate && (inode.IsChangedByOthers(caller) || inode.IsReserved);",
-            "caller.IsLate && inode.Mode == 0;")
+            "BfsReplica/Snfsd/Access/Caller.cs",
+            "IsLate && (HasMissedChangeOf(inode) || inode.IsReserved);",
+            "IsLate && inode.Mode == 0;")
         {
             Profile = SimProfiles.LateMountName,
             Seeds = 40,

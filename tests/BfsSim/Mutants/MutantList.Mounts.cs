@@ -70,7 +70,7 @@ public static partial class MutantList
             $"{CacheFiles}LockLeases.cs", "change.Fence = _replicasFence ? locked.WriteFence : default;",
             "change.Fence = default;"),
         new("lost-lock-not-fenced", "replicas refuse the token of a lost lock", LockGuarantee,
-            $"{ServiceFiles}FileService.Locks.cs", "fence.Serial == 0", "fence.Serial >= 0"),
+            $"{ServiceFiles}Operations/LockOperations.cs", "fence.Serial == 0", "fence.Serial >= 0"),
         new("loss-only-logged", "a file stays fenced until its lost locks are released", LockGuarantee,
             $"{CacheFiles}LockLeases.cs", "(locked.Locks.Held.Count > 0, false, false)", "(false, false, false)"),
         new("late-change-ignores-locks", "late changes carry the token of a lock that was never sent",

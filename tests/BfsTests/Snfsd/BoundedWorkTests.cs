@@ -116,10 +116,10 @@ public sealed class BoundedWorkTests : IDisposable
         }
         _volume.Unlink(Root, "large");
         _volume.SpaceLimit = 0;
-        long waiting = _volume.Service.Volume.Super.RemainsBlocks;
+        long waiting = _volume.Service.Volume.Super.DeferredBlocks;
         Assert.All(Batch(i => _volume.Write(file, (ulong)i << 13, new byte[500]), reads: 5000, dirtied: 1300),
             status => Assert.Equal(Errno.Ok, status));
-        Assert.InRange(waiting - _volume.Service.Volume.Super.RemainsBlocks, 64, 1100);
+        Assert.InRange(waiting - _volume.Service.Volume.Super.DeferredBlocks, 64, 1100);
     }
 
     [Fact]

@@ -40,7 +40,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         _clients = _calls.AsLimited(ClientGroup).Clients;
         _sizeBytes = _operations.Pick(1L, 1, 3, 3, 24) << 20;
         _version = _operations.Pick(7, 8, 8);
-        long zone = _operations.Pick(Zone.UsualBlocks, Zone.UsualBlocks, _sizeBytes / Volume.BlockBytes / 5);
+        long zone = _operations.Pick(Zone.DefaultBlocks, Zone.DefaultBlocks, _sizeBytes / Volume.BlockBytes / 5);
         var config = new ClusterConfig { Replicas = [], Clients = _clients };
         (_pages, _twinPages) = (new PagedState(_sizeBytes), new PagedState(_sizeBytes));
         _service = new FileService(config) { ZoneBlocks = zone };
@@ -243,7 +243,7 @@ internal sealed class FileServiceFuzzer : IDisposable
             _calls.ReclaimOrphans();
         }
         FinishChores();
-        Assert.Equal(Inode.SizeBytes + (Volume.GetInode(1).HasExtended ? Volume.BlockBytes : 0), Volume.SpaceUsed);
+        Assert.Equal(Inode.SizeBytes + (Volume.GetInode(1).HasXattrs ? Volume.BlockBytes : 0), Volume.SpaceUsed);
     }
 
     private void FinishChores()

@@ -77,12 +77,12 @@ public sealed class FreeingTests : IDisposable
     private int WaitUntilFree(int micros = 3000)
     {
         int operations = 0;
-        for (; Super.FirstRemains != 0; operations++)
+        for (; Super.FirstDeferred != 0; operations++)
         {
             _volume.NextTime += micros * 1000;
             Bounded(() => _volume.SetAttr(Root, SetAttrMask.MtimeNow));
         }
-        Assert.Equal(0u, Super.RemainsBlocks);
+        Assert.Equal(0u, Super.DeferredBlocks);
         return operations;
     }
 
@@ -95,7 +95,7 @@ public sealed class FreeingTests : IDisposable
         NewDense("large", 20_000);
         Assert.Equal(Errno.Ok, _volume.Unlink(Root, "large").Status);
         var blocks = new List<uint>();
-        while (Super.FirstRemains != 0)
+        while (Super.FirstDeferred != 0)
         {
             _volume.NextTime += 1_000_000;
             FileHandle file = NewDense($"new{blocks.Count}", 1);
@@ -119,7 +119,7 @@ public sealed class FreeingTests : IDisposable
             Assert.InRange(used - _volume.Service.SpaceUsed!.Value, 1, 128 * BlockBytes);
         }
         Assert.InRange(times, 2_000 / 128, 20);
-        Assert.Equal((0u, _free), (Super.RemainsBlocks, _volume.Free().BlocksFree));
+        Assert.Equal((0u, _free), (Super.DeferredBlocks, _volume.Free().BlocksFree));
         // There is nothing more to do, and a client cannot ask for it.
         _volume.DoChores();
         Assert.Equal(Errno.EINVAL, _volume.Execute([]).Status);

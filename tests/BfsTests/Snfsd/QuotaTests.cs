@@ -247,7 +247,7 @@ public sealed class QuotaTests : IDisposable
         }
         Count();
         Assert.Equal(free, _volume.Free().BlocksFree);
-        Assert.Equal(0u, _volume.Service.Volume.Super.LimitsFile.Blocks);
+        Assert.Equal(0u, _volume.Service.Volume.Super.QuotaFile.Blocks);
     }
 
     [Fact]

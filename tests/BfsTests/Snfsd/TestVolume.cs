@@ -30,7 +30,7 @@ internal sealed class TestVolume : IDisposable
 
     /// <param name="stored">What the region holds at first; else it is blank.</param>
     public TestVolume(long sizeBytes = 16 << 20, bool rootSquash = false, uint ownerUid = 0, uint ownerGid = 0,
-        ReadOnlySpan<byte> stored = default, long zoneBlocks = Zone.UsualBlocks, int? version = null)
+        ReadOnlySpan<byte> stored = default, long zoneBlocks = Zone.DefaultBlocks, int? version = null)
     {
         Pages = new PagedState(sizeBytes);
         stored.CopyTo(Pages.Window(0, sizeBytes).Modify(0, stored.Length));

@@ -1,31 +1,53 @@
 using BfsCore.FileProtocol;
+using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Readdir with attributes. Cookies: 0 starts, 1 and 2 follow <c>.</c> and <c>..</c>; after an entry comes its key plus
-/// one, so a listing goes on where it was whatever happens to other names; after the last entry comes the end, so that
-/// nobody has to ask for it.
+/// Lookup, and Readdir with attributes. Cookie 0 starts a listing, and 1 and 2 follow <c>.</c> and <c>..</c>. The
+/// cookie after an entry is its key plus one, so a listing resumes correctly whatever happens to other names. The last
+/// entry carries the end cookie, which saves a request.
 /// </summary>
-public sealed partial class FileService
+internal sealed class LookupOperations(Volume volume, Directory directories, HandleResolver handles)
 {
     private const ulong AfterDot = 1;
     private const ulong AfterDotDot = 2;
 
     private ref struct Listing
     {
-        public FileService Service;
+        public Volume Volume;
         public WireWriter Body;
         public int Limit;
         public int LastEntryStart;
 
-        /// <summary>Key and place of the last entry written: entries of one key are not torn apart.</summary>
+        /// <summary>The last key written, and where its entries start: they are never split between replies.</summary>
         public ulong LastKey;
         public int LastKeyStart;
         public bool Full;
     }
 
-    private Errno Readdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
+    public Errno Lookup(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
+    {
+        FileHandle handle = reader.Handle();
+        ReadOnlySpan<byte> name = reader.Name();
+        if (!reader.Ok)
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
+        status = status == Errno.Ok ? Names.Check(name) : status;
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        ref readonly Inode directory = ref volume.GetInode(parent);
+        uint number = name.SequenceEqual("."u8) ? parent
+            : name.SequenceEqual(".."u8) ? directory.Parent
+            : directories.Find(directory, name);
+        return number == 0 ? Errno.ENOENT : volume.WithAttributes(number, ref body);
+    }
+
+    public Errno Readdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         FileHandle handle = reader.Handle();
         ulong cookie = reader.U64();
@@ -34,17 +56,17 @@ public sealed partial class FileService
         {
             return Errno.EINVAL;
         }
-        Errno status = Resolve(handle, out uint number);
+        Errno status = handles.Resolve(handle, out uint number);
         if (status != Errno.Ok)
         {
             return status;
         }
-        ref readonly Inode directory = ref _volume.GetInode(number);
+        ref readonly Inode directory = ref volume.GetInode(number);
         if (!directory.IsDirectory)
         {
             return Errno.ENOTDIR;
         }
-        if (!caller.MayUseOpen(directory, 4))
+        if (!caller.MayUseOpen(directory, Permission.Read))
         {
             return Errno.EACCES;
         }
@@ -54,7 +76,7 @@ public sealed partial class FileService
 
     private void List(uint number, in Inode directory, ulong cookie, int limit, ref WireWriter body)
     {
-        var listing = new Listing { Service = this, Body = body, Limit = limit };
+        var listing = new Listing { Volume = volume, Body = body, Limit = limit };
         if (cookie < AfterDot)
         {
             WriteEntry(ref listing, AfterDot, number, "."u8);
@@ -65,7 +87,7 @@ public sealed partial class FileService
         }
         if (!listing.Full)
         {
-            _directories.Visit(directory, Math.Max(cookie, AfterDotDot + 1), ref listing, WriteNamed);
+            directories.Visit(directory, Math.Max(cookie, AfterDotDot + 1), ref listing, WriteNamed);
         }
         if (!listing.Full && listing.Body.Length > 0)
         {
@@ -86,7 +108,7 @@ public sealed partial class FileService
         WriteEntry(ref listing, key + 1, inode, name);
         if (listing.Full && listing.LastKeyStart > 0 && listing.LastKeyStart < listing.Body.Length)
         {
-            // The next reply starts with this key: all its entries go there.
+            // The next reply starts with this key, and gets all its entries.
             listing.Body = listing.Body.Truncated(listing.LastKeyStart);
         }
         return !listing.Full;
@@ -94,7 +116,7 @@ public sealed partial class FileService
 
     private static void WriteEntry(ref Listing listing, ulong nextCookie, uint inode, scoped ReadOnlySpan<byte> name)
     {
-        int size = sizeof(ulong) + FileAttributesBytes + sizeof(ushort) + name.Length;
+        int size = sizeof(ulong) + FileAttributes.WireBytes + sizeof(ushort) + name.Length;
         if (listing.Body.Length + size > listing.Limit)
         {
             listing.Full = true;
@@ -102,9 +124,7 @@ public sealed partial class FileService
         }
         listing.LastEntryStart = listing.Body.Length;
         listing.Body.U64(nextCookie);
-        listing.Body.Attributes(listing.Service.AttributesOf(inode, listing.Service._volume.GetInode(inode)));
+        listing.Volume.WriteAttributes(inode, ref listing.Body);
         listing.Body.Name(name);
     }
-
-    private const int FileAttributesBytes = BfsCore.FileProtocol.FileAttributes.WireBytes;
 }

@@ -1,0 +1,59 @@
+using BfsCore;
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>Maps handles to inodes. Refuses stale handles, and those that a limited client cannot reach.</summary>
+internal sealed class HandleResolver(Volume volume, Reachability reachability)
+{
+    /// <summary>The client of the current request, if it may not use every handle.</summary>
+    private (ClientInfo? Rights, int Index) _limited;
+
+    /// <param name="limited">The client's rights; null if it may use every handle.</param>
+    /// <param name="client">The client's index in the cluster file.</param>
+    public void BeginRequest(ClientInfo? limited, int client) => _limited = (limited, client);
+
+    /// <summary>
+    /// The inode of a file. If a power failure has undone the file's creation, its inode may be reserved again, and
+    /// writes to it must fail.
+    /// </summary>
+    public Errno Resolve(FileHandle handle, out uint number)
+    {
+        Errno status = ResolveInode(handle, out number);
+        return status == Errno.Ok && volume.Has(Feature.StrictReservedInodes) && volume.GetInode(number).IsReserved
+            ? Errno.ESTALE : status;
+    }
+
+    /// <summary>The inode of a file, or a reserved inode.</summary>
+    public Errno ResolveInode(FileHandle handle, out uint number)
+    {
+        number = handle.Inode;
+        if (!volume.InodeExists(number))
+        {
+            return Errno.ESTALE;
+        }
+        ref readonly Inode inode = ref volume.GetInode(number);
+        return inode.Mode == 0 || inode.Generation != handle.Generation ? Errno.ESTALE
+            : _limited.Rights is { } rights && !reachability.Reaches(rights, _limited.Index, number) ? Errno.EACCES
+            : Errno.Ok;
+    }
+
+    /// <summary>The inode of a file to change; EOUTDATED for a late change that conflicts.</summary>
+    public Errno ResolveToChange(FileHandle handle, scoped in Caller caller, out uint number)
+    {
+        Errno status = caller.IsLate ? ResolveInode(handle, out number) : Resolve(handle, out number);
+        return status == Errno.Ok && caller.IsOutdatedFor(volume.GetInode(number)) ? Errno.EOUTDATED : status;
+    }
+
+    /// <summary>The inode of a directory on which the caller has a <see cref="Permission"/>.</summary>
+    public Errno ResolveDirectory(FileHandle handle, scoped in Caller caller, uint wanted, out uint number)
+    {
+        Errno status = Resolve(handle, out number);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        ref readonly Inode inode = ref volume.GetInode(number);
+        return !inode.IsDirectory ? Errno.ENOTDIR : caller.May(inode, wanted) ? Errno.Ok : Errno.EACCES;
+    }
+}

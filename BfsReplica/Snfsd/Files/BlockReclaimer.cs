@@ -1,0 +1,127 @@
+namespace BfsReplica.Snfsd;
+
+/// <summary>
+/// Frees blocks incrementally, so that removing or truncating a file takes bounded time whatever its size. The blocks
+/// that an operation leaves go on a list in the state (<see cref="DeferredFree"/>). Later operations spend up to a
+/// tenth of the time on that list, or more if they need the space.
+/// </summary>
+internal sealed class BlockReclaimer(Volume volume)
+{
+    /// <summary>
+    /// Blocks that an operation frees itself. Covers files of up to 256 KB, whose truncation mounts predict.
+    /// </summary>
+    public const int MaxPerOperation = 128;
+
+    /// <summary>The limit for each of the 64 operations of a Changes: just enough for such a file.</summary>
+    private const int MaxPerBatchedOperation = 68;
+
+    /// <summary>Agreed time that must pass per deferred block freed: ten times what it takes in memory.</summary>
+    private const long NanosPerBlock = 30_000;
+
+    /// <summary>Deferred blocks freed before one operation: each may need a read from disk.</summary>
+    private const int MaxBeforeOperation = 64;
+
+    /// <summary>Blocks that the current operation may still free itself.</summary>
+    private int _allowance;
+
+    public bool HasDeferred => volume.Super.FirstDeferred != 0;
+
+    /// <summary>Until the next allowance, files that are freed defer nearly all their blocks.</summary>
+    public void RevokeAllowance() => _allowance = 0;
+
+    public void GrantAllowance(bool isBatched) => _allowance = isBatched ? MaxPerBatchedOperation : MaxPerOperation;
+
+    /// <summary>Frees the deferred blocks that the elapsed time has paid for.</summary>
+    public void FreeDue(long elapsedNanos)
+    {
+        long due = Math.Min((elapsedNanos - volume.Super.LastFreedNanos) / NanosPerBlock, MaxBeforeOperation);
+        if (HasDeferred && due > 0)
+        {
+            volume.ChangeSuper().LastFreedNanos = elapsedNanos;
+            FreeDeferred((int)due);
+        }
+    }
+
+    /// <summary>One step of background work.</summary>
+    public void Step(long elapsedNanos)
+    {
+        volume.ChangeSuper().LastFreedNanos = elapsedNanos;
+        FreeDeferred(MaxPerOperation);
+    }
+
+    /// <summary>Removes a file's blocks from an index on. Those beyond the allowance are deferred.</summary>
+    public void FreeFrom(uint number, ref Inode inode, long first)
+    {
+        inode.DropFreed();
+        // Deferring may allocate a few blocks, so at least as many are freed first.
+        int max = volume.Has(Rule.DeferredFree) ? Math.Max(_allowance, 1 + BlockMap.MaxIndirect) : int.MaxValue;
+        int left = max;
+        bool isDone = volume.MapOf(inode.Flags).FreeFrom(ref inode.Map, first, ref left);
+        inode.Blocks -= (uint)(max - left);
+        _allowance = Math.Max(0, _allowance - (max - left));
+        if (!isDone)
+        {
+            Defer(number, ref inode, first);
+        }
+        ReadOnlySpan<uint> map = inode.Map;
+        if (inode.Blocks > 0 && !map.ContainsAnyExcept(0u))
+        {
+            // Every block that the file still counts is deferred.
+            volume.ChangeSuper().DeferredBlocks += inode.Blocks;
+            (inode.Blocks, inode.TruncationId) = (0, 0);
+        }
+    }
+
+    /// <summary>
+    /// The number of blocks behind an index is unknown without a walk. So a file that has other blocks keeps counting
+    /// the deferred ones until they are free and it changes again.
+    /// </summary>
+    private void Defer(uint number, ref Inode inode, long first)
+    {
+        ref Superblock super = ref volume.ChangeSuper();
+        long block = volume.Zones.Allocate(Reach.Wide);
+        volume.ChangeBlock(block).Clear();
+        ref DeferredFree entry = ref volume.ChangeDeferred(block);
+        bool isUnique = volume.Has(Feature.UniqueTruncationIds);
+        // An ID from before the counter restarted would be issued a second time.
+        if (inode.TruncationId == 0 || (isUnique && inode.TruncationId >= super.NextGeneration))
+        {
+            super.NextGeneration += isUnique && super.NextGeneration == 0 ? 1u : 0;
+            inode.TruncationId = super.NextGeneration++;
+        }
+        (entry.Owner, entry.TruncationId, entry.Flags) = (number, inode.TruncationId, inode.Flags & InodeFlags.Wide);
+        inode.Blocks += 1 + volume.MapOf(inode.Flags).Cut(ref inode.Map, first, ref entry.Map);
+        (entry.Next, super.FirstDeferred) = (super.FirstDeferred, block);
+    }
+
+    /// <summary>Frees at most <paramref name="max"/> deferred blocks.</summary>
+    public void FreeDeferred(int max)
+    {
+        while (max > 0 && volume.Super.FirstDeferred is > 0 and var block)
+        {
+            ref DeferredFree entry = ref volume.ChangeDeferred(block);
+            DeferredFree before = entry;
+            int left = max;
+            if (volume.MapOf(entry.Flags).FreeFrom(ref entry.Map, 0, ref left) && left > 0)
+            {
+                volume.ChangeSuper().FirstDeferred = entry.Next;
+                volume.FreeBlock(block);
+                left--;
+            }
+            CountFreed(before, (uint)(max - left));
+            max = left;
+        }
+    }
+
+    private void CountFreed(in DeferredFree entry, uint blocks)
+    {
+        if (volume.IsCountedByOwner(entry))
+        {
+            volume.ChangeInode(entry.Owner).Freed += blocks;
+        }
+        else
+        {
+            volume.ChangeSuper().DeferredBlocks -= blocks;
+        }
+    }
+}

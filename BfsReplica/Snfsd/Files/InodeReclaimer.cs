@@ -1,0 +1,145 @@
+using BfsCore;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>
+/// Decides when a file without a name is freed. Clients do not report each open, which would cost an operation. So if
+/// other clients may have the file open, it is retained for 30 s, and a client that has it open renews that time.
+/// </summary>
+internal sealed class InodeReclaimer(Volume volume, Directory directories, OrphanLists orphans, BlockReclaimer blocks,
+    XattrStore xattrs, WorkBudget budget)
+{
+    /// <summary>How long a file is retained, and how long a client counts as having files open.</summary>
+    private const long RetainNanos = 30 * Timestamps.NanosPerSecond;
+
+    /// <summary>With fewer free blocks or inodes, unclaimed files are evicted: more than an operation needs.</summary>
+    private const uint MinFreeBlocks = 64;
+    private const uint MinFreeInodes = 4;
+
+    /// <summary>On a full drive, claimed files may hold a quarter of the blocks and inodes.</summary>
+    private const uint ClaimedShare = 4;
+
+    /// <summary>Retained files freed before one operation, normally and when space is short.</summary>
+    private const int MaxExpired = 4;
+    private const int MaxEvicted = 1000;
+
+    /// <summary>Orphans freed by one operation; the client repeats it for the rest.</summary>
+    private const int MaxReleased = 1000;
+
+    /// <summary>
+    /// A client may have files open from now on. Remembering the last two is enough to know, for any client, when the
+    /// time of all others ends.
+    /// </summary>
+    /// <param name="client">Its index plus one.</param>
+    public void NoteOpener(uint client, long nowNanos)
+    {
+        if (!volume.Has(Rule.RetainedFiles))
+        {
+            return;
+        }
+        ref Superblock super = ref volume.ChangeSuper();
+        if (super.LastOpener != client)
+        {
+            (super.OtherOpener, super.OtherOpenerUntilNanos) = (super.LastOpener, super.LastOpenerUntilNanos);
+        }
+        (super.LastOpener, super.LastOpenerUntilNanos) = (client, nowNanos + RetainNanos);
+    }
+
+    private bool OthersMayHaveOpenFiles(scoped in Caller caller)
+    {
+        ref readonly Superblock super = ref volume.Super;
+        return caller.ElapsedNanos < (super.LastOpener == caller.Client + 1 ? super.OtherOpenerUntilNanos
+            : super.LastOpenerUntilNanos);
+    }
+
+    /// <summary>Renews the time of a retained file that the caller has open.</summary>
+    public void Claim(uint number, scoped in Caller caller)
+    {
+        ref Inode inode = ref volume.ChangeInode(number);
+        orphans.Remove(inode);
+        inode.Flags |= InodeFlags.Claimed;
+        orphans.Retain(number, ref inode, caller.ElapsedNanos + RetainNanos);
+    }
+
+    /// <summary>Frees a nameless file that the caller does not hold, or retains it for other clients.</summary>
+    public void Release(uint number, ref Inode inode, scoped in Caller caller)
+    {
+        // No other client can have opened a reserved inode, which has no times, or a file that never had a name.
+        if (inode.IsRegular && inode.CtimeNanos != 0 && !inode.IsUnnamed && OthersMayHaveOpenFiles(caller))
+        {
+            orphans.Retain(number, ref inode, caller.ElapsedNanos + RetainNanos);
+        }
+        else
+        {
+            Free(number, ref inode);
+        }
+    }
+
+    public void ReleaseOrphan(uint number, scoped in Caller caller)
+    {
+        ref Inode inode = ref volume.ChangeInode(number);
+        orphans.Remove(inode);
+        Release(number, ref inode, caller);
+    }
+
+    /// <returns>False if some of the caller's orphans may be left.</returns>
+    public bool TryReleaseOrphans(scoped in Caller caller)
+    {
+        for (int i = 0; i < MaxReleased; i++)
+        {
+            uint number = volume.OrphanHead(caller.Client);
+            if (number == 0 || !budget.TryFreeFile())
+            {
+                return number == 0;
+            }
+            ReleaseOrphan(number, caller);
+        }
+        return false;
+    }
+
+    /// <summary>Frees retained files that have expired, and evicts others if space is short.</summary>
+    public void FreeExpired(long nowNanos)
+    {
+        ref readonly Superblock super = ref volume.Super;
+        for (int i = 0; (super.Unclaimed.First | super.Claimed.First) != 0; i++)
+        {
+            bool isShort = super.InodesFree < MinFreeInodes || volume.Zones.FreeIn(Reach.Wide) + super.DeferredBlocks
+                < Volume.ReservedBlocks + volume.BlocksForNames + MinFreeBlocks
+                || volume.SpaceLeft < MinFreeBlocks * Volume.BlockBytes;
+            bool exceedsShare = super.ClaimedBlocks > volume.Zones.Blocks / ClaimedShare
+                || super.Claimed.Inodes > super.InodeCount / ClaimedShare;
+            uint victim = IsDue(super.Unclaimed.First, isShort, nowNanos) ? super.Unclaimed.First
+                : IsDue(super.Claimed.First, isShort && exceedsShare, nowNanos) ? super.Claimed.First
+                : 0;
+            if (victim == 0 || i == (isShort ? MaxEvicted : MaxExpired) || !budget.TryFreeFile())
+            {
+                return;
+            }
+            ref Inode inode = ref volume.ChangeInode(victim);
+            orphans.Remove(inode);
+            Free(victim, ref inode);
+        }
+    }
+
+    private bool IsDue(uint number, bool mustEvict, long nowNanos) =>
+        number != 0 && (mustEvict || volume.GetInode(number).RetainedUntilNanos <= nowNanos);
+
+    /// <summary>Frees an inode with its blocks. Its generation stays, so that its handles are seen as stale.</summary>
+    private void Free(uint number, ref Inode inode)
+    {
+        if (inode.IsDirectory)
+        {
+            directories.MakeInline(ref inode);
+        }
+        else if (!inode.IsInline)
+        {
+            blocks.FreeFrom(number, ref inode, 0);
+        }
+        BfsAssert.That(inode.Blocks == 0);
+        xattrs.RemoveAll(ref inode);
+        uint generation = inode.Generation;
+        inode = default;
+        inode.Generation = generation;
+        volume.FreeInode(number);
+    }
+}

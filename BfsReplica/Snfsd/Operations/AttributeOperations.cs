@@ -1,0 +1,185 @@
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>GetAttr, Access, Fsync, SetAttr and Protect.</summary>
+internal sealed class AttributeOperations(Volume volume, HandleResolver handles, SpaceCheck space, QuotaCheck quota,
+    FileContent content, Timestamps times, XattrStore xattrs, AclStore acls, OrphanLists orphans)
+{
+    public Errno GetAttr(ref WireReader reader, ref WireWriter body)
+    {
+        FileHandle handle = reader.Handle();
+        if (!reader.Ok)
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.Resolve(handle, out uint number);
+        return status == Errno.Ok ? volume.WithAttributes(number, ref body) : status;
+    }
+
+    public Errno Access(ref WireReader reader, scoped in Caller caller)
+    {
+        FileHandle handle = reader.Handle();
+        uint mask = reader.U32();
+        if (!reader.Ok || mask > Permission.All)
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.Resolve(handle, out uint number);
+        return status != Errno.Ok ? status : caller.May(volume.GetInode(number), mask) ? Errno.Ok : Errno.EACCES;
+    }
+
+    /// <summary>Only validates the handle: the replicas reply once all executed requests are durable.</summary>
+    public Errno Fsync(ref WireReader reader)
+    {
+        FileHandle handle = reader.Handle();
+        return reader.Ok ? handles.Resolve(handle, out _) : Errno.EINVAL;
+    }
+
+    /// <summary>chattr(1): makes a file immutable or append-only, which binds root too.</summary>
+    public Errno Protect(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
+    {
+        FileHandle handle = reader.Handle();
+        var protection = (AttributeFlags)reader.U32();
+        if (!reader.Ok || (protection & ~AttributeFlags.Protection) != 0)
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.ResolveToChange(handle, caller, out uint number);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (!caller.IsRoot)
+        {
+            return Errno.EPERM;
+        }
+        ref Inode inode = ref volume.ChangeInode(number);
+        if (!inode.IsRegular && !inode.IsDirectory)
+        {
+            return Errno.EOPNOTSUPP;
+        }
+        inode.Flags &= ~(InodeFlags.Immutable | InodeFlags.AppendOnly);
+        inode.Flags |= (protection & AttributeFlags.IsImmutable) != 0 ? InodeFlags.Immutable : 0;
+        inode.Flags |= (protection & AttributeFlags.IsAppendOnly) != 0 ? InodeFlags.AppendOnly : 0;
+        caller.MarkChanged(ref inode, times.Next(caller));
+        return volume.WithAttributes(number, ref body);
+    }
+
+    public Errno SetAttr(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
+    {
+        FileHandle handle = reader.Handle();
+        var wanted = new NewAttributes((SetAttrMask)reader.U32(), reader.U32(), reader.U32(), reader.U32(),
+            reader.U64(), reader.I64(), reader.I64());
+        if (!reader.Ok)
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.ResolveToChange(handle, caller, out uint number);
+        status = status == Errno.Ok ? Check(volume.GetInode(number), wanted, caller) : status;
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (wanted.Mask != SetAttrMask.None)
+        {
+            Apply(number, wanted, caller);
+        }
+        return volume.WithAttributes(number, ref body);
+    }
+
+    private Errno Check(in Inode inode, in NewAttributes wanted, scoped in Caller caller)
+    {
+        const SetAttrMask touch = SetAttrMask.AtimeNow | SetAttrMask.MtimeNow;
+        SetAttrMask ofAppend = touch | (volume.Has(Feature.PrivilegeMasks) ? SetAttrMask.LosePrivileges : 0);
+        if (inode.IsImmutable || (inode.IsProtected && wanted.Sets(~ofAppend)))
+        {
+            return Errno.EPERM;
+        }
+        uint effectiveUid = caller.UidFor(inode.Uid, wanted.Sets(SetAttrMask.Uid) ? wanted.Uid : inode.Uid);
+        Errno status = FileRules.MaySet(effectiveUid, (wanted.Mask, wanted.Uid, wanted.Gid), inode.Uid, inode.Gid,
+            caller.InGroup(wanted.Gid), mayWrite: wanted.Sets(touch) && caller.May(inode, Permission.Write));
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        // Capabilities allow any group of the client, but no other.
+        if (wanted.Sets(SetAttrMask.Gid) && wanted.Gid != inode.Gid && !caller.MayUseGroup(wanted.Gid))
+        {
+            return Errno.EPERM;
+        }
+        return wanted.Sets(SetAttrMask.Size) ? CheckResize(inode, wanted.Size, caller) : Errno.Ok;
+    }
+
+    private Errno CheckResize(in Inode inode, ulong size, scoped in Caller caller)
+    {
+        // Inline content that outgrows the inode moves to a block.
+        bool takesBlock = inode.IsInline && size > Inode.InlineBytes && inode.Size > 0;
+        return inode.IsDirectory ? Errno.EISDIR
+            : !inode.IsRegular ? Errno.EINVAL
+            : !caller.MayUseOpen(inode, Permission.Write) ? Errno.EACCES
+            : size > FileContent.MaxFileBytes ? Errno.EFBIG
+            : takesBlock && !space.HasBlocksFor(inode, 1 + BlockMap.MaxIndirect, caller) ? Errno.ENOSPC
+            : takesBlock && !quota.Allows(inode.Uid, inode.Tree, 0, 1, caller) ? Errno.EDQUOT
+            : Errno.Ok;
+    }
+
+    private void Apply(uint number, in NewAttributes wanted, scoped in Caller caller)
+    {
+        const SetAttrMask owners = SetAttrMask.Uid | SetAttrMask.Gid;
+        ref Inode inode = ref volume.ChangeInode(number);
+        long now = times.Next(caller);
+        bool hasMasks = volume.Has(Feature.PrivilegeMasks);
+        bool keepsPrivileges = wanted.Sets(SetAttrMask.KeepPrivileges) && hasMasks && inode.IsUnnamed
+            && caller.Owns(inode) && caller.MayKeepSetIds(inode);
+        if (wanted.Sets(SetAttrMask.Size))
+        {
+            uint blocksBefore = inode.Blocks;
+            content.Resize(number, ref inode, wanted.Size);
+            orphans.OnBlocksChanged(inode, blocksBefore);
+            inode.MtimeNanos = times.DateOf(now);
+            inode.Mode = keepsPrivileges ? inode.Mode : caller.ModeAfterWrite(inode);
+        }
+        if (wanted.Sets(SetAttrMask.Size | owners) && !(keepsPrivileges && caller.IsPrivileged))
+        {
+            xattrs.DropPrivileges(number, inode, caller);
+        }
+        if ((wanted.Sets(owners) && !keepsPrivileges)
+            || (wanted.Sets(SetAttrMask.LosePrivileges) && hasMasks && caller.Owns(inode)))
+        {
+            inode.Mode = caller.ModeAfterChown(inode);
+        }
+        SetOwnerAndMode(ref inode, wanted, caller);
+        SetTimes(ref inode, wanted, times.DateOf(now));
+        caller.MarkChanged(ref inode, now);
+    }
+
+    private void SetOwnerAndMode(ref Inode inode, in NewAttributes wanted, scoped in Caller caller)
+    {
+        inode.Uid = wanted.Sets(SetAttrMask.Uid) ? wanted.Uid : inode.Uid;
+        inode.Gid = wanted.Sets(SetAttrMask.Gid) ? wanted.Gid : inode.Gid;
+        if (wanted.Sets(SetAttrMask.Mode))
+        {
+            inode.Mode = FileRules.ModeOnceSet(inode.Mode, wanted.Mode, caller.Uid,
+                caller.InGroup(inode.Gid) || caller.Overrides(inode.Uid));
+            inode.Mode = caller.ModeWithinRights(inode);
+            acls.ApplyMode(inode);
+        }
+    }
+
+    private static void SetTimes(ref Inode inode, in NewAttributes wanted, long now)
+    {
+        inode.AtimeNanos = wanted.Sets(SetAttrMask.AtimeNow) ? now
+            : wanted.Sets(SetAttrMask.Atime) ? wanted.AtimeNanos : inode.AtimeNanos;
+        inode.MtimeNanos = wanted.Sets(SetAttrMask.MtimeNow) ? now
+            : wanted.Sets(SetAttrMask.Mtime) ? wanted.MtimeNanos : inode.MtimeNanos;
+    }
+
+    /// <summary>The arguments of SetAttr, in wire order.</summary>
+    private readonly record struct NewAttributes(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong Size,
+        long AtimeNanos, long MtimeNanos)
+    {
+        /// <summary>Whether any of these fields is set.</summary>
+        public bool Sets(SetAttrMask fields) => (Mask & fields) != 0;
+    }
+}

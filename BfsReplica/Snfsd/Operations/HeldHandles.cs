@@ -1,0 +1,34 @@
+using System.Buffers.Binary;
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>The files that a mount has open when it removes a name. Such a file becomes an orphan.</summary>
+internal readonly ref struct HeldHandles(ReadOnlySpan<byte> handles, bool holdsAny)
+{
+    /// <summary>In place of the count: the mount may hold any file.</summary>
+    private const ushort Any = 0xffff;
+
+    private readonly ReadOnlySpan<byte> _handles = handles;
+
+    public static bool TryRead(scoped ref WireReader reader, out HeldHandles held)
+    {
+        int count = reader.U16();
+        bool any = count == Any;
+        held = new HeldHandles(reader.Bytes(any ? 0 : count * FileHandle.SizeBytes), any);
+        return reader.Ok && (any || count <= FileLimits.MaxHeldHandles);
+    }
+
+    public bool Contains(FileHandle handle)
+    {
+        for (int i = 0; i < _handles.Length; i += FileHandle.SizeBytes)
+        {
+            if (BinaryPrimitives.ReadUInt32LittleEndian(_handles[i..]) == handle.Inode
+                && BinaryPrimitives.ReadUInt32LittleEndian(_handles[(i + 4)..]) == handle.Generation)
+            {
+                return true;
+            }
+        }
+        return holdsAny;
+    }
+}

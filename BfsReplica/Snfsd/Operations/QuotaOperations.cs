@@ -1,0 +1,132 @@
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>SetQuota, GetQuotas and Statfs.</summary>
+internal sealed class QuotaOperations(Volume volume, HandleResolver handles, SpaceCheck space, QuotaTable quotas,
+    QuotaUsage usage, QuotaTrees trees, Timestamps times)
+{
+    public Errno Set(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
+    {
+        FileHandle handle = reader.Handle();
+        var kind = (QuotaKind)reader.U8();
+        uint uid = reader.U32();
+        ulong maxBytes = reader.U64(), maxFiles = reader.U64();
+        if (!reader.Ok || kind > QuotaKind.Directory || (kind == QuotaKind.User && uid == 0))
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.Resolve(handle, out uint number);
+        if (status != Errno.Ok || !caller.IsRoot)
+        {
+            return status != Errno.Ok ? status : Errno.EPERM;
+        }
+        ulong subject = uid;
+        status = kind == QuotaKind.User ? Errno.Ok
+            : (maxBytes | maxFiles) == 0 && quotas.OfTree(trees.TreeOf(number)).Directory != number ? Errno.ENODATA
+            : trees.FindSubject(number, out subject);
+        status = status == Errno.Ok ? Apply(subject, number, maxBytes, maxFiles, caller) : status;
+        return status == Errno.Ok ? volume.WithAttributes(number, ref body) : status;
+    }
+
+    public Errno Get(ref WireReader reader, ref WireWriter body)
+    {
+        FileHandle handle = reader.Handle();
+        ulong next = reader.U64();
+        int count = reader.U16();
+        Errno status = reader.Ok && count <= FileLimits.MaxQuotas ? handles.Resolve(handle, out _) : Errno.EINVAL;
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        WireWriter start = body;
+        body.U64(0);
+        next = next < ulong.MaxValue ? quotas.Next(next) : next;
+        for (; count > 0 && next != ulong.MaxValue; next = quotas.Next(next + 1))
+        {
+            ref readonly Quota quota = ref quotas.Get(next);
+            if (quota.IsLimited)
+            {
+                EntryOf(next, quota).Write(ref body);
+                count--;
+            }
+        }
+        start.U64(next);
+        return Errno.Ok;
+    }
+
+    /// <summary>Within a quota tree, the quota is reported as the size of the drive.</summary>
+    public Errno Statfs(ref WireReader reader, ref WireWriter body)
+    {
+        Errno status = handles.Resolve(reader.Handle(), out uint number);
+        if (!reader.Ok || status != Errno.Ok)
+        {
+            return reader.Ok ? status : Errno.EINVAL;
+        }
+        ref readonly Superblock super = ref volume.Super;
+        ref readonly Quota quota = ref quotas.OfTree(trees.TreeOf(number));
+        uint inodesFree = super.InodesFree + super.Unclaimed.Inodes;
+        body.U32(Volume.BlockBytes);
+        body.U32(FileLimits.MaxNameBytes);
+        body.I64(quota.MaxBlocks > 0 ? quota.MaxBlocks : volume.BlockCount);
+        body.I64(quota.MaxBlocks > 0 ? quota.BlocksLeft : volume.BlocksFree);
+        body.I64(quota.MaxBlocks > 0 ? Math.Min(quota.BlocksLeft, volume.BlocksAvailable) : volume.BlocksAvailable);
+        body.U64(quota.MaxInodes > 0 ? quota.MaxInodes : super.InodeCount);
+        body.U64(quota.MaxInodes > 0 ? quota.InodesLeft : inodesFree);
+        return Errno.Ok;
+    }
+
+    /// <summary>Creates, changes or, if both limits are zero, removes a quota.</summary>
+    private Errno Apply(ulong subject, uint number, ulong maxBytes, ulong maxFiles, scoped in Caller caller)
+    {
+        ref readonly Quota old = ref quotas.Get(subject);
+        long blocks = maxBytes == FileLimits.SameQuota ? old.MaxBlocks : BlocksOf(maxBytes);
+        uint inodes = maxFiles == FileLimits.SameQuota ? old.MaxInodes : (uint)Math.Min(maxFiles, uint.MaxValue);
+        if ((blocks | inodes) == 0)
+        {
+            if (!old.IsLimited)
+            {
+                return Errno.ENODATA;
+            }
+            quotas.End(subject);
+            return Errno.Ok;
+        }
+        if (!old.IsLimited)
+        {
+            if (!space.HasBlocks(QuotaTable.MaxNewBlocks, caller))
+            {
+                return Errno.ENOSPC;
+            }
+            Begin(subject, number, caller);
+        }
+        ref Quota quota = ref quotas.Change(subject);
+        (quota.MaxBlocks, quota.MaxInodes) = (blocks, inodes);
+        return Errno.Ok;
+    }
+
+    private long BlocksOf(ulong bytes) =>
+        Math.Min((long)(bytes / Volume.BlockBytes) + (bytes % Volume.BlockBytes > 0 ? 1 : 0),
+            volume.Has(Feature.LargeDrives) ? Quota.LargestLimit : uint.MaxValue);
+
+    private void Begin(ulong subject, uint number, scoped in Caller caller)
+    {
+        bool isTree = subject > FileLimits.FirstTree;
+        quotas.Begin(subject, isTree ? number : 0);
+        usage.Track();
+        if (isTree)
+        {
+            ref Inode inode = ref volume.ChangeInode(number);
+            trees.Join(number, (ushort)(subject - FileLimits.FirstTree));
+            caller.MarkChanged(ref inode, times.Next(caller));
+        }
+    }
+
+    private QuotaEntry EntryOf(ulong subject, in Quota quota)
+    {
+        FileHandle directory = quota.Directory == 0 ? default
+            : new FileHandle(quota.Directory, volume.GetInode(quota.Directory).Generation);
+        return new QuotaEntry(subject, directory, (ulong)quota.MaxBlocks * Volume.BlockBytes, quota.MaxInodes,
+            (ulong)quota.Blocks * Volume.BlockBytes, quota.Inodes,
+            quotas.HasCountedAll(quota) && (quota.Directory == 0 || volume.Super.Uncounted.First == 0));
+    }
+}

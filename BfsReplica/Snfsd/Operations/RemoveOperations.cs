@@ -1,0 +1,102 @@
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>Unlink and Rmdir.</summary>
+internal sealed class RemoveOperations(Volume volume, Directory directories, HandleResolver handles, QuotaTrees trees,
+    Timestamps times, FileParents parents, Reachability reachability, OrphanLists orphans, InodeReclaimer reclaimer)
+{
+    public Errno Unlink(ref WireReader reader, scoped in Caller caller, ref WireWriter body) =>
+        Remove(ref reader, caller, wantDirectory: false, ref body);
+
+    public Errno Rmdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body) =>
+        Remove(ref reader, caller, wantDirectory: true, ref body);
+
+    /// <summary>Whether an immutable or append-only flag forbids removing a file's name from a directory.</summary>
+    public static bool IsNameProtected(in Inode directory, in Inode file) => directory.IsProtected || file.IsProtected;
+
+    /// <summary>
+    /// Drops the link of a name that has left its directory. Writes whether the inode became an orphan, and its handle.
+    /// </summary>
+    public void DropLink(uint parent, uint number, long now, scoped in HeldHandles held, scoped in Caller caller,
+        ref WireWriter body)
+    {
+        ref Inode inode = ref volume.ChangeInode(number);
+        caller.MarkChanged(ref inode, now);
+        if (inode.IsDirectory)
+        {
+            volume.ChangeInode(parent).Nlink--;
+            inode.Nlink = 0;
+            trees.OnDirectoryRemoved(number, inode);
+            // It may stay open for longer than its parent exists.
+            inode.Parent = FileHandle.Root.Inode;
+        }
+        else
+        {
+            inode.Nlink--;
+            parents.Remove(ref inode, parent);
+        }
+        bool isOrphan = inode.Nlink == 0 && held.Contains(new FileHandle(number, inode.Generation));
+        if (inode.Nlink == 0)
+        {
+            inode.Flags |= volume.Has(Feature.ConfinedClients) ? reachability.HiddenBy(parent, inode.Gid) : 0;
+            if (isOrphan)
+            {
+                orphans.Add(number, ref inode, caller.Client);
+            }
+            else
+            {
+                reclaimer.Release(number, ref inode, caller);
+            }
+        }
+        body.U8(isOrphan ? (byte)1 : (byte)0);
+        // A freed inode keeps its generation.
+        body.Handle(new FileHandle(number, volume.GetInode(number).Generation));
+    }
+
+    private Errno Remove(ref WireReader reader, scoped in Caller caller, bool wantDirectory, ref WireWriter body)
+    {
+        FileHandle handle = reader.Handle();
+        ReadOnlySpan<byte> name = reader.Name();
+        if (!HeldHandles.TryRead(ref reader, out HeldHandles held))
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.ResolveDirectory(handle, caller, Permission.Search, out uint parent);
+        status = status == Errno.Ok ? Names.Check(name) : status;
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (Names.IsDots(name))
+        {
+            return !wantDirectory ? Errno.EISDIR : name.Length == 1 ? Errno.EINVAL : Errno.ENOTEMPTY;
+        }
+        uint number = directories.Find(volume.GetInode(parent), name);
+        status = number == 0 ? Errno.ENOENT : Check(parent, number, wantDirectory, caller);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        long now = times.Next(caller);
+        ref Inode directory = ref volume.ChangeInode(parent);
+        directories.Remove(ref directory, name);
+        directory.MtimeNanos = times.DateOf(now);
+        caller.MarkChanged(ref directory, now);
+        DropLink(parent, number, now, held, caller, ref body);
+        return volume.WithAttributes(parent, ref body);
+    }
+
+    private Errno Check(uint parent, uint number, bool wantDirectory, scoped in Caller caller)
+    {
+        ref readonly Inode directory = ref volume.GetInode(parent);
+        ref readonly Inode victim = ref volume.GetInode(number);
+        return caller.IsOutdatedFor(victim) ? Errno.EOUTDATED
+            : !caller.May(directory, Permission.WriteAndSearch) ? Errno.EACCES
+            : !caller.MayRemove(directory, victim) || IsNameProtected(directory, victim) ? Errno.EPERM
+            : wantDirectory && !victim.IsDirectory ? Errno.ENOTDIR
+            : !wantDirectory && victim.IsDirectory ? Errno.EISDIR
+            : wantDirectory && victim.Entries > 0 ? Errno.ENOTEMPTY
+            : Errno.Ok;
+    }
+}

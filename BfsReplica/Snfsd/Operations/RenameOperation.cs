@@ -1,0 +1,242 @@
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>Rename, with the flags of renameat2(2).</summary>
+internal sealed class RenameOperation(Volume volume, Directory directories, HandleResolver handles, SpaceCheck space,
+    QuotaCheck quota, QuotaTrees trees, WorkBudget budget, Timestamps times, FileParents parents,
+    CreateOperations creates, RemoveOperations removes)
+{
+    private ref struct Arguments
+    {
+        public uint From;
+        public ReadOnlySpan<byte> Name;
+        public uint To;
+        public ReadOnlySpan<byte> NewName;
+        public RenameFlags Flags;
+        public HeldHandles Held;
+
+        /// <summary>The inodes of the two names; 0 if a name does not exist.</summary>
+        public uint Source;
+        public uint Target;
+
+        public readonly bool IsExchange => (Flags & RenameFlags.Exchange) != 0;
+        public readonly bool LeavesWhiteout => (Flags & RenameFlags.Whiteout) != 0;
+    }
+
+    public Errno Rename(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
+    {
+        Arguments a = default;
+        FileHandle from = reader.Handle();
+        a.Name = reader.Name();
+        FileHandle to = reader.Handle();
+        a.NewName = reader.Name();
+        a.Flags = (RenameFlags)reader.U32();
+        if (!HeldHandles.TryRead(ref reader, out a.Held) || !IsSupported(a.Flags, caller))
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.ResolveDirectory(from, caller, Permission.Search, out a.From);
+        status = status == Errno.Ok ? handles.ResolveDirectory(to, caller, Permission.Search, out a.To) : status;
+        status = status == Errno.Ok ? Names.Check(a.Name) : status;
+        status = status == Errno.Ok ? Names.Check(a.NewName) : status;
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (Names.IsDots(a.Name) || Names.IsDots(a.NewName))
+        {
+            return Errno.EBUSY;
+        }
+        a.Source = directories.Find(volume.GetInode(a.From), a.Name);
+        a.Target = directories.Find(volume.GetInode(a.To), a.NewName);
+        status = Check(a, caller);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (a.Source == a.Target)
+        {
+            // POSIX: renaming one hard link of a file onto another does nothing.
+            WriteNothingReplaced(ref body);
+        }
+        else
+        {
+            status = a.IsExchange ? Exchange(a, caller, ref body) : Move(a, caller, ref body);
+            status = status == Errno.Ok && a.LeavesWhiteout ? creates.AddWhiteout(a.From, a.Name, caller) : status;
+        }
+        volume.WriteAttributes(a.From, ref body);
+        volume.WriteAttributes(a.To, ref body);
+        return status;
+    }
+
+    private static bool IsSupported(RenameFlags flags, scoped in Caller caller) =>
+        flags is RenameFlags.None or RenameFlags.NoReplace or RenameFlags.Exchange
+            || (caller.Has(Rule.Whiteouts)
+                && (flags | RenameFlags.NoReplace) == (RenameFlags.Whiteout | RenameFlags.NoReplace));
+
+    private static void WriteNothingReplaced(ref WireWriter body)
+    {
+        body.U8(0);
+        body.Handle(default);
+    }
+
+    private Errno Check(in Arguments a, scoped in Caller caller)
+    {
+        if (a.Source == 0 || (a.IsExchange && a.Target == 0))
+        {
+            return Errno.ENOENT;
+        }
+        if (a.Target != 0 && (a.Flags & RenameFlags.NoReplace) != 0)
+        {
+            return Errno.EEXIST;
+        }
+        ref readonly Inode from = ref volume.GetInode(a.From);
+        ref readonly Inode to = ref volume.GetInode(a.To);
+        ref readonly Inode source = ref volume.GetInode(a.Source);
+        if (caller.IsOutdatedFor(source) || (a.Target != 0 && caller.IsOutdatedFor(volume.GetInode(a.Target))))
+        {
+            return Errno.EOUTDATED;
+        }
+        Errno status = a.LeavesWhiteout ? CheckWhiteout(a.From, from, caller) : Errno.Ok;
+        status = status == Errno.Ok ? CheckPermissions(a, from, to, source, caller) : status;
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (MakesCycle(a) is not false and var makesCycle)
+        {
+            return makesCycle is null ? Errno.ELOOP : Errno.EINVAL;
+        }
+        status = a.Target != 0 && !a.IsExchange && a.Source != a.Target ? CheckReplaced(a, source) : Errno.Ok;
+        status = status == Errno.Ok && a.From != a.To
+            ? CheckMovedDirectories(a, volume.GetInode(a.Source), caller) : status;
+        return status == Errno.Ok ? CheckDestination(a, caller) : status;
+    }
+
+    private Errno CheckWhiteout(uint number, in Inode from, scoped in Caller caller) =>
+        !caller.MayMakeDevice(ModeBits.CharDevice, 0) ? Errno.EPERM
+        : !quota.Allows(caller.Uid, trees.TreeOf(number), 1, 2 * Directory.MaxNewBlocks, caller) ? Errno.EDQUOT
+        : volume.Super.InodesFree == 0
+            || !space.HasRoomForNames((2 * Directory.MaxNewBlocks) + (from.HasDefaultAcl ? 1 : 0),
+                takesInode: volume.Has(Feature.SingleSpaceCheck), caller) ? Errno.ENOSPC
+        : Errno.Ok;
+
+    private Errno CheckPermissions(in Arguments a, in Inode from, in Inode to, in Inode source, scoped in Caller caller)
+    {
+        if (!caller.May(from, Permission.WriteAndSearch) || !caller.May(to, Permission.WriteAndSearch))
+        {
+            return Errno.EACCES;
+        }
+        return !caller.MayRemove(from, source) || (a.Target != 0 && !caller.MayRemove(to, volume.GetInode(a.Target)))
+            || RemoveOperations.IsNameProtected(from, source) || to.IsImmutable
+            || (a.Target != 0 && RemoveOperations.IsNameProtected(to, volume.GetInode(a.Target)))
+            ? Errno.EPERM : Errno.Ok;
+    }
+
+    /// <summary>Whether a directory would move below itself; null if the tree is too deep to tell.</summary>
+    private bool? MakesCycle(in Arguments a) => a.From == a.To ? false
+        : volume.IsInside(a.To, a.Source, ref budget.Ancestors) is not false and var inside ? inside
+        : a.IsExchange ? volume.IsInside(a.From, a.Target, ref budget.Ancestors) : false;
+
+    private Errno CheckReplaced(in Arguments a, in Inode source)
+    {
+        ref readonly Inode target = ref volume.GetInode(a.Target);
+        return source.IsDirectory && !target.IsDirectory ? Errno.ENOTDIR
+            : !source.IsDirectory && target.IsDirectory ? Errno.EISDIR
+            // This also covers a target that contains the source.
+            : target.IsDirectory && target.Entries > 0 ? Errno.ENOTEMPTY
+            : Errno.Ok;
+    }
+
+    /// <summary>Moving a directory to another parent rewrites its <c>..</c>, which needs write permission.</summary>
+    private Errno CheckMovedDirectories(in Arguments a, in Inode source, scoped in Caller caller) =>
+        (source.IsDirectory && !caller.May(source, Permission.Write))
+            || (a.IsExchange && volume.GetInode(a.Target).IsDirectory
+                && !caller.May(volume.GetInode(a.Target), Permission.Write))
+            ? Errno.EACCES : Errno.Ok;
+
+    /// <summary>The destination must exist in the same quota tree, and have room for a new name.</summary>
+    private Errno CheckDestination(in Arguments a, scoped in Caller caller)
+    {
+        ref readonly Inode to = ref volume.GetInode(a.To);
+        return to.Nlink == 0 ? Errno.ENOENT
+            : a.From != a.To
+                && trees.CheckRename(a.From, a.To, a.Source, a.IsExchange ? a.Target : 0, ref budget.Ancestors)
+                    is not Errno.Ok and var refusal ? refusal
+            : a.Target != 0 ? Errno.Ok
+            : directories.IsFull(to) ? Errno.ENOSPC
+            : !quota.AllowsName(a.To, a.NewName, caller) ? Errno.EDQUOT
+            : !(caller.Has(Rule.RenameOnFullDrive) && directories.HasRoom(to, a.NewName))
+                && !space.HasBlocks(Directory.MaxNewBlocks, caller, forName: true) ? Errno.ENOSPC
+            : Errno.Ok;
+    }
+
+    private Errno Move(in Arguments a, scoped in Caller caller, ref WireWriter body)
+    {
+        ref Inode from = ref volume.ChangeInode(a.From);
+        ref Inode to = ref volume.ChangeInode(a.To);
+        if (a.Target != 0)
+        {
+            directories.Replace(ref to, a.NewName, a.Source);
+        }
+        else if (!directories.Add(ref to, a.NewName, a.Source))
+        {
+            return Errno.ENOSPC;
+        }
+        directories.Remove(ref from, a.Name);
+        long now = times.Next(caller);
+        ref Inode source = ref volume.ChangeInode(a.Source);
+        from.MtimeNanos = to.MtimeNanos = times.DateOf(now);
+        caller.MarkChanged(ref source, now);
+        caller.MarkChanged(ref from, now);
+        caller.MarkChanged(ref to, now);
+        SetParent(ref source, ref from, ref to, a.To);
+        parents.Move(ref source, a.From, a.To);
+        trees.OnLinked(a.Source, a.To);
+        if (a.Target == 0)
+        {
+            WriteNothingReplaced(ref body);
+        }
+        else
+        {
+            removes.DropLink(a.To, a.Target, now, a.Held, caller, ref body);
+        }
+        return Errno.Ok;
+    }
+
+    private Errno Exchange(in Arguments a, scoped in Caller caller, ref WireWriter body)
+    {
+        ref Inode from = ref volume.ChangeInode(a.From);
+        ref Inode to = ref volume.ChangeInode(a.To);
+        directories.Replace(ref from, a.Name, a.Target);
+        directories.Replace(ref to, a.NewName, a.Source);
+        long now = times.Next(caller);
+        ref Inode source = ref volume.ChangeInode(a.Source);
+        ref Inode target = ref volume.ChangeInode(a.Target);
+        from.MtimeNanos = to.MtimeNanos = times.DateOf(now);
+        caller.MarkChanged(ref source, now);
+        caller.MarkChanged(ref target, now);
+        caller.MarkChanged(ref from, now);
+        caller.MarkChanged(ref to, now);
+        SetParent(ref source, ref from, ref to, a.To);
+        SetParent(ref target, ref to, ref from, a.From);
+        parents.Move(ref source, a.From, a.To);
+        parents.Move(ref target, a.To, a.From);
+        trees.OnLinked(a.Source, a.To);
+        trees.OnLinked(a.Target, a.From);
+        WriteNothingReplaced(ref body);
+        return Errno.Ok;
+    }
+
+    /// <summary>A directory's <c>..</c> counts as a link to its parent.</summary>
+    private static void SetParent(ref Inode moved, ref Inode oldParent, ref Inode newParent, uint newParentNumber)
+    {
+        if (moved.IsDirectory)
+        {
+            oldParent.Nlink--;
+            newParent.Nlink++;
+            moved.Parent = newParentNumber;
+        }
+    }
+}

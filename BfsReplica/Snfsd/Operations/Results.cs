@@ -1,0 +1,53 @@
+using BfsCore.FileProtocol;
+using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>Encodes what many results have in common.</summary>
+internal static class Results
+{
+    /// <summary>A result is an <see cref="Errno"/>, followed by a body on success.</summary>
+    public const int StatusBytes = 4;
+
+    public static void WriteAttributes(this Volume volume, uint number, ref WireWriter body) =>
+        body.Attributes(AttributesOf(volume, number, volume.GetInode(number)));
+
+    /// <summary>Ends a successful operation with a file's attributes.</summary>
+    public static Errno WithAttributes(this Volume volume, uint number, ref WireWriter body)
+    {
+        volume.WriteAttributes(number, ref body);
+        return Errno.Ok;
+    }
+
+    private static FileAttributes AttributesOf(Volume volume, uint number, in Inode inode)
+    {
+        var attributes = new FileAttributes
+        {
+            Handle = new FileHandle(number, inode.Generation),
+            SizeBytes = inode.Size,
+            Blocks512 = (ulong)inode.Blocks * (Volume.BlockBytes / 512),
+            AtimeNanos = inode.AtimeNanos,
+            MtimeNanos = inode.MtimeNanos,
+            CtimeNanos = inode.CtimeNanos,
+            CtimeShiftNanos = volume.Super.Clock.ShiftAt(inode.CtimeNanos),
+            BtimeNanos = inode.BtimeNanos,
+            Mode = inode.Mode,
+            Tree = inode.Tree,
+            Nlink = inode.Nlink,
+            Uid = inode.Uid,
+            Gid = inode.Gid,
+            Rdev = inode.IsDevice ? inode.Rdev : 0,
+            Flags = (inode.HasXattrs ? AttributeFlags.HasExtended : 0)
+                | (inode.HasAcl ? AttributeFlags.HasAccessList : 0)
+                | (inode.HasDefaultAcl ? AttributeFlags.HasDefaultList : 0)
+                | (inode.HasCapabilities ? AttributeFlags.HasCapabilities : 0)
+                | (inode.IsImmutable ? AttributeFlags.IsImmutable : 0)
+                | ((inode.Flags & InodeFlags.AppendOnly) != 0 ? AttributeFlags.IsAppendOnly : 0),
+        };
+        if (inode.IsDirectory)
+        {
+            attributes.SetNames(inode.Entries);
+        }
+        return attributes;
+    }
+}

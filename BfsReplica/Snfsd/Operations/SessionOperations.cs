@@ -1,0 +1,78 @@
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>What a mount holds while it runs: KeepOpen, ReleaseOrphan and ReclaimOrphans.</summary>
+internal sealed class SessionOperations(Volume volume, HandleResolver handles, InodeReclaimer reclaimer,
+    DelegationOperations delegation, LockOperations locks)
+{
+    /// <summary>The client has these files open, and may open others.</summary>
+    public Errno KeepOpen(ref WireReader reader, scoped in Caller caller)
+    {
+        int count = reader.U16();
+        var open = new WireReader(reader.Bytes(count * FileHandle.SizeBytes));
+        if (!reader.Ok || count > FileLimits.MaxOpenHandles)
+        {
+            return Errno.EINVAL;
+        }
+        reclaimer.NoteOpener((uint)caller.Client + 1, caller.ElapsedNanos);
+        while (open.Remaining > 0)
+        {
+            if (handles.Resolve(open.Handle(), out uint number) == Errno.Ok && volume.GetInode(number).IsRetained)
+            {
+                reclaimer.Claim(number, caller);
+            }
+        }
+        return Errno.Ok;
+    }
+
+    public Errno ReleaseOrphan(ref WireReader reader, scoped in Caller caller)
+    {
+        FileHandle handle = reader.Handle();
+        if (!reader.Ok)
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.ResolveInode(handle, out uint number);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (volume.GetInode(number).OrphanOwner != caller.Client + 1)
+        {
+            return Errno.EINVAL;
+        }
+        reclaimer.ReleaseOrphan(number, caller);
+        return Errno.Ok;
+    }
+
+    /// <summary>A client mounts: releases what its previous mount held.</summary>
+    public Errno ReclaimOrphans(ref WireReader reader, scoped in Caller caller)
+    {
+        // First, so that other clients need not wait until the last orphan is freed.
+        delegation.Return(caller);
+        AdoptRules(ref reader);
+        locks.ReleaseAll(caller.Client);
+        reclaimer.NoteOpener((uint)caller.Client + 1, caller.ElapsedNanos);
+        return !reclaimer.TryReleaseOrphans(caller) ? Errno.EAGAIN : reader.Ok ? Errno.Ok : Errno.EINVAL;
+    }
+
+    /// <summary>Releases what a client holds that will never mount again.</summary>
+    /// <returns>False if some orphans may be left.</returns>
+    public bool TryReleaseAll(scoped in Caller caller)
+    {
+        delegation.Return(caller);
+        locks.ReleaseAll(caller.Client);
+        return reclaimer.TryReleaseOrphans(caller);
+    }
+
+    /// <summary>A mount sends the newest rules that it knows; the earliest builds send none.</summary>
+    private void AdoptRules(ref WireReader reader)
+    {
+        uint known = reader.Remaining > 0 ? Math.Min(reader.U16(), FileLimits.Rules) : 0u;
+        if (known > volume.Super.Rules)
+        {
+            volume.ChangeSuper().Rules = known;
+        }
+    }
+}

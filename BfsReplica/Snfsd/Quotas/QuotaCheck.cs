@@ -1,0 +1,37 @@
+namespace BfsReplica.Snfsd;
+
+/// <summary>Decides whether an allocation fits the quotas of its owner and its tree.</summary>
+internal sealed class QuotaCheck(Volume volume, Directory directories, QuotaTable quotas, QuotaUsage usage,
+    QuotaTrees trees)
+{
+    /// <summary>False on a drive without quotas, where callers can skip computing what they need.</summary>
+    public bool IsNeeded => quotas.IsUsed;
+
+    /// <summary>As on Linux, root is exempt from user quotas but not from directory quotas.</summary>
+    public bool Allows(uint uid, ushort tree, uint inodes, long blocks, scoped in Caller caller)
+    {
+        if (!quotas.IsUsed)
+        {
+            return true;
+        }
+        usage.Settle();
+        return (caller.IsRoot || quotas.Get(uid).Allows(inodes, blocks))
+            && (tree == 0 || quotas.OfTree(tree).Allows(inodes, blocks));
+    }
+
+    /// <summary>A new name may cost its directory a block.</summary>
+    public bool AllowsName(uint parent, scoped ReadOnlySpan<byte> name, scoped in Caller caller)
+    {
+        ref readonly Inode directory = ref volume.GetInode(parent);
+        return !quotas.IsUsed || directories.HasRoom(directory, name)
+            || Allows(directory.Uid, trees.TreeOf(parent), 0, 1, caller);
+    }
+
+    /// <summary>How many more files a user may own; null without a limit.</summary>
+    public uint? InodesLeft(uint uid)
+    {
+        usage.Settle();
+        ref readonly Quota quota = ref quotas.Get(uid);
+        return quota.MaxInodes > 0 ? quota.InodesLeft : null;
+    }
+}

@@ -1,0 +1,116 @@
+using BfsCore;
+using BfsCore.FileProtocol;
+using ExecutionContext = BfsCore.ExecutionContext;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>
+/// Executes a client's request: one operation, or a Changes with up to 64 that the holder of the delegation has already
+/// confirmed to its programs. Each of those gets the time and the inode that the mount predicted. A Changes that
+/// arrives after the delegation has ended is <em>late</em>: its operations fail where they would undo other clients'.
+/// </summary>
+internal sealed class RequestExecutor(ClusterConfig config, Volume volume, HandleResolver handles,
+    DelegationOperations delegation, MutationScope mutation, OperationRouter router, Timestamps times,
+    WorkBudget budget)
+{
+    /// <summary>How far a predicted change time may be ahead of the agreed time.</summary>
+    private const long MaxAheadNanos = Timestamps.NanosPerSecond;
+
+    /// <summary>
+    /// The largest result of one change: status, length and Delegate's body. 64 of them take 34 688 of the 63 488 bytes
+    /// that a result can have.
+    /// </summary>
+    private const int MaxChangeBytes = sizeof(int) + sizeof(ushort) + DelegationOperations.MaxResultBytes;
+
+    public Errno Execute(scoped in ExecutionContext context, ref WireReader reader, ref WireWriter body)
+    {
+        Errno status = Caller.Read(ref reader, config, volume, context, out FileOp op, out Caller caller);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        handles.BeginRequest(caller.LimitedClient, caller.Client);
+        return !delegation.Admits(op, caller) ? Errno.EDELEGATED
+            : context.ReadOnly && !OperationRouter.IsReadOnly(op) ? Errno.EROFS
+            : context.ReadOnly || router.IsKnownReadOnly(op)
+                ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
+            : Mutate(op, ref reader, caller, context, ref body);
+    }
+
+    private Errno Mutate(FileOp op, ref WireReader reader, scoped in Caller caller,
+        scoped in ExecutionContext context, ref WireWriter body)
+    {
+        mutation.BeginOperation(caller, reader.Remaining);
+        Errno status = op == FileOp.Changes ? Changes(ref reader, caller, context, ref body)
+            : router.Route(op, ref reader, caller, context.ResultPages, ref body);
+        mutation.End();
+        // The mount has not predicted such a write, and resends it outside a Changes.
+        return status == Errno.ENOSPC && budget.IsTooScattered ? Errno.EOUTDATED : status;
+    }
+
+    private Errno Changes(ref WireReader reader, scoped in Caller caller, scoped in ExecutionContext context,
+        ref WireWriter body)
+    {
+        ulong before = reader.U64();
+        if (!BatchedChange.TryCount(reader, out uint count))
+        {
+            return Errno.EINVAL;
+        }
+        bool isLate = before >= (caller.Has(Rule.LateChanges) ? FileLimits.Late : FileLimits.AnyTurn);
+        if (!isLate && !delegation.IsInTurn(before, caller))
+        {
+            return Errno.EAGAIN;
+        }
+        long baseNanos = isLate ? (long)(before - FileLimits.Late) : long.MaxValue;
+        WireWriter start = body;
+        body.U64(0);
+        while (BatchedChange.TryRead(ref reader, out BatchedChange change))
+        {
+            BfsAssert.That(body.Remaining >= MaxChangeBytes);
+            WriteResult(change, baseNanos, context, ref body);
+        }
+        start.I64(volume.BlocksPromised);
+        delegation.CountChanges(count, caller);
+        return Errno.Ok;
+    }
+
+    private void WriteResult(scoped in BatchedChange change, long baseNanos, scoped in ExecutionContext context,
+        ref WireWriter body)
+    {
+        WireWriter head = body;
+        body.I32(0);
+        body.U16(0);
+        int start = body.Length;
+        Errno status = ExecuteChange(change, baseNanos, context, ref body);
+        body = status == Errno.Ok ? body : body.Truncated(start);
+        head.I32((int)status);
+        head.U16((ushort)(body.Length - start));
+    }
+
+    private Errno ExecuteChange(scoped in BatchedChange change, long baseNanos, scoped in ExecutionContext context,
+        ref WireWriter body)
+    {
+        var reader = new WireReader(change.Operation);
+        Errno status = Caller.Read(ref reader, config, volume, context, out FileOp op, out Caller caller);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (router.IsKnownReadOnly(op) || op is FileOp.Changes or FileOp.Return or FileOp.Recall
+                or FileOp.ReclaimOrphans or FileOp.KeepOpen or FileOp.SetLocks)
+        {
+            return Errno.ENOSYS;
+        }
+        if (change.Reserved != default && op is not (FileOp.Create or FileOp.Mknod or FileOp.Mkdir or FileOp.Symlink))
+        {
+            return Errno.EINVAL;
+        }
+        (caller.Reserved, caller.BaseNanos, caller.IsWriteBack) = (change.Reserved, baseNanos, true);
+        if (change.TimeNanos > volume.Super.LastChangeNanos
+            && change.TimeNanos <= times.NowNanos(caller) + MaxAheadNanos)
+        {
+            caller.ChangeNanos = change.TimeNanos;
+        }
+        return Mutate(op, ref reader, caller, context, ref body);
+    }
+}
