@@ -30,38 +30,37 @@ public enum FileOp : ushort
     /// <summary>A new session of the client: every orphan that an earlier one held is freed.</summary>
     ReclaimOrphans = 20,
 
-    /// <summary>Attributes, and the content of a small file, in one operation: what opening it takes.</summary>
+    /// <summary>The attributes and, if the file is small, its content: all that opening it needs.</summary>
     Open = 21,
 
-    /// <summary>Several parts of one file, in the order in which they were written: Writes that go together.</summary>
+    /// <summary>Several writes to one file, in order.</summary>
     WriteParts = 22,
 
-    /// <summary>
-    /// Several changes of the client that has the delegation, in the order in which it made them, each with its time.
-    /// </summary>
+    /// <summary>Several changes by the holder of the delegation, in order, each with its time.</summary>
     Changes = 23,
 
-    /// <summary>Asks for the delegation and for inodes to make files of; who has it already gets inodes.</summary>
+    /// <summary>
+    /// Requests the delegation and reserves inodes for new files. The holder repeats it for more inodes.
+    /// </summary>
     Delegate = 24,
 
-    /// <summary>Who has the delegation gives it back.</summary>
+    /// <summary>The holder returns the delegation.</summary>
     Return = 25,
 
     /// <summary>
-    /// Somebody else wants to use the drive: ends with <see cref="Errno.EDELEGATED"/> until the delegation is returned,
-    /// or its time is over.
+    /// Another client needs the drive. Fails with <see cref="Errno.EDELEGATED"/> until the delegation is returned or
+    /// revoked.
     /// </summary>
     Recall = 26,
 
     /// <summary>
-    /// The client has these files open, and may have others: they stay for it for half a minute if somebody removes
-    /// them.
+    /// The client has these files open, and may open others: unlinked files are retained for it for 30 s.
     /// </summary>
     KeepOpen = 27,
 
     /// <summary>
-    /// All locks that programs of the client hold on a file, in place of those that it named before; refused with
-    /// <see cref="Errno.EAGAIN"/> if another client's exclude one.
+    /// Replaces all of the client's locks on a file; fails with <see cref="Errno.EAGAIN"/> if another client's
+    /// conflict.
     /// </summary>
     SetLocks = 28,
 
@@ -77,36 +76,34 @@ public enum FileOp : ushort
     /// <summary>Sets or removes an extended attribute.</summary>
     SetExtended = 32,
 
-    /// <summary>Gives a file blocks of zeros before it is written, or frees some in its midst.</summary>
+    /// <summary>Preallocates zeroed blocks, or punches a hole (fallocate(2)).</summary>
     Allocate = 33,
 
     /// <summary>Where a file's next data or hole is. Since version 1 (<see cref="ProtocolVersion"/>).</summary>
     Seek = 34,
 
     /// <summary>
-    /// Makes a file without a name (O_TMPFILE), which the client holds open and may give one. Since version 1.
+    /// Creates an unnamed file (O_TMPFILE), which the client holds open and may link. Since version 1.
     /// </summary>
     CreateUnnamed = 35,
 
-    /// <summary>Copies a part of a file into another one, or to elsewhere in it. Since version 1.</summary>
+    /// <summary>Copies a range within a file or between files. Since version 1.</summary>
     Copy = 36,
 
-    /// <summary>Says whether a file may be changed at all, or only grow (chattr(1)). Since version 1.</summary>
+    /// <summary>Sets the immutable and append-only flags (chattr(1)). Since version 1.</summary>
     Protect = 37,
 
-    /// <summary>
-    /// Limits what a user, or a directory with all below it, may take of the drive. Since version 3.
-    /// </summary>
+    /// <summary>Sets the quota of a user or of a directory tree. Since version 3.</summary>
     SetQuota = 38,
 
-    /// <summary>Such limits, and what is taken of each. Since version 3.</summary>
+    /// <summary>Lists quotas with their usage. Since version 3.</summary>
     GetQuotas = 39,
 
     /// <summary>Changes a file's content only if the client's locks are valid. Since version 8.</summary>
     Fenced = 40,
 }
 
-/// <summary>Whom SetQuota limits.</summary>
+/// <summary>The subject of a SetQuota.</summary>
 public enum QuotaKind : byte
 {
     User = 0,
@@ -118,20 +115,20 @@ public enum SeekTarget : byte
 {
     Data = 0,
 
-    /// <summary>What takes no room; behind its end a file is one.</summary>
+    /// <summary>An unallocated range; the end of the file counts as one.</summary>
     Hole = 1,
 }
 
-/// <summary>What Allocate does with a part of a file.</summary>
+/// <summary>What Allocate does with a range.</summary>
 public enum AllocateChange : byte
 {
-    /// <summary>There is room for it; the file ends behind it at least.</summary>
+    /// <summary>Allocates the range, and extends the file to cover it.</summary>
     Extend = 0,
 
-    /// <summary>There is room for it, and the file stays as long as it is.</summary>
+    /// <summary>Allocates the range without changing the file's size.</summary>
     KeepSize = 1,
 
-    /// <summary>It becomes a hole, which is read as zeros.</summary>
+    /// <summary>Punches a hole, which reads as zeros.</summary>
     Free = 2,
 }
 
@@ -140,46 +137,46 @@ public enum ExtendedChange : byte
 {
     Set = 0,
 
-    /// <summary>The attribute must not be there.</summary>
+    /// <summary>The attribute must not exist.</summary>
     Create = 1,
 
-    /// <summary>It must be there.</summary>
+    /// <summary>The attribute must exist.</summary>
     Replace = 2,
 
-    /// <summary>And then it is gone.</summary>
+    /// <summary>Removes the attribute, which must exist.</summary>
     Remove = 3,
 }
 
-/// <summary>What else attributes say of a file.</summary>
+/// <summary>Flags in a file's attributes.</summary>
 [Flags]
 public enum AttributeFlags : uint
 {
     None = 0,
     HasExtended = 1,
 
-    /// <summary>Its mode alone does not say who may use it: it has an access control list.</summary>
+    /// <summary>The file has an access ACL.</summary>
     HasAccessList = 2,
 
-    /// <summary>What is made in this directory gets an access control list.</summary>
+    /// <summary>The directory has a default ACL.</summary>
     HasDefaultList = 4,
 
-    /// <summary>Nobody may change it, nor its names.</summary>
+    /// <summary>Neither the file nor its names can be changed.</summary>
     IsImmutable = 8,
 
     /// <summary>It may only grow: a file at its end, a directory by new names.</summary>
     IsAppendOnly = 16,
     Protection = IsImmutable | IsAppendOnly,
 
-    /// <summary>It has capabilities, which it loses when it is written or given away.</summary>
+    /// <summary>The file has capabilities, which a write or a change of owner removes.</summary>
     HasCapabilities = 32,
 }
 
-/// <summary>What a lock lets others do.</summary>
+/// <summary>The mode of a lock.</summary>
 public enum LockKind : byte
 {
     None = 0,
 
-    /// <summary>Others may lock the same for themselves, but shared.</summary>
+    /// <summary>Compatible with other shared locks.</summary>
     Shared = 1,
     Exclusive = 2,
 }
@@ -202,8 +199,8 @@ public readonly record struct FileHandle(uint Inode, uint Generation)
 }
 
 /// <summary>
-/// A file's attributes as they travel: fixed layout, little-endian, 96 bytes. Times are nanoseconds since 1970. Ctime
-/// is strictly increasing per change of the inode, so it also tells whether anything changed (close-to-open).
+/// A file's attributes on the wire: fixed layout, little-endian, 96 bytes. Times are nanoseconds since 1970. Ctime
+/// strictly increases with each change of the inode, so it also serves as its version (close-to-open).
 /// </summary>
 [StructLayout(LayoutKind.Sequential, Pack = 8)]
 public struct FileAttributes
@@ -229,12 +226,12 @@ public struct FileAttributes
     /// <summary>Device number of a device node, as the kernel encodes it (new_encode_dev).</summary>
     public uint Rdev;
 
-    /// <summary>As <see cref="Flags"/> has it.</summary>
+    /// <summary>Holds <see cref="Flags"/>.</summary>
     public uint Reserved0;
     public ulong Reserved1;
     public ulong Reserved2;
 
-    /// <summary>What else there is to say.</summary>
+    /// <summary>Stored in <see cref="Reserved0"/>.</summary>
     public AttributeFlags Flags
     {
         readonly get => (AttributeFlags)Reserved0;
@@ -245,8 +242,7 @@ public struct FileAttributes
     private const uint BytesPerName = 32;
 
     /// <summary>
-    /// Size and space of a directory follow from how many names it has, not from how they are stored: so whoever adds a
-    /// name knows them without asking.
+    /// A directory's size and blocks depend only on its number of names, so a mount can predict them.
     /// </summary>
     /// <param name="names">Without <c>.</c> and <c>..</c>.</param>
     public void SetNames(uint names)
@@ -255,10 +251,7 @@ public struct FileAttributes
         Blocks512 = (SizeBytes + 511) / 512;
     }
 
-    /// <summary>
-    /// Which limited directory the file is in, by a number that such directories have; 0: none. Also in
-    /// <see cref="Reserved1"/>.
-    /// </summary>
+    /// <summary>The quota tree that the file belongs to; 0: none. Stored in <see cref="Reserved1"/>.</summary>
     public ushort Tree
     {
         readonly get => (ushort)Reserved1;
@@ -301,12 +294,12 @@ public enum SetAttrMask : uint
     MtimeNow = 128,
 
     /// <summary>
-    /// Since version 7: a file that has had no name yet keeps setuid, setgid and capabilities with another owner or
-    /// size, if the caller could give them back.
+    /// Since version 7: a file that has never had a name preserves setuid, setgid and capabilities when its owner or
+    /// size changes, if the caller could set them again.
     /// </summary>
     KeepPrivileges = 256,
 
-    /// <summary>Since version 7: a file of the caller's loses setuid and setgid as with another owner.</summary>
+    /// <summary>Since version 7: clears setuid and setgid of the caller's file, as a change of owner does.</summary>
     LosePrivileges = 512,
 }
 
@@ -319,7 +312,7 @@ public enum RenameFlags : uint
     Exchange = 2,
 
     /// <summary>
-    /// What loses its name leaves a device 0:0 there, by which overlay file systems know what they have removed.
+    /// Leaves a whiteout, the character device 0:0, in place of the old name; used by overlay file systems.
     /// </summary>
     Whiteout = 4,
 }
@@ -364,57 +357,52 @@ public enum Errno
     EDQUOT = 122,
 
     /// <summary>
-    /// Not one of Linux's, and never shown to a program: another client has the delegation, which must be recalled
-    /// first.
+    /// Internal, never shown to a program: another client holds the delegation, which must be recalled first.
     /// </summary>
     EDELEGATED = 600,
 
-    /// <summary>
-    /// Nor is this: a change that comes late would undo what others have changed since. Nothing was done.
-    /// </summary>
+    /// <summary>Internal: a late change would undo another client's change. Nothing was done.</summary>
     EOUTDATED = 601,
 
-    /// <summary>Nor this: the operation relies on locks that its client has lost. Nothing was done.</summary>
+    /// <summary>Internal: the operation relies on locks that its client has lost. Nothing was done.</summary>
     ELOCKLOST = 602,
 }
 
 /// <summary>Bounds of the file protocol.</summary>
 public static class FileLimits
 {
-    /// <summary>The user and the group that root is taken for where a client has "rootSquash".</summary>
+    /// <summary>The user and group that root is mapped to for a client with "rootSquash".</summary>
     public const uint Nobody = 65534;
 
     /// <summary>
-    /// Most data in one Read, Write or WriteParts, bytes: 15 pages, so that the request fits one datagram.
+    /// The most data in one Read, Write or WriteParts, bytes: 15 pages, so that the request fits one datagram.
     /// </summary>
     public const int MaxTransferBytes = 60 * 1024;
 
-    /// <summary>Most operations in one Changes.</summary>
+    /// <summary>The most operations in one Changes.</summary>
     public const int MaxChanges = 64;
 
     /// <summary>
-    /// The newest rules that operations can follow. 0: those of the first build of format 2. 1: it is noted who changed
-    /// a file last and who may have files open, a recalled delegation is not given again for as long as it was worth
-    /// waiting for, and a full drive takes names that need no new block. 2: large files are freed by and by, free
-    /// blocks are zeros, and a part of the drive is for names only. 3: files can be locked
-    /// and have extended attributes and room for what is not written yet.
+    /// The newest rules for executing operations. 0: the first build of format 2. 1: the last writer of a file and the
+    /// clients with open files are recorded, the pause after a recall grows with the wait, and a full drive accepts a
+    /// rename that needs no block. 2: large files are freed incrementally, freed blocks are zeroed, and some blocks are
+    /// reserved for names. 3: locks, extended attributes, whiteouts and preallocation.
     /// </summary>
     public const ushort Rules = 3;
 
-    /// <summary>In a Changes, in place of how many changes come before it: it is executed whenever it comes.</summary>
+    /// <summary>In a Changes, in place of the number of preceding changes: executes in any order.</summary>
     public const ulong AnyTurn = ulong.MaxValue;
 
     /// <summary>
-    /// The same, but for what would undo others' changes: added to the time at which the delegation was given under
-    /// which the changes were made.
-    /// <see cref="AnyTurn"/> stands for the end of all times, after which nobody has changed anything.
+    /// Marks a late Changes, which executes in any order but must not undo other clients' changes. Added to the time at
+    /// which its delegation was granted. <see cref="AnyTurn"/> is the latest possible time, so it never conflicts.
     /// </summary>
     public const ulong Late = 1UL << 63;
 
-    /// <summary>Most inodes that one Delegate brings.</summary>
+    /// <summary>The most inodes that one Delegate reserves.</summary>
     public const int MaxReserved = 64;
 
-    /// <summary>Most parts in one WriteParts.</summary>
+    /// <summary>The most parts in one WriteParts.</summary>
     public const int MaxParts = 32;
 
     /// <summary>Longest name, bytes (NAME_MAX).</summary>
@@ -426,55 +414,56 @@ public static class FileLimits
     /// <summary>Cookie after the last entry of a directory: nothing comes after it. All others are smaller.</summary>
     public const ulong EndCookie = 1UL << 62;
 
-    /// <summary>Most supplementary groups in a request.</summary>
+    /// <summary>The most supplementary groups in a request.</summary>
     public const int MaxGroups = 64;
 
     /// <summary>
-    /// No group of Linux. Among a caller's it says that its kernel lets it do what the operation does, by capabilities.
-    /// Before version 7 it means nothing.
+    /// Not a valid group on Linux. Among a caller's groups it states that the kernel has permitted the operation by
+    /// capabilities. Ignored before version 7.
     /// </summary>
     public const uint CapableGroup = uint.MaxValue;
 
-    /// <summary>Most open handles named in an Unlink, Rmdir or Rename.</summary>
+    /// <summary>The most open handles named in an Unlink, Rmdir or Rename.</summary>
     public const int MaxHeldHandles = 64;
 
-    /// <summary>Most locks in a SetLocks, and the bytes of each: kind u8, whether it is of flock u8, first and last
-    /// byte u64.</summary>
+    /// <summary>
+    /// The most locks in a SetLocks. Each takes <see cref="LockBytes"/>: kind u8, flock u8, first and last byte u64.
+    /// </summary>
     public const int MaxFileLocks = 1024;
 
-    /// <summary>Most on all files together; more would make every other client's locks slow.</summary>
+    /// <summary>The most locks of a client on all files; more would slow down other clients' locks.</summary>
     public const int MaxClientLocks = 4096;
     public const int LockBytes = 18;
 
-    /// <summary>Most of a file in one Allocate, bytes.</summary>
+    /// <summary>The longest range of an Allocate, bytes.</summary>
     public const int MaxAllocateBytes = 512 * 1024;
 
-    /// <summary>Most that one Copy copies, bytes.</summary>
+    /// <summary>The longest range of a Copy, bytes.</summary>
     public const int MaxCopyBytes = MaxAllocateBytes;
 
-    /// <summary>What the extended attributes of a file take at most: 3 bytes each, names and values.</summary>
+    /// <summary>The total size of a file's extended attributes: names, values and 3 bytes for each.</summary>
     public const int MaxExtendedBytes = 4095;
 
-    /// <summary>In a SetQuota, in place of a limit that stays as it is.</summary>
+    /// <summary>In a SetQuota: leaves a limit unchanged.</summary>
     public const ulong SameQuota = ulong.MaxValue;
 
-    /// <summary>In a GetQuotas, trees come after all users: the first number has this subject.</summary>
+    /// <summary>The subject of a tree is its number plus this, so trees follow all users.</summary>
     public const ulong FirstTree = 1UL << 32;
 
-    /// <summary>Most quotas in the result of one GetQuotas.</summary>
+    /// <summary>The most quotas in the result of one GetQuotas.</summary>
     public const int MaxQuotas = 128;
 
     /// <summary>
-    /// Added to the free blocks in the result of a Delegate: there are limits, to which the client has to keep.
+    /// A flag in the free blocks of Delegate's result: the drive has quotas, which the holder must enforce.
     /// </summary>
     public const ulong HasQuotas = 1UL << 63;
 
-    /// <summary>Added to them too: the <see cref="FileAttributes.CtimeShiftNanos"/> of new changes follows.</summary>
+    /// <summary>Another flag there: the <see cref="FileAttributes.CtimeShiftNanos"/> of new changes follows.</summary>
     public const ulong HasShift = 1UL << 62;
 
-    /// <summary>Added to them too: the replicas accept a <see cref="LockFence"/>.</summary>
+    /// <summary>Another flag there: the replicas accept a <see cref="LockFence"/>.</summary>
     public const ulong HasFencing = 1UL << 61;
 
-    /// <summary>Most open handles named in a KeepOpen.</summary>
+    /// <summary>The most open handles named in a KeepOpen.</summary>
     public const int MaxOpenHandles = 512;
 }

@@ -13,7 +13,7 @@ namespace BfsCore.FileProtocol;
 /// </param>
 public readonly record struct LockFence(uint Serial, long CtimeNanos)
 {
-    /// <summary>What it takes in an operation.</summary>
+    /// <summary>Its size in an operation.</summary>
     public const int WireBytes = sizeof(uint) + sizeof(long);
 
     /// <summary>Zeros if the reader ends first.</summary>

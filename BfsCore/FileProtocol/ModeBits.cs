@@ -19,16 +19,16 @@ public static class ModeBits
     public const uint Permissions = 0xfff;
 
     /// <summary>
-    /// Permissions that the umask has taken from those of a new file, so far to the left: in a directory with a default
-    /// access control list the umask does not count. Version 0 takes no notice of them.
+    /// The permissions that the umask removed from a new file's mode are sent shifted left by this much, because a
+    /// default ACL overrides the umask. Version 0 ignores them.
     /// </summary>
     public const int WithheldShift = 16;
     public const uint Withheld = 0x1ffu << WithheldShift;
 
     /// <summary>Whether a mode grants read (4), write (2) and execute or search (1), as asked.</summary>
     /// <param name="mode">Of the file, with its owner and group.</param>
-    /// <param name="uid">Who asks.</param>
-    /// <param name="inGroup">Whether they are in the file's group.</param>
+    /// <param name="uid">The caller.</param>
+    /// <param name="inGroup">Whether the caller is in the file's group.</param>
     public static bool Grant(uint mode, uint fileUid, uint uid, bool inGroup, uint wanted)
     {
         if (uid == 0)

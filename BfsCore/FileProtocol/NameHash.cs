@@ -4,8 +4,8 @@ using System.Numerics;
 namespace BfsCore.FileProtocol;
 
 /// <summary>
-/// The place of a name in its directory: 62 bits of SipHash-2-4 under a fixed key, plus 3 (0 to 2 are the cookies of
-/// the start, <c>.</c> and <c>..</c>). A good hash, so that nobody can make names that crowd in one place.
+/// The key of a name in its directory: 62 bits of SipHash-2-4 under a fixed key, and at least 3 (0 to 2 are the cookies
+/// of the start, <c>.</c> and <c>..</c>). The hash is strong, so that crafting many colliding names is infeasible.
 /// </summary>
 public static class NameHash
 {

@@ -1,12 +1,13 @@
 namespace BfsCore.FileProtocol;
 
-/// <summary>A limit and what is taken of it, as GetQuotas tells.</summary>
-/// <param name="Subject">A user's number; or that of a limited directory, which is <see cref="FileLimits.FirstTree"/>
-/// more than <see cref="FileAttributes.Tree"/> of what is in it.</param>
-/// <param name="Directory">The limited directory; zeros for users.</param>
+/// <summary>A quota and its usage, as GetQuotas returns it.</summary>
+/// <param name="Subject">
+/// A user ID; or <see cref="FileLimits.FirstTree"/> plus the <see cref="FileAttributes.Tree"/> of a directory tree.
+/// </param>
+/// <param name="Directory">The top directory of the tree; default for a user.</param>
 /// <param name="MostBytes">0: no limit.</param>
 /// <param name="MostFiles">Directories and links count too. 0: no limit.</param>
-/// <param name="IsCounted">False as long as files that are older than the limit may not be counted yet.</param>
+/// <param name="IsCounted">False while files that predate the quota may not be counted yet.</param>
 public readonly record struct QuotaEntry(ulong Subject, FileHandle Directory, ulong MostBytes, ulong MostFiles,
     ulong Bytes, ulong Files, bool IsCounted)
 {

@@ -65,7 +65,7 @@ public ref struct WireWriter(Span<byte> buffer)
     /// <summary>The same writer back at an earlier length.</summary>
     public readonly WireWriter Truncated(int length) => new(_buffer) { Length = length };
 
-    /// <summary>Room for <paramref name="count"/> bytes that the caller fills.</summary>
+    /// <summary>Reserves <paramref name="count"/> bytes for the caller to fill.</summary>
     public Span<byte> Reserve(int count)
     {
         Span<byte> room = _buffer.Slice(Length, count);
@@ -82,7 +82,7 @@ public ref struct WireReader(ReadOnlySpan<byte> buffer)
 {
     private ReadOnlySpan<byte> _rest = buffer;
 
-    /// <summary>Whether everything read so far was there.</summary>
+    /// <summary>False once a read has passed the end.</summary>
     public bool Ok { get; private set; } = true;
 
     public readonly int Remaining => _rest.Length;

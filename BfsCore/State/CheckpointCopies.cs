@@ -1,14 +1,14 @@
 namespace BfsCore.State;
 
 /// <summary>
-/// What differs between a checkpoint and the one after it (or the current state): the old content of the pages modified
-/// in between and the old digests of the partitions above them. A checkpoint's logical copy of the tree (§5.3.1) is
-/// these copies, then those of the later checkpoints, then what is current.
+/// The undo record of a checkpoint: the old content of the pages that were modified before the next checkpoint, and the
+/// old digests of the partitions above them. A checkpoint's logical copy of the tree (§5.3.1) is this record, then
+/// those of later checkpoints, then the current state.
 /// </summary>
 internal sealed unsafe class CheckpointCopies
 {
-    // Parallel arrays: page index and the copy of its content, null for a page of zeros, Image where the image on disk
-    // has it. In the order of modification while the epoch is open, sorted by page once the next checkpoint closes it.
+    // Parallel arrays of page index and copy: null for a page of zeros, Image if the image on disk has the content. In
+    // order of modification during the epoch, sorted by page at the next checkpoint.
     private const nint Image = 1;
 
     private long[] _pages = new long[64];
@@ -65,7 +65,7 @@ internal sealed unsafe class CheckpointCopies
     /// <summary>The slot of a page after <see cref="Sort"/>; negative when the page was not modified.</summary>
     public int Find(long page) => _pages.AsSpan(0, Count).BinarySearch(page);
 
-    /// <summary>Forgets everything; the buffers go back to the pool.</summary>
+    /// <summary>Empties the record, and returns its buffers to the pool.</summary>
     public void Release(PageBuffers buffers)
     {
         for (int slot = 0; slot < Count; slot++)

@@ -5,16 +5,12 @@ using BfsCore.Crypto;
 namespace BfsCore.State;
 
 /// <summary>
-/// The digest of an operation or a result (§2.3.2, §5.1.1), made of the digests that the partition tree has of pages
-/// (§5.3.1): who knows those of the pages that a long string consists of need not hash it. The string is cut from its
-/// end into blocks of 4 KB, because what stands before a file's pages in an operation or a result is short; what is
-/// left in front is the head, less than a block:
-///
-///     SHA-256(prefix | head | page digest of each block)
-///
-/// The prefix has a fixed size and says how long the string is; for a result it is the length alone, u64. So it follows
-/// from the prefix which bytes are the head and which are digests. Without the length a short string that equals head
-/// and digests of a long one would have the long one's digest.
+/// The digest of an operation or a result (§2.3.2, §5.1.1), built from page digests (§5.3.1), so that content whose
+/// pages have known digests need not be hashed. The content is cut into blocks of 4 KB from its end, because a short
+/// header precedes a file's pages. With the remainder in front as the head, the digest is SHA-256(prefix | head | page
+/// digest of each block). The prefix has a fixed size and includes the content's length; for a result it is the length
+/// alone, u64. So the prefix determines which bytes are the head and which are digests. Without the length, a short
+/// string that equals the head and digests of a long one would collide with it.
 /// </summary>
 public static class ContentDigest
 {
@@ -33,7 +29,7 @@ public static class ContentDigest
         return Combine(HeadOf(content), blocks);
     }
 
-    /// <summary>The same, from the head and the digests of the blocks.</summary>
+    /// <summary>The digest of a result, from its head and the digests of its blocks.</summary>
     internal static Digest Combine(ReadOnlySpan<byte> head, ReadOnlySpan<Digest> blocks)
     {
         Span<byte> length = stackalloc byte[sizeof(ulong)];
@@ -42,7 +38,7 @@ public static class ContentDigest
     }
 
     /// <summary>
-    /// The digest of a string under another prefix, which has one size everywhere and says the string's length.
+    /// The digest of a string under another prefix, which must have a fixed size and include the string's length.
     /// </summary>
     /// <param name="blocks">Gets the digests of its blocks: <see cref="BlocksIn"/> of them.</param>
     internal static Digest OfPrefixed(ReadOnlySpan<byte> prefix, ReadOnlySpan<byte> content, Span<Digest> blocks)
@@ -58,7 +54,7 @@ public static class ContentDigest
         return contentBytes / BlockBytes;
     }
 
-    /// <summary>What is in front of a string's blocks.</summary>
+    /// <summary>The bytes before a string's blocks.</summary>
     internal static ReadOnlySpan<byte> HeadOf(ReadOnlySpan<byte> content) => content[..(content.Length % BlockBytes)];
 
     private static void DigestBlocks(ReadOnlySpan<byte> content, Span<Digest> blocks) =>

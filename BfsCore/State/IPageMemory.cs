@@ -1,41 +1,39 @@
 namespace BfsCore.State;
 
-/// <summary>Who provides a state's memory, and takes it back when disposed.</summary>
+/// <summary>A state's memory that is backed by an image on disk. Disposing releases the memory.</summary>
 internal unsafe interface IPageMemory : IDisposable
 {
     byte* Memory { get; }
 
     /// <summary>A page is about to be modified for the first time since a checkpoint.</summary>
-    /// <param name="modified">What may differ from what was saved, or is being saved.</param>
-    /// <param name="saving">What a save under way brings to the disk.</param>
+    /// <param name="modified">The dirty pages.</param>
+    /// <param name="saving">The pages that the save in progress writes.</param>
     void BeforeModifying(long page, PageSet modified, PageSet saving);
 
-    /// <summary>
-    /// Whether the memory of a page that was not modified is the file's, and changes with it.
-    /// </summary>
+    /// <summary>Whether an unmodified page's memory is a mapping of the file, and so changes with it.</summary>
     bool ShowsFile(long page);
 
     /// <summary>
-    /// Reads pages from the disk that were not modified since the start; from any thread. What cannot be read must not
-    /// be touched in memory, which would end the process.
+    /// Reads pages from disk that were not modified since the start; thread-safe. Touching the memory of an unreadable
+    /// page would crash the process.
     /// </summary>
     /// <returns>Whether all of them could be read.</returns>
     bool TryRead(long firstPage, Span<byte> content);
 
-    /// <summary>Makes a page that cannot be read one of zeros, in memory only.</summary>
+    /// <summary>Replaces an unreadable page by zeros, in memory only.</summary>
     void ReplaceUnreadable(long page);
 }
 
-/// <summary>Digests that are on disk, as memory; see <see cref="TreeLayout"/>.</summary>
+/// <summary>Digests that are mapped from disk; see <see cref="TreeLayout"/>.</summary>
 internal unsafe interface IDigestMemory : IDisposable
 {
     byte* Memory { get; }
 
     /// <summary>
-    /// Reads what was not modified since the start; throws <see cref="IOException"/> if the disk cannot.
+    /// Reads digests that were not modified since the start; throws <see cref="IOException"/> on a disk error.
     /// </summary>
     void Read(long offset, Span<byte> digests);
 
-    /// <summary>What was read is not what was saved: ends the process by an <see cref="IOException"/>.</summary>
+    /// <summary>The digests on disk are damaged: returns the exception that ends the process.</summary>
     IOException Reject();
 }

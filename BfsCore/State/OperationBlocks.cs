@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace BfsCore.State;
 
 /// <summary>
-/// The blocks of the operation under execution, whose digests were computed when it arrived
-/// (<see cref="ContentDigest"/>): a page that becomes a copy of one need not be hashed again at the next checkpoint.
+/// The blocks of the current operation, whose digests were computed when it arrived (<see cref="ContentDigest"/>). A
+/// page that is overwritten with one need not be hashed at the next checkpoint.
 /// </summary>
 internal sealed class OperationBlocks
 {
@@ -14,9 +14,9 @@ internal sealed class OperationBlocks
     private Digest[] _digests = [];
     private int _count;
 
-    /// <param name="memory">Holds the blocks, one behind the other.</param>
+    /// <param name="memory">Holds the blocks, contiguously.</param>
     /// <param name="end">Where the last one ends.</param>
-    /// <param name="digests">Theirs, of which the first <paramref name="count"/> count.</param>
+    /// <param name="digests">The blocks' digests; the first <paramref name="count"/> are valid.</param>
     public void Set(byte[] memory, int end, Digest[] digests, int count)
     {
         (_memory, _digests, _count) = (memory, digests, count);
@@ -26,7 +26,7 @@ internal sealed class OperationBlocks
 
     public void Clear() => _count = 0;
 
-    /// <summary>The digest of what is one of the blocks: not of what is equal to one elsewhere in memory.</summary>
+    /// <summary>The digest of a span that is one of the blocks, by address and not by content.</summary>
     public bool TryFind(ReadOnlySpan<byte> page, out Digest digest)
     {
         digest = default;

@@ -2,18 +2,16 @@ using System.Runtime.InteropServices;
 
 namespace BfsCore.State;
 
-/// <summary>
-/// Page-sized native buffers for copy-on-write, handed out and taken back; a bounded number of free ones is kept.
-/// </summary>
+/// <summary>A pool of page-sized native buffers for copy-on-write.</summary>
 internal sealed unsafe class PageBuffers : IDisposable
 {
-    /// <summary>Most free buffers kept: 16 MB.</summary>
+    /// <summary>The pool retains at most 16 MB.</summary>
     public const int MaxFree = 4096;
 
     private readonly nint[] _free = new nint[MaxFree];
     private int _freeCount;
 
-    /// <summary>Buffers handed out and not yet back.</summary>
+    /// <summary>Buffers that have been taken and not returned.</summary>
     public long InUse { get; private set; }
 
     public byte* Take()

@@ -5,21 +5,21 @@ using BfsCore.Crypto;
 namespace BfsCore.State;
 
 /// <summary>
-/// The digests of many pages: those that <see cref="PartitionTree.PageDigest"/> gives, several at once where the
-/// processor can (<see cref="Sha256Lanes"/>).
+/// Computes <see cref="PartitionTree.PageDigest"/> for many pages, in parallel SIMD lanes where the processor supports
+/// that (<see cref="Sha256Lanes"/>).
 /// </summary>
 internal static class PageDigests
 {
-    /// <summary>How many pages are best given at once.</summary>
+    /// <summary>The most efficient number of pages per call.</summary>
     public const int Batch = Sha256Lanes.Lanes;
 
     /// <summary>
     /// Fewer pages are faster one by one, or as fast: the lanes take as long for one page as for 16. Five took 11.5 us
     /// either way, eight 18.5 us one by one and 11.3 in lanes; processors with fewer units for such vectors gain less.
     /// </summary>
-    private const int LeastInLanes = 8;
+    private const int MinInLanes = 8;
 
-    /// <summary>The digests of pages that lie one behind the other.</summary>
+    /// <summary>The digests of contiguous pages.</summary>
     public static void Of(ReadOnlySpan<byte> pages, Span<Digest> digests)
     {
         BfsAssert.That(pages.Length == digests.Length * PagedState.PageBytes);
@@ -40,14 +40,14 @@ internal static class PageDigests
     {
         BfsAssert.That(pages.Length == digests.Length);
         Span<nint> offsets = stackalloc nint[Batch];
-        Span<int> places = stackalloc int[Batch];
+        Span<int> indexes = stackalloc int[Batch];
         int used = 0;
         for (int i = 0; i < pages.Length; i++)
         {
             nint offset = (nint)pages[i] * PagedState.PageBytes;
             if (PageAt(in origin, offset).ContainsAnyExcept((byte)0))
             {
-                (offsets[used], places[used]) = (offset, i);
+                (offsets[used], indexes[used]) = (offset, i);
                 used++;
             }
             else
@@ -56,25 +56,25 @@ internal static class PageDigests
             }
             if (used == Batch || i == pages.Length - 1)
             {
-                Hash(in origin, offsets[..used], places[..used], digests);
+                Hash(in origin, offsets[..used], indexes[..used], digests);
                 used = 0;
             }
         }
     }
 
     /// <summary>Hashes pages that are not all zeros, at most a batch.</summary>
-    private static void Hash(ref readonly byte origin, ReadOnlySpan<nint> offsets, ReadOnlySpan<int> places,
+    private static void Hash(ref readonly byte origin, ReadOnlySpan<nint> offsets, ReadOnlySpan<int> indexes,
         Span<Digest> digests)
     {
         Span<Digest> hashed = stackalloc Digest[Batch];
-        bool inLanes = offsets.Length >= LeastInLanes && Sha256Lanes.IsSupported;
+        bool inLanes = offsets.Length >= MinInLanes && Sha256Lanes.IsSupported;
         if (inLanes)
         {
             Sha256Lanes.Hash(in origin, offsets, PagedState.PageBytes, hashed[..offsets.Length]);
         }
         for (int i = 0; i < offsets.Length; i++)
         {
-            digests[places[i]] = inLanes ? hashed[i] : PartitionTree.PageDigest(PageAt(in origin, offsets[i]));
+            digests[indexes[i]] = inLanes ? hashed[i] : PartitionTree.PageDigest(PageAt(in origin, offsets[i]));
         }
     }
 

@@ -3,9 +3,8 @@ using System.Numerics;
 namespace BfsCore.State;
 
 /// <summary>
-/// A set of pages, or of anything else that is numbered. One bit for each, and above them one for every 64 that says
-/// whether there are any, and so on: to find the next one takes as long as there are levels, however few there are in a
-/// large state.
+/// A set of page numbers or other indexes, as a hierarchical bitmap: each level has one bit per nonzero word of the
+/// level below. Finding the next member takes one step per level, however sparse the set is.
 /// </summary>
 internal sealed unsafe class PageSet : IDisposable
 {

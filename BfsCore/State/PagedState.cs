@@ -3,107 +3,92 @@ using System.Runtime.CompilerServices;
 namespace BfsCore.State;
 
 /// <summary>
-/// All replicated memory of a replica as 4 KB pages, the library's own first, the service's after them, with its
-/// checkpoints (§5.3). Checkpoint 0 is the state at the start. A checkpoint is a logical copy: pages are copied when
-/// they are first modified after it, and digests are updated incrementally.
+/// All replicated memory of a replica as 4 KB pages, the library's first and then the service's, with its checkpoints
+/// (§5.3). Checkpoint 0 is the initial state. A checkpoint is a logical copy: a page is copied when it is first
+/// modified afterwards, and digests are updated incrementally. A checkpoint that is passed by number must be held.
 /// </summary>
-public sealed unsafe partial class PagedState : IDisposable
+public sealed unsafe class PagedState : IDisposable
 {
-    public const int PageBytes = 4096;
+    public const int PageBytes = PageMemory.PageBytes;
 
     /// <summary>s of §5.3.1: how many subpartitions a partition has.</summary>
     public const int Fanout = TreeLayout.Fanout;
 
-    private const int PageBits = 12;
+    private const int PageBits = PageMemory.PageBits;
 
-    /// <summary>
-    /// After so many pages the numbers kept for each are given back: they mean nothing from one checkpoint to the next.
-    /// </summary>
-    private const int MostRecorded = 16_384;
-
-    private readonly byte* _base;
-    private readonly SparseMemory? _own;
-    private readonly IPageMemory? _owner;
-    private readonly SparseMemory _numbers;
-    private int _recorded;
-
-    /// <summary>
-    /// The epoch in which a page was last recorded; compared with the current one on every modification. Negative when
-    /// the digest of what it has now is known, so that the next modification is noticed.
-    /// </summary>
-    private readonly long* _stamps;
-
-    /// <summary>Where in the open epoch's list a page is; valid only while its stamp is the current epoch's.</summary>
-    private readonly int* _slots;
-
-    /// <summary>By slot, of pages with a negative stamp.</summary>
-    private Digest[] _known = new Digest[64];
-
-    private readonly PageBuffers _buffers = new();
-    private long _epoch = 1;
-
-    /// <summary>The epoch, or a number that no stamp has while the guard is on: one comparison serves both.</summary>
-    private long _writableEpoch = 1;
-
-    private CheckpointCopies _open;
+    private readonly byte* _start;
+    private readonly PageMemory _memory;
+    private readonly PartitionTree _tree;
+    private readonly WriteEpoch _epoch;
+    private readonly TreeHasher _hasher;
+    private readonly CheckpointChain _checkpoints;
+    private readonly UnsavedPages _unsaved;
+    private readonly ImageVerifier? _verifier;
+    private readonly CheckpointReader _reader;
+    private readonly StateRepair _repair;
     private bool _disposed;
 
-    /// <summary>
-    /// Memory that belongs to nothing on disk: tests, simulator. The size is rounded up to whole pages.
-    /// </summary>
+    /// <summary>A state in anonymous memory, for tests and simulation. The size is rounded up to whole pages.</summary>
     public PagedState(long sizeBytes)
-        : this(PagesFor(sizeBytes), new SparseMemory(PagesFor(sizeBytes) * PageBytes), null, null)
+        : this(new PageMemory(PagesFor(sizeBytes), image: null), default, digests: null)
     {
     }
 
     /// <summary>
-    /// Memory that somebody else provides and frees: mapped files that hold checkpoint <paramref name="n"/>. What they
-    /// say is believed only as far as it was compared, see <see cref="IsDamaged"/>.
+    /// A state in mapped files that hold checkpoint <paramref name="n"/>. Their content is verified before its first
+    /// use, see <see cref="IsDamaged"/>.
     /// </summary>
     internal PagedState(long pages, SeqNum n, IPageMemory memory, IDigestMemory digests)
-        : this(pages, null, memory, digests)
+        : this(new PageMemory(pages, memory), n, digests)
     {
-        _open.Number = n;
-        _compared = new PageSet((pages + Fanout - 1) / Fanout);
     }
 
-    private PagedState(long pages, SparseMemory? own, IPageMemory? owner, IDigestMemory? digests)
+    private PagedState(PageMemory memory, SeqNum n, IDigestMemory? digests)
     {
-        (_own, _owner) = (own, owner);
-        _base = own != null ? own.Start : owner!.Memory;
-        PageCount = pages;
-        _numbers = new SparseMemory(pages * (sizeof(long) + sizeof(int)));
-        _stamps = (long*)_numbers.Start;
-        _slots = (int*)(_stamps + pages);
-        _tree = new PartitionTree(pages, digests);
-        (_dirty, _saving, _cleared) = (new PageSet(pages), new PageSet(pages), new PageSet(pages));
-        _open = new CheckpointCopies(_tree.Levels);
-        _checkpoints.Add(_open);
+        _memory = memory;
+        _start = memory.Start;
+        _tree = new PartitionTree(memory.PageCount, digests);
+        _epoch = new WriteEpoch(memory.PageCount);
+        _hasher = new TreeHasher(memory, _tree, _epoch);
+        _checkpoints = new CheckpointChain(memory, _tree, _epoch, n);
+        _unsaved = new UnsavedPages(memory, _checkpoints);
+        _verifier = memory.Image is null ? null : new ImageVerifier(memory, _tree, _checkpoints, _unsaved);
+        _reader = new CheckpointReader(memory, _tree, _epoch, _checkpoints, _unsaved, _verifier);
+        _repair = new StateRepair(memory, _tree, _hasher, _checkpoints, _unsaved, _verifier);
     }
 
-    public long PageCount { get; }
+    public long PageCount => _memory.PageCount;
 
     public long SizeBytes => PageCount * PageBytes;
 
     /// <summary>Pages modified since the newest checkpoint.</summary>
-    public long ModifiedPagesInEpoch => _open.Count;
+    public long ModifiedPagesInEpoch => _checkpoints.Newest.Count;
 
-    /// <summary>Pages copied before a modification since the start (pages of zeros need no copy).</summary>
-    public long PagesCopied { get; private set; }
+    /// <summary>The total of pages copied before a modification; a page of zeros needs no copy.</summary>
+    public long PagesCopied => _checkpoints.PagesCopied;
 
-    /// <summary>Pages of which copies are held for checkpoints.</summary>
-    public long CopiesHeld => _buffers.InUse;
+    /// <summary>Page copies that checkpoints currently hold.</summary>
+    public long CopiesHeld => _checkpoints.CopiesHeld;
 
-    /// <summary>
-    /// While true every modification asserts: a read-only execution (§5.1.3) must not change the state.
-    /// </summary>
+    /// <summary>The total of page digests computed.</summary>
+    public long PagesHashed => _hasher.PagesHashed;
+
+    /// <summary>The sum of <see cref="ModifiedPagesInEpoch"/> over all checkpoints taken.</summary>
+    public long PagesModified { get; private set; }
+
+    // Access by executions.
+
+    /// <summary>While true, a modification asserts: a read-only execution (§5.1.3) must not change the state.</summary>
     public bool ReadOnlyGuard
     {
-        get => _writableEpoch != _epoch;
-        set => _writableEpoch = value ? long.MinValue : _epoch;
+        get => _epoch.IsReadOnly;
+        set => _epoch.IsReadOnly = value;
     }
 
-    /// <summary>The window that a service (or the library itself) sees.</summary>
+    /// <summary>The blocks of the current operation, whose digests <see cref="SetPage"/> reuses.</summary>
+    internal OperationBlocks Operation { get; } = new();
+
+    /// <summary>The part of the state that a service, or the library itself, sees.</summary>
     public StateRegion Window(long startBytes, long sizeBytes)
     {
         BfsAssert.That(startBytes >= 0 && sizeBytes >= 0 && startBytes <= SizeBytes - sizeBytes);
@@ -113,67 +98,57 @@ public sealed unsafe partial class PagedState : IDisposable
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     internal ReadOnlySpan<byte> Read(long offset, int length)
     {
-        if (_compared != null)
-        {
-            RequireRight(offset, length);
-        }
-        return new ReadOnlySpan<byte>(_base + offset, length);
+        _verifier?.PrepareAccess(offset, length);
+        return new ReadOnlySpan<byte>(_start + offset, length);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     internal Span<byte> Modify(long offset, int length)
     {
-        // The page of the first byte, if the last byte is on the same one and it is recorded already.
-        if (((offset ^ (offset + length - 1)) >> PageBits) != 0 || _stamps[offset >> PageBits] != _writableEpoch)
+        // Fast path: the range lies within one page that is recorded already.
+        if (((offset ^ (offset + length - 1)) >> PageBits) != 0 || !_epoch.IsWritable(offset >> PageBits))
         {
             RecordPages(offset, length);
         }
-        return new Span<byte>(_base + offset, length);
+        return new Span<byte>(_start + offset, length);
     }
 
-    /// <summary>The digests that are known of what <see cref="SetPage"/> is given.</summary>
-    internal OperationBlocks Operation { get; } = new();
-
-    /// <summary>Makes a page, at a multiple of the page size, a copy of <paramref name="content"/>.</summary>
+    /// <summary>Overwrites the page at a page-aligned offset.</summary>
     internal void SetPage(long offset, ReadOnlySpan<byte> content)
     {
         BfsAssert.That(offset % PageBytes == 0 && content.Length == PageBytes);
         content.CopyTo(Modify(offset, PageBytes));
         if (Operation.TryFind(content, out Digest digest))
         {
-            Know(offset >> PageBits, digest);
+            _epoch.SetDigest(offset >> PageBits, digest);
         }
     }
 
-    public void Dispose()
+    /// <summary>Zeroes a page. One that is known to be zero is not touched: it may be a hole in the image.</summary>
+    internal void ClearPage(long offset)
     {
-        if (_disposed)
+        BfsAssert.That(offset % PageBytes == 0 && !ReadOnlyGuard && !_disposed);
+        long page = offset >> PageBits;
+        if (TryGetDigest(page, out Digest digest) && digest.IsZero)
         {
             return;
         }
-        _disposed = true;
-        foreach (CheckpointCopies copies in _checkpoints)
+        if (!IsTrusted || !_unsaved.TryClearLazily(page))
         {
-            copies.Release(_buffers);
+            Modify(offset, PageBytes).Clear();
         }
-        _buffers.Dispose();
-        _tree.Dispose();
-        _numbers.Dispose();
-        _dirty.Dispose();
-        _saving.Dispose();
-        _cleared.Dispose();
-        _compared?.Dispose();
-        _own?.Dispose();
-        _owner?.Dispose();
+        _epoch.SetDigest(page, default);
     }
 
-    private static long PagesFor(long sizeBytes)
+    /// <summary>
+    /// The digest of a page's current content, if it is known without hashing. It is the digest of what the page should
+    /// hold, even if its memory has been damaged.
+    /// </summary>
+    internal bool TryGetDigest(long page, out Digest digest)
     {
-        BfsAssert.That(sizeBytes > 0);
-        return (sizeBytes + PageBytes - 1) / PageBytes;
+        digest = _epoch.HasDigest(page) ? _epoch.DigestOf(page) : _tree[_tree.PageLevel, page];
+        return !_epoch.NeedsHashing(page);
     }
-
-    private Span<byte> Page(long page) => new(_base + (page << PageBits), PageBytes);
 
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void RecordPages(long offset, int length)
@@ -183,64 +158,231 @@ public sealed unsafe partial class PagedState : IDisposable
         {
             return;
         }
-        RequireRight(offset, length);
+        _verifier?.PrepareAccess(offset, length);
         long last = (offset + length - 1) >> PageBits;
         for (long page = offset >> PageBits; page <= last; page++)
         {
-            if (!IsModified(page))
+            if (!_epoch.IsModified(page))
             {
-                RecordPage(page);
+                _unsaved.BeforeModifying(page);
+                // A write that changes nothing. Reading a privately mapped page before writing to it, as the copy
+                // would, costs a second page fault.
+                Interlocked.Or(ref *(long*)(_start + (page << PageBits)), 0);
+                _checkpoints.Record(page);
+                _unsaved.Dirty.Add(page);
             }
-            _stamps[page] = _epoch;
+            _epoch.MarkWritable(page);
         }
     }
 
-    private void RecordPage(long page)
+    // Checkpoints (§5.3.1).
+
+    /// <summary>The number of the newest checkpoint; initially 0.</summary>
+    public SeqNum LastCheckpoint => _checkpoints.Newest.Number;
+
+    /// <summary>How many checkpoints are held.</summary>
+    public int CheckpointCount => _checkpoints.Count;
+
+    /// <summary>Levels of the partition tree: level 0 is the root, the last one the pages.</summary>
+    public int Levels => _tree.Levels;
+
+    /// <summary>How many partitions a level has.</summary>
+    public long NodesAt(int level) => _tree.NodesAt(level);
+
+    /// <summary>The number of a held checkpoint; ascending.</summary>
+    public SeqNum CheckpointAt(int index) => _checkpoints[index].Number;
+
+    public bool HasCheckpoint(SeqNum n) => _checkpoints.PositionOf(n) >= 0;
+
+    /// <summary>Makes the current state checkpoint <paramref name="n"/>, which must exceed the last one.</summary>
+    public void TakeCheckpoint(SeqNum n)
     {
-        _owner?.BeforeModifying(page, _dirty, _saving);
-        // A write that changes nothing: of a mapped page that is not this process's own yet, a read before the first
-        // write (and copying reads its destination) costs a second page fault.
-        Interlocked.Or(ref *(long*)(_base + (page << PageBits)), 0);
-        byte* copy = null;
-        // A zero digest says that the page held zeros at the newest checkpoint, and it was not modified since.
-        if (!_tree[_tree.PageLevel, page].IsZero)
-        {
-            copy = _buffers.Take();
-            Page(page).CopyTo(new Span<byte>(copy, PageBytes));
-            PagesCopied++;
-        }
-        _slots[page] = _open.Add(page, copy);
-        _recorded++;
-        _dirty.Add(page);
+        BfsAssert.That(!_disposed && n > LastCheckpoint);
+        _hasher.HashModified(_checkpoints.Newest);
+        PagesModified += ModifiedPagesInEpoch;
+        _checkpoints.Append(n);
     }
 
-    /// <summary>In the open epoch.</summary>
-    private bool IsModified(long page) => _stamps[page] == _epoch || IsKnown(page);
-
-    private bool IsKnown(long page) => _stamps[page] == -_epoch;
-
-    /// <summary>Notes the digest of what a page that was modified in the open epoch has now.</summary>
-    private void Know(long page, in Digest digest)
+    /// <summary>Includes in checkpoint 0 what the service wrote at its start, so that a rollback keeps it.</summary>
+    public void AmendFirstCheckpoint()
     {
-        int slot = _slots[page];
-        if (slot >= _known.Length)
-        {
-            Array.Resize(ref _known, Math.Max(slot + 1, 2 * _known.Length));
-        }
-        _known[slot] = digest;
-        _stamps[page] = -_epoch;
+        BfsAssert.That(CheckpointCount == 1 && LastCheckpoint.Value == 0);
+        _hasher.HashModified(_checkpoints.Newest);
+        _checkpoints.AmendNewest();
     }
 
-    /// <summary>From now on every page counts as not modified.</summary>
-    private void OpenEpoch()
+    /// <summary>The root digest at a checkpoint.</summary>
+    public Digest CheckpointDigest(SeqNum n) => NodeDigestAt(n, 0, 0);
+
+    /// <summary>The digest of a partition at a checkpoint.</summary>
+    public Digest NodeDigestAt(SeqNum n, int level, long index) => _checkpoints.NodeDigestAt(n, level, index);
+
+    /// <summary>A page's content at a checkpoint; valid until the state next changes.</summary>
+    public ReadOnlySpan<byte> PageAt(SeqNum n, long page) => _reader.PageAt(n, page);
+
+    /// <summary>The next page from this one on that is not zero at the newest checkpoint, or -1.</summary>
+    public long NextUsedPage(long page) => _tree.NextNonZeroPage(page);
+
+    /// <summary>Checkpoint <paramref name="n"/> became stable (§2.3.4): releases older ones.</summary>
+    public void DiscardBefore(SeqNum n) => _checkpoints.DiscardBefore(n);
+
+    /// <summary>Restores the state of a checkpoint, and discards later checkpoints (§5.1.2).</summary>
+    public void RollbackTo(SeqNum n)
     {
-        bool guarded = ReadOnlyGuard;
-        if (_recorded > MostRecorded)
+        BfsAssert.That(!_disposed && !ReadOnlyGuard);
+        _unsaved.CancelClearingSince(n);
+        _checkpoints.RollbackTo(n);
+    }
+
+    // Saving to the image.
+
+    /// <inheritdoc cref="UnsavedPages.Dirty"/>
+    internal PageSet Dirty => _unsaved.Dirty;
+
+    /// <inheritdoc cref="UnsavedPages.Saving"/>
+    internal PageSet Saving => _unsaved.Saving;
+
+    /// <summary>How many pages are cleared lazily, which takes no memory.</summary>
+    internal long ClearedPages => _unsaved.ClearedCount;
+
+    /// <summary>Whether a page is cleared lazily; a save writes it as zeros.</summary>
+    internal bool IsCleared(long page) => _unsaved.IsCleared(page);
+
+    /// <inheritdoc cref="UnsavedPages.BeginSave"/>
+    internal void BeginSave(SeqNum n) => _unsaved.BeginSave(n);
+
+    /// <inheritdoc cref="UnsavedPages.EndSave"/>
+    internal void EndSave(bool saved) => _unsaved.EndSave(saved);
+
+    /// <summary>Pins a checkpoint until <see cref="EndReading"/>, even if it is discarded.</summary>
+    /// <param name="end">Called if it cannot be held any longer: must read the rest and end the reading.</param>
+    internal void BeginReading(SeqNum n, Action end) => _checkpoints.Pin(n, end);
+
+    internal void EndReading() => _checkpoints.Unpin();
+
+    /// <inheritdoc cref="CheckpointReader.EndOfUse"/>
+    internal long EndOfUse(SeqNum n) => _reader.EndOfUse(n);
+
+    /// <inheritdoc cref="CheckpointReader.PagesAt"/>
+    internal ReadOnlySpan<byte> PagesAt(SeqNum n, long first, long max) => _reader.PagesAt(n, first, max);
+
+    // State transfer (§5.3.2).
+
+    /// <summary>Called with a page that a transfer is about to replace, while its old content can be read.</summary>
+    public Action<long>? BeforeInstall { get; set; }
+
+    /// <summary>A page's current content, even if it is damaged.</summary>
+    public ReadOnlySpan<byte> ContentOf(long page) => _reader.CurrentPage(page);
+
+    /// <summary>Replaces a page by verified content. Only a transfer may modify the state in this epoch.</summary>
+    public void InstallPage(long page, ReadOnlySpan<byte> content, in Digest digest)
+    {
+        BfsAssert.That(page >= 0 && page < PageCount && content.Length == PageBytes);
+        BeforeInstall?.Invoke(page);
+        _verifier?.Verify(page);
+        _memory.MarkRepaired(page);
+        content.CopyTo(Modify(page << PageBits, PageBytes));
+        _epoch.SetDigest(page, digest);
+    }
+
+    /// <summary>The digest of a page's current content, which must be known.</summary>
+    internal Digest CurrentPageDigest(long page)
+    {
+        BfsAssert.That(TryGetDigest(page, out Digest digest));
+        return digest;
+    }
+
+    /// <summary>
+    /// A transfer has installed the state of checkpoint <paramref name="n"/>. If that is the newest checkpoint's
+    /// number, the transfer was a repair and replaces it.
+    /// </summary>
+    /// <returns>
+    /// False if the root is not <paramref name="root"/>, or damaged pages were found. The digests have then been
+    /// recomputed, and the pages that differ must be fetched.
+    /// </returns>
+    public bool TryCompleteTransfer(SeqNum n, in Digest root) => _repair.TryCompleteTransfer(n, root);
+
+    // Damage and state checking (§5.3.3).
+
+    /// <summary>
+    /// False if the content may not be any checkpoint's, as after damage to the image. The tree still describes the
+    /// content. Only a transfer or <see cref="Blank"/> restores the trust.
+    /// </summary>
+    public bool IsTrusted => _repair.IsTrusted;
+
+    /// <summary>
+    /// Some pages do not match their digests, and <see cref="GiveUpDamaged"/> has not been called since. Executions
+    /// after the newest checkpoint may have depended on them.
+    /// </summary>
+    public bool IsDamaged => _memory.IsDamaged;
+
+    /// <inheritdoc cref="PageMemory.Damaged"/>
+    internal IReadOnlyCollection<long> Damaged => _memory.Damaged;
+
+    /// <inheritdoc cref="ImageVerifier.ExpectZerosFrom"/>
+    internal void ExpectZerosFrom(long page) => _verifier?.ExpectZerosFrom(page);
+
+    /// <summary>Verifies those of these pages that were not verified since the start.</summary>
+    /// <returns>Whether none of them is damaged.</returns>
+    internal bool Compare(long firstPage, long count)
+    {
+        _verifier?.Verify(firstPage, count);
+        return !_memory.HasDamageIn(firstPage, count);
+    }
+
+    /// <summary>Whether a page, or its copy if it was modified, matches the newest checkpoint (pitfall 31).</summary>
+    public bool PageIsRight(long page) => _reader.IsIntact(page);
+
+    /// <inheritdoc cref="CheckpointReader.FirstDamaged"/>
+    internal int FirstDamaged(ReadOnlySpan<long> pages) => _reader.FirstDamaged(pages);
+
+    /// <summary>Marks a page that scrubbing has found damaged.</summary>
+    internal void NoteDamaged(long page) => _memory.MarkDamaged(page);
+
+    /// <summary>
+    /// Rehashes a page, so that a transfer finds it if it differs. Discards older checkpoints; nothing may have been
+    /// modified since the newest.
+    /// </summary>
+    public void RecomputeDigest(long page) => _repair.Rehash(page);
+
+    /// <summary><see cref="RecomputeDigest"/> for every page that is known to be damaged.</summary>
+    internal void GiveUpDamaged() => _repair.RehashDamaged();
+
+    /// <summary><see cref="RecomputeDigest"/> for every page in use.</summary>
+    /// <returns>How many pages did not match their digests.</returns>
+    public long RecomputeDigests() => _repair.RehashAll();
+
+    /// <summary>Distrusts an image that was just loaded, and gives it the lowest checkpoint number.</summary>
+    internal void Distrust() => _repair.Distrust();
+
+    /// <summary>Recomputes all digests, and gives the state the lowest checkpoint number.</summary>
+    public void DistrustAll()
+    {
+        _repair.RehashAll();
+        _repair.Distrust();
+    }
+
+    /// <inheritdoc cref="StateRepair.Blank"/>
+    public void Blank() => _repair.Blank();
+
+    public void Dispose()
+    {
+        if (_disposed)
         {
-            _numbers.Clear();
-            _recorded = 0;
+            return;
         }
-        _epoch++;
-        ReadOnlyGuard = guarded;
+        _disposed = true;
+        _checkpoints.Dispose();
+        _tree.Dispose();
+        _epoch.Dispose();
+        _unsaved.Dispose();
+        _verifier?.Dispose();
+        _memory.Dispose();
+    }
+
+    private static long PagesFor(long sizeBytes)
+    {
+        BfsAssert.That(sizeBytes > 0);
+        return (sizeBytes + PageBytes - 1) / PageBytes;
     }
 }

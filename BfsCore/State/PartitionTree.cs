@@ -25,11 +25,11 @@ internal sealed unsafe class PartitionTree : IDisposable
     private readonly byte* _digests;
     private readonly SparseMemory? _own;
 
-    // Digests on disk, and of which families it is known since the start that they are what the digest above says.
+    // Digests on disk, and the families of them that have been verified against their parents.
     private readonly IDigestMemory? _stored;
-    private readonly PageSet? _right;
+    private readonly PageSet? _verified;
 
-    /// <param name="stored">Digests that somebody else provides and frees; null for a blank tree.</param>
+    /// <param name="stored">Mapped digests; null for a blank tree.</param>
     public PartitionTree(long pages, IDigestMemory? stored = null)
     {
         _layout = new TreeLayout(pages);
@@ -38,9 +38,9 @@ internal sealed unsafe class PartitionTree : IDisposable
         if (stored != null)
         {
             _stored = stored;
-            _right = new PageSet(_layout.SizeBytes / TreeLayout.FamilyBytes);
-            // Nothing is above the root: who opened the files has compared it.
-            _right.Add(FamilyOf(_layout.OffsetOf(0, 0)));
+            _verified = new PageSet(_layout.SizeBytes / TreeLayout.FamilyBytes);
+            // The root has no parent; it was verified when the files were opened.
+            _verified.Add(FamilyOf(_layout.OffsetOf(0, 0)));
         }
     }
 
@@ -62,6 +62,34 @@ internal sealed unsafe class PartitionTree : IDisposable
     /// <summary>The digest of an interior node, from the digests of its children as they are now.</summary>
     public Digest Compute(int level, long index) => NodeDigest(level, index, new ReadOnlySpan<byte>(
         _digests + Checked(level + 1, index << TreeLayout.FanoutBits), TreeLayout.FamilyBytes));
+
+    /// <summary>The next page from this one on whose digest is not zero, or -1. Skips blank partitions.</summary>
+    public long NextNonZeroPage(long page)
+    {
+        while (page < NodesAt(PageLevel))
+        {
+            if (!this[PageLevel, page].IsZero)
+            {
+                return page;
+            }
+            page = AfterZeros(page);
+        }
+        return -1;
+    }
+
+    /// <summary>The end of the largest blank partition that begins with a page.</summary>
+    private long AfterZeros(long page)
+    {
+        const int fanout = TreeLayout.Fanout;
+        (long index, long size) = (page, 1);
+        for (int level = PageLevel - 1; level >= 0 && index % fanout == 0
+            && this[level, index / fanout].IsZero; level--)
+        {
+            index /= fanout;
+            size *= fanout;
+        }
+        return page + size;
+    }
 
     public static long ParentOf(long index) => TreeLayout.ParentOf(index);
 
@@ -89,25 +117,25 @@ internal sealed unsafe class PartitionTree : IDisposable
     public void Dispose()
     {
         _own?.Dispose();
-        _right?.Dispose();
+        _verified?.Dispose();
         _stored?.Dispose();
     }
 
-    /// <summary>Where a digest is; those on disk are compared with the one above them first.</summary>
+    /// <summary>The offset of a digest. Digests from disk are first verified against their parent.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private long Checked(int level, long index)
     {
         long offset = _layout.OffsetOf(level, index);
-        if (_right != null && !_right.Contains(FamilyOf(offset)))
+        if (_verified != null && !_verified.Contains(FamilyOf(offset)))
         {
-            Compare(level, TreeLayout.ParentOf(index));
+            Verify(level, TreeLayout.ParentOf(index));
         }
         return offset;
     }
 
     private static long FamilyOf(long offset) => offset / TreeLayout.FamilyBytes;
 
-    private void Compare(int level, long parent)
+    private void Verify(int level, long parent)
     {
         Span<byte> family = stackalloc byte[TreeLayout.FamilyBytes];
         long offset = _layout.OffsetOf(level, parent << TreeLayout.FanoutBits);
@@ -116,7 +144,7 @@ internal sealed unsafe class PartitionTree : IDisposable
         {
             throw _stored.Reject();
         }
-        _right!.Add(FamilyOf(offset));
+        _verified!.Add(FamilyOf(offset));
     }
 
     private static Digest Hash(ReadOnlySpan<byte> bytes)

@@ -3,24 +3,23 @@ using System.Runtime.InteropServices;
 namespace BfsCore.State;
 
 /// <summary>
-/// Where a service says which parts of a read-only result are whole pages of its region, instead of copying them: their
-/// digests are taken from the partition tree, and only a replica that sends the result, or has to hash a page, reads
-/// it. All replicas but one answer with the digest of a long result (§5.1.1). Copying and saying nothing is always
-/// right. Only of pages that lie where <see cref="ContentDigest"/> has its blocks, counted from the result's end, the
-/// digests are of use.
+/// Lets a service put whole pages of its region into a read-only result by reference. Their digests come from the
+/// partition tree, so a page is read only by the replica that sends the result, or if it must be hashed; all other
+/// replicas reply with the digest of a long result (§5.1.1). Copying instead is always correct. A reference saves work
+/// only if the page is aligned with a block of <see cref="ContentDigest"/>, counted from the result's end.
 /// </summary>
 /// <remarks>
-/// The tree's digest is that of what a page should hold. If its memory is damaged, the digest is right and the content
-/// is not: when this replica is the one that sends the result, the client finds that and gets it from another one.
+/// The tree holds the digest of what a page should contain. If the sending replica's memory is damaged, the content
+/// does not match the digest; the client detects that and asks another replica.
 /// </remarks>
 public sealed class ResultPages
 {
-    private const int MaxNotes = Limits.MaxResultBytes / PagedState.PageBytes;
+    private const int MaxReferences = Limits.MaxResultBytes / PagedState.PageBytes;
     private const long Zeros = -1;
 
     private readonly PagedState _pages;
     private readonly long _firstPage;
-    private readonly (int ResultOffset, long Page)[] _notes = new (int, long)[MaxNotes];
+    private readonly (int ResultOffset, long Page)[] _references = new (int, long)[MaxReferences];
     private int _count;
 
     /// <param name="pages">All replicated memory.</param>
@@ -40,8 +39,8 @@ public sealed class ResultPages
 
     /// <summary>
     /// The 4096 bytes of the result from <paramref name="resultOffset"/> are the page of the region at
-    /// <paramref name="regionOffset"/>; the service leaves them as they are. To be said in the order of the result;
-    /// asserts that the page is one, and that it lies behind the last one in a result that is not too long.
+    /// <paramref name="regionOffset"/>; the service does not write them. Asserts that the page is aligned and exists,
+    /// that calls come in ascending order, and that the result is not too long.
     /// </summary>
     public void Place(int resultOffset, long regionOffset)
     {
@@ -57,16 +56,18 @@ public sealed class ResultPages
 
     private void Add(int resultOffset, long page)
     {
-        int free = _count == 0 ? 0 : _notes[_count - 1].ResultOffset + PagedState.PageBytes;
+        int free = _count == 0 ? 0 : _references[_count - 1].ResultOffset + PagedState.PageBytes;
         BfsAssert.That(resultOffset >= free && resultOffset <= Limits.MaxResultBytes - PagedState.PageBytes);
-        _notes[_count++] = (resultOffset, page);
+        _references[_count++] = (resultOffset, page);
     }
 
-    /// <summary>Forgets what was said of the result before.</summary>
+    /// <summary>Discards the references of the previous result.</summary>
     internal void Clear() => _count = 0;
 
-    /// <summary>Writes the pages that were said into the result, as far as they are needed.</summary>
-    /// <param name="whole">All of them, since the result is sent; otherwise those whose digests are not known.</param>
+    /// <summary>Copies the referenced pages into the result, as far as they are needed.</summary>
+    /// <param name="whole">
+    /// Copy all, because the result is sent; otherwise only those whose digests are unknown.
+    /// </param>
     /// <returns>The result's <see cref="ContentDigest"/>.</returns>
     internal Digest Complete(Span<byte> result, bool whole)
     {
@@ -74,29 +75,29 @@ public sealed class ResultPages
         Span<long> unknown = stackalloc long[blocks.Length];
         int headBytes = ContentDigest.HeadOf(result).Length;
         int hashed = 0;
-        int note = 0;
+        int reference = 0;
         for (int i = 0; i < blocks.Length; i++)
         {
             int at = headBytes + (i * ContentDigest.BlockBytes);
-            for (; note < _count && _notes[note].ResultOffset < at; note++)
+            for (; reference < _count && _references[reference].ResultOffset < at; reference++)
             {
-                Write(result, _notes[note]);
+                Write(result, _references[reference]);
             }
-            bool isPage = note < _count && _notes[note].ResultOffset == at;
-            bool known = isPage && TryFind(_notes[note].Page, out blocks[i]);
+            bool isPage = reference < _count && _references[reference].ResultOffset == at;
+            bool known = isPage && TryFind(_references[reference].Page, out blocks[i]);
             if (isPage && (whole || !known))
             {
-                Write(result, _notes[note]);
+                Write(result, _references[reference]);
             }
-            note += isPage ? 1 : 0;
+            reference += isPage ? 1 : 0;
             if (!known)
             {
                 unknown[hashed++] = i;
             }
         }
-        for (; note < _count; note++)
+        for (; reference < _count; reference++)
         {
-            Write(result, _notes[note]);
+            Write(result, _references[reference]);
         }
         BlocksKnown += blocks.Length - hashed;
         BlocksHashed += hashed;
@@ -104,22 +105,22 @@ public sealed class ResultPages
         return ContentDigest.Combine(result[..headBytes], blocks);
     }
 
-    private void Write(Span<byte> result, (int ResultOffset, long Page) note)
+    private void Write(Span<byte> result, (int ResultOffset, long Page) reference)
     {
-        if (note.ResultOffset >= result.Length)
+        if (reference.ResultOffset >= result.Length)
         {
-            // The result became shorter than what was said of it.
+            // The result was truncated after the page was placed.
             return;
         }
-        Span<byte> place = result[note.ResultOffset..];
+        Span<byte> place = result[reference.ResultOffset..];
         place = place[..Math.Min(place.Length, PagedState.PageBytes)];
-        if (note.Page == Zeros)
+        if (reference.Page == Zeros)
         {
             place.Clear();
         }
         else
         {
-            _pages.Read(note.Page * PagedState.PageBytes, place.Length).CopyTo(place);
+            _pages.Read(reference.Page * PagedState.PageBytes, place.Length).CopyTo(place);
         }
     }
 

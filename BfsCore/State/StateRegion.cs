@@ -4,10 +4,9 @@ using System.Runtime.InteropServices;
 namespace BfsCore.State;
 
 /// <summary>
-/// The part of the replicated state that belongs to a service: a fixed number of bytes that start as zeros. Reading is
-/// free; the only way to a writable span is <see cref="Modify(long, int)"/>, which first records the pages for
-/// copy-on-write (§5.3, §6.2), so that writing around the record is impossible. Spans are not to be kept beyond one
-/// execution.
+/// The part of the replicated state that belongs to a service: a fixed number of bytes, initially zero. The only way to
+/// a writable span is <see cref="Modify(long, int)"/>, which first records the pages for copy-on-write (§5.3, §6.2), so
+/// no write can bypass the checkpoints. Spans are valid for one execution only.
 /// </summary>
 public sealed class StateRegion
 {
@@ -46,10 +45,9 @@ public sealed class StateRegion
     }
 
     /// <summary>
-    /// Makes the page at <paramref name="offset"/> a copy of <paramref name="content"/>, both 4096 bytes. The same as
-    /// copying into <see cref="Modify(long, int)"/>; but where the content is a block of the operation that is being
-    /// executed, counted from its end, the page is not hashed at the next checkpoint, since the request's digest needed
-    /// the same (§5.3.1).
+    /// Overwrites the page at <paramref name="offset"/> with 4096 bytes, like a copy into <see cref="Modify(long,
+    /// int)"/>. If the content is a block of the current operation, counted from its end, the page reuses that block's
+    /// digest and is not hashed at the next checkpoint (§5.3.1).
     /// </summary>
     public void SetPage(long offset, ReadOnlySpan<byte> content)
     {
@@ -58,8 +56,7 @@ public sealed class StateRegion
     }
 
     /// <summary>
-    /// Makes the page at <paramref name="offset"/> zeros: it takes no room on the replicas' disks then, and is not
-    /// hashed.
+    /// Zeroes the page at <paramref name="offset"/>. It then takes no space on the replicas' disks, and is not hashed.
     /// </summary>
     public void ClearPage(long offset)
     {

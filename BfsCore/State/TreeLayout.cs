@@ -3,9 +3,8 @@ using System.Runtime.CompilerServices;
 namespace BfsCore.State;
 
 /// <summary>
-/// Where the digests of a partition tree lie one behind the other, in memory and in <c>state.digests</c>, whose format
-/// this is: the pages' first, then those of each level above, the root last. Each level takes whole families, of
-/// <see cref="FamilyBytes"/>.
+/// The layout of a partition tree's digests, in memory and in <c>state.digests</c>: the pages' first, then each level
+/// above, the root last. Each level is padded to whole families of <see cref="FamilyBytes"/>.
 /// </summary>
 internal sealed class TreeLayout
 {
@@ -50,7 +49,7 @@ internal sealed class TreeLayout
     /// <summary>How many nodes a level has.</summary>
     public long NodesAt(int level) => _nodes[level];
 
-    /// <summary>Where the digest of a node is, from the first one on.</summary>
+    /// <summary>The offset of a node's digest.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public long OffsetOf(int level, long index) => _starts[level] + (index * Digest.SizeBytes);
 

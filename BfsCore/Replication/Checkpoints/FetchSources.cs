@@ -3,14 +3,13 @@ using System.Numerics;
 namespace BfsCore.State;
 
 /// <summary>
-/// Whom to fetch from (§8.4.2, pitfall 29): from all who hold the checkpoint in parallel, from each as much at a time
-/// as it is seen to deliver. What is asked of one and does not come halves its window, what comes widens it, so that
-/// buffers on the way are not overrun and a dead replica gets little. One whose answer was wrong is asked only when
-/// there is nobody else.
+/// Chooses the replicas to fetch from (§8.4.2, pitfall 29): all that hold the checkpoint, in parallel, each with a
+/// congestion window. A timeout halves the window and a reply widens it, so that network buffers do not overflow and a
+/// dead replica gets few requests. A replica that sent a wrong reply is used only if there is no other.
 /// </summary>
 public sealed class FetchSources
 {
-    /// <summary>Pages that may be under way from one replica at first, at least, and at most (2 MB).</summary>
+    /// <summary>The initial, smallest and largest (2 MB) window: pages in flight from one replica.</summary>
     public const int FirstWindow = 64;
     public const int MinWindow = 15;
     public const int MaxWindow = 512;
@@ -18,7 +17,7 @@ public sealed class FetchSources
     private sealed class Source
     {
         public int Window = FirstWindow;
-        public int UnderWay;
+        public int InFlight;
         public bool Lossless = true;
     }
 
@@ -38,34 +37,33 @@ public sealed class FetchSources
     /// <summary>Replicas that gave wrong answers and are avoided, one bit each.</summary>
     public ulong Liars => _liars;
 
-    /// <summary>How many pages may be under way from a replica now.</summary>
+    /// <summary>How many pages may be in flight from a replica now.</summary>
     public int WindowOf(ReplicaId replica) => _sources[replica.Value].Window;
 
-    /// <summary>Chooses the next to ask, in turn, of those who hold the checkpoint and have room.</summary>
-    /// <param name="holders">Who holds it, one bit each.</param>
-    /// <param name="avoid">Whoever just failed; asked again only if it is the only one.</param>
-    /// <param name="room">For how many pages it may be asked: at least one.</param>
+    /// <summary>Chooses the next source, round robin, among the holders whose window has room.</summary>
+    /// <param name="holders">The replicas that hold the checkpoint, one bit each.</param>
+    /// <param name="avoid">The source that has just failed; chosen again only if it is the only one.</param>
+    /// <param name="room">How many pages may be requested: at least one.</param>
     public bool TryChoose(ulong holders, ReplicaId? avoid, out ReplicaId source, out int room)
     {
         if ((holders & ~_liars) == 0)
         {
-            // Better than nobody: a right answer is known by its digest.
+            // A suspect is better than no source: its replies are verified by their digests.
             _liars &= ~holders;
         }
         ulong candidates = holders & ~_liars;
         if (avoid is { } failed)
         {
             ulong others = candidates & ~(1UL << failed.Value);
-            // One that seemed to lie may have had its answer damaged on the way; one that is mute would be asked for
-            // ever.
+            // A suspect's reply may have been damaged in transit, while a silent source would be retried forever.
             others = others != 0 ? others : holders & ~(1UL << failed.Value);
             candidates = others != 0 ? others : candidates;
         }
         for (int i = 0; i < _sources.Length; i++)
         {
             int at = (_next + i) % _sources.Length;
-            room = _sources[at].Window - _sources[at].UnderWay;
-            // Not for crumbs: a message should be worth its while.
+            room = _sources[at].Window - _sources[at].InFlight;
+            // Avoids tiny requests.
             if ((candidates >> at & 1) != 0 && room >= Math.Min(MinWindow, _sources[at].Window))
             {
                 _next = at + 1;
@@ -77,24 +75,24 @@ public sealed class FetchSources
         return false;
     }
 
-    /// <summary>So many pages were asked of it; META-DATA counts as one.</summary>
-    public void Asked(ReplicaId source, int pages) => _sources[source.Value].UnderWay += pages;
+    /// <summary>Pages were requested from a source; META-DATA counts as one.</summary>
+    public void Asked(ReplicaId source, int pages) => _sources[source.Value].InFlight += pages;
 
-    /// <summary>So many of them came, or are no longer waited for.</summary>
+    /// <summary>Requested pages have arrived, or have timed out.</summary>
     public void Settled(ReplicaId source, int pages)
     {
-        _sources[source.Value].UnderWay -= pages;
-        BfsAssert.That(_sources[source.Value].UnderWay >= 0);
+        _sources[source.Value].InFlight -= pages;
+        BfsAssert.That(_sources[source.Value].InFlight >= 0);
     }
 
-    /// <summary>Everything of one question came.</summary>
+    /// <summary>A request was answered completely.</summary>
     public void Answered(ReplicaId source, int pages)
     {
         Source s = _sources[source.Value];
         s.Window = Math.Min(MaxWindow, s.Window + (s.Lossless ? Math.Max(1, pages / 2) : 1));
     }
 
-    /// <summary>Something did not come in time.</summary>
+    /// <summary>A request has timed out.</summary>
     public void Late(ReplicaId source)
     {
         Source s = _sources[source.Value];
@@ -102,19 +100,19 @@ public sealed class FetchSources
         s.Lossless = false;
     }
 
-    /// <summary>An answer that does not have the digest it must have (pitfall 28).</summary>
+    /// <summary>A reply did not match its digest (pitfall 28).</summary>
     public void Lied(ReplicaId source) => _liars |= 1UL << source.Value;
 
-    /// <summary>A new transfer: nothing is under way. What is known of the replicas stays.</summary>
+    /// <summary>Starts a transfer with nothing in flight. Windows and suspicions stay.</summary>
     public void Reset()
     {
         foreach (Source s in _sources)
         {
-            s.UnderWay = 0;
+            s.InFlight = 0;
         }
     }
 
-    /// <summary>The lowest so many bits of a mask.</summary>
+    /// <summary>The lowest <paramref name="count"/> set bits of a mask.</summary>
     public static ulong Lowest(ulong mask, int count)
     {
         ulong rest = mask;
@@ -125,6 +123,6 @@ public sealed class FetchSources
         return mask & ~rest;
     }
 
-    /// <summary>What a question costs: its pages, or one.</summary>
+    /// <summary>The cost of a request: its pages, or one.</summary>
     public static int CostOf(ulong mask) => Math.Max(1, BitOperations.PopCount(mask));
 }

@@ -16,21 +16,21 @@ public sealed class FetchItem
     public ulong Mask { get; internal set; }
     internal Digest[]? PageDigests { get; init; }
 
-    /// <summary>Which of the pages are asked for now: as many as the source has room for.</summary>
+    /// <summary>The pages in flight: as many as the source's window allows.</summary>
     public ulong AskedMask { get; private set; }
 
-    /// <summary>Whom it is asked of, and since when.</summary>
+    /// <summary>The replica that it was requested from, and when.</summary>
     public ReplicaId Source { get; private set; }
     public long AskedMicros { get; private set; }
 
-    /// <summary>How often it was asked for in vain, and of whom last.</summary>
+    /// <summary>How many requests for it have failed, and at which replica the last one did.</summary>
     public int Failures { get; private set; }
     public ReplicaId? FailedSource { get; private set; }
 
-    /// <summary>A wrong answer came since it was asked for.</summary>
+    /// <summary>A wrong reply has arrived since it was requested.</summary>
     public bool Contradicted { get; internal set; }
 
-    /// <summary>What is under way, in pages; META-DATA counts as one.</summary>
+    /// <summary>Pages in flight; META-DATA counts as one.</summary>
     public int Cost => FetchSources.CostOf(AskedMask);
 
     internal void Ask(ReplicaId source, int room, long nowMicros) =>
@@ -41,17 +41,17 @@ public sealed class FetchItem
     internal void Take(ulong page) => (Mask, AskedMask) = (Mask & ~page, AskedMask & ~page);
 }
 
-/// <summary>What a message was to a transfer.</summary>
-/// <param name="Item">What it answers; null for nothing that is under way.</param>
-/// <param name="Settled">How much of it came, in pages; META-DATA counts as one.</param>
-/// <param name="Complete">Everything that was asked came.</param>
-/// <param name="Wrong">It does not have the digest that it must have.</param>
+/// <summary>The effect of a reply on a transfer.</summary>
+/// <param name="Item">The item that it answers; null if no such item is in flight.</param>
+/// <param name="Settled">Pages that arrived; META-DATA counts as one.</param>
+/// <param name="Complete">Everything that was requested has arrived.</param>
+/// <param name="Wrong">The reply does not match its digest.</param>
 public readonly record struct FetchAnswer(FetchItem? Item, int Settled, bool Complete, bool Wrong);
 
 /// <summary>
-/// The fetching side of state transfer (§5.3.2) without its messages' ways: walks down the partition tree of a
-/// checkpoint whose root digest is known, compares with its own tree, and installs pages that differ. Every answer is
-/// checked against a digest that a known digest commits to, so it does not matter who sent it.
+/// The fetching side of state transfer (§5.3.2), without I/O. Walks down the partition tree of a checkpoint whose root
+/// digest is known, compares it with the local tree, and installs the pages that differ. Every reply is verified
+/// against a digest that the root commits to, so its sender does not matter.
 /// </summary>
 /// <remarks>
 /// The state must be that of its newest checkpoint (rolled back to it) when a transfer starts, and nothing else may
@@ -64,7 +64,7 @@ public sealed class StateTransfer
     private readonly Stack<FetchItem> _waiting = new();
     private readonly List<FetchItem> _asked = [];
 
-    // Partitions above pages that this or an abandoned transfer installed: their digests in the tree are of before.
+    // Ancestors of the pages that this or an abandoned transfer installed: their digests in the tree are stale.
     private readonly HashSet<(int Level, long Index)> _above;
 
     public StateTransfer(PagedState pages, SeqNum checkpoint, in Digest root, StateTransfer? abandoned = null)
@@ -87,7 +87,7 @@ public sealed class StateTransfer
         }
     }
 
-    /// <summary>The same once more, after memory was found to be other than its digests.</summary>
+    /// <summary>Restarts the transfer after pages were found not to match their digests.</summary>
     public StateTransfer Again() =>
         new(_pages, Checkpoint, Root) { PagesInstalled = PagesInstalled, PagesCleared = PagesCleared };
 
@@ -103,7 +103,7 @@ public sealed class StateTransfer
     /// <summary>META-DATA messages that were needed.</summary>
     public long MetaDataReceived { get; private set; }
 
-    /// <summary>Answers that did not match the digest they were asked by.</summary>
+    /// <summary>Replies that did not match their digests.</summary>
     public long WrongAnswers { get; private set; }
 
     /// <summary>Pages that are known to differ and have not come yet.</summary>
@@ -131,13 +131,13 @@ public sealed class StateTransfer
 
     public bool Done => _waiting.Count == 0 && _asked.Count == 0;
 
-    /// <summary>Items under way; the caller gives up those that do not come.</summary>
+    /// <summary>The items in flight; the caller times them out.</summary>
     public IReadOnlyList<FetchItem> Asked => _asked;
 
-    /// <summary>The next thing to ask for; null when all is under way or here.</summary>
+    /// <summary>The next item to request; null if all are in flight or done.</summary>
     public FetchItem? Next => _waiting.TryPeek(out FetchItem? item) ? item : null;
 
-    /// <summary>The next thing is asked of somebody, for at most so many pages.</summary>
+    /// <summary>Marks the next item as requested, for at most <paramref name="room"/> pages.</summary>
     public void Ask(ReplicaId source, int room, long nowMicros)
     {
         FetchItem item = _waiting.Pop();
@@ -145,7 +145,7 @@ public sealed class StateTransfer
         _asked.Add(item);
     }
 
-    /// <summary>It did not come, or was wrong: it is to be asked for again.</summary>
+    /// <summary>Queues an item for a retry after a timeout or a wrong reply.</summary>
     public void GiveUp(FetchItem item)
     {
         item.Fail();
@@ -293,8 +293,8 @@ public sealed class StateTransfer
     }
 
     /// <summary>
-    /// What this replica has now. A partition above pages installed by an abandoned transfer has no digest yet: it gets
-    /// one that equals no other, so that it is looked into.
+    /// The local digest of a partition. One above pages that an abandoned transfer installed has none yet; it gets a
+    /// value that matches no digest, so that the walk descends into it.
     /// </summary>
     private Digest OwnDigest(int level, long index)
     {

@@ -197,7 +197,8 @@ internal sealed class Volume
     public long BlockCount => Zones.Blocks + BlocksAfterUpgrade - BlocksUnused + BlocksFree;
 
     /// <summary>Free blocks, plus deferred ones and those of retained files that can be evicted.</summary>
-    private long BlocksUnused => Zones.FreeIn(Reach.Wide) + BlocksAfterUpgrade + Super.UnclaimedBlocks + Super.DeferredBlocks;
+    private long BlocksUnused =>
+        Zones.FreeIn(Reach.Wide) + BlocksAfterUpgrade + Super.UnclaimedBlocks + Super.DeferredBlocks;
 
     /// <summary>Blocks that the next <see cref="Upgrade"/> adds.</summary>
     private long BlocksAfterUpgrade => Has(Feature.LargeDrives) ? _layout.BlockCount - Zones.Blocks : 0;

@@ -76,8 +76,8 @@ public static partial class MutantList
             Profile = SimProfiles.ReaderName,
         },
         new("known-digest", "the tree's digest of a page that was modified since the checkpoint is not used for what "
-            + "is read", "§5.1.1, §5.3.1", "BfsCore/State/PagedState.Checkpoints.cs",
-            "return _stamps[page] != _epoch;", "return _epoch >= 0;") { Profile = SimProfiles.FilesName },
+            + "is read", "§5.1.1, §5.3.1", "BfsCore/State/PagedState.cs",
+            "return !_epoch.NeedsHashing(page);", "return page >= 0;") { Profile = SimProfiles.FilesName },
         new("reply-quorum", "a tentative result has 2f+1 equal replies (f+1)", "§5.1.2", ClientRepliesFile,
             "PopCount(agreeing) >= _config.Quorum",
             "PopCount(agreeing) >= (slot.ReadOnly ? _config.Quorum : "

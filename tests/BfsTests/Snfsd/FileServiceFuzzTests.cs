@@ -9,6 +9,7 @@ public sealed class FileServiceFuzzTests
 
     /// <summary>BFS_FUZZ_SEEDS=FIRST-LAST runs other seeds, or more.</summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void Random_operations_at_the_limits_keep_every_invariant()
     {
         string? wanted = Environment.GetEnvironmentVariable("BFS_FUZZ_SEEDS");

@@ -23,6 +23,7 @@ public sealed class ModelTests
         }).Check(Config.QuickThrowOnFailure.WithMaxTest(1000));
 
     [Fact]
+    [Trait("Category", "Slow")]
     public void Random_operations_keep_to_limits_that_are_set_in_between() =>
         Prop.ForAll(Steps, Steps, static (before, steps) =>
         {

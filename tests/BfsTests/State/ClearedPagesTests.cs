@@ -89,6 +89,7 @@ public sealed class ClearedPagesTests : IDisposable
 
     /// <summary>Against full copies, with saves under way and older checkpoints held.</summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void The_state_is_the_same_as_if_all_was_written()
     {
         for (int seed = 0; seed < 25; seed++)

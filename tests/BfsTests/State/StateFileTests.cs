@@ -434,6 +434,7 @@ public sealed class StateFileTests : IDisposable
     [InlineData(false, false)]
     [InlineData(true, false)]
     [InlineData(true, true)]
+    [Trait("Category", "Slow")]
     public void A_stop_at_any_change_leaves_a_whole_checkpoint(bool goesOn, bool fillsUp)
     {
         int olds = 0;
@@ -627,6 +628,7 @@ public sealed class StateFileTests : IDisposable
     /// While a save that failed half way waits to be finished, a stop must not find the image half changed.
     /// </summary>
     [Fact]
+    [Trait("Category", "Slow")]
     public void A_stop_after_a_failed_save_leaves_a_whole_checkpoint()
     {
         bool failed = true;

@@ -1,0 +1,61 @@
+namespace BfsCore.State;
+
+/// <summary>The raw pages of a state, anonymous or mapped from an image on disk, and which are damaged.</summary>
+internal sealed unsafe class PageMemory : IDisposable
+{
+    public const int PageBytes = 4096;
+    public const int PageBits = 12;
+
+    private readonly SparseMemory? _anonymous;
+    private readonly SortedSet<long> _damaged = [];
+
+    /// <param name="image">Null for anonymous memory.</param>
+    public PageMemory(long pages, IPageMemory? image)
+    {
+        _anonymous = image is null ? new SparseMemory(pages * PageBytes) : null;
+        Start = image is null ? _anonymous!.Start : image.Memory;
+        (PageCount, Image) = (pages, image);
+    }
+
+    public byte* Start { get; }
+
+    public long PageCount { get; }
+
+    public IPageMemory? Image { get; }
+
+    /// <summary>Pages that are known not to match their digests, ascending.</summary>
+    public IReadOnlyCollection<long> Damaged => _damaged;
+
+    public bool IsDamaged => _damaged.Count > 0;
+
+    public Span<byte> Page(long page) => new(Start + (page << PageBits), PageBytes);
+
+    public bool HasDamageIn(long firstPage, long count) =>
+        IsDamaged && count != 0 && _damaged.GetViewBetween(firstPage, firstPage + count - 1).Count != 0;
+
+    public void MarkDamaged(long page) => _damaged.Add(page);
+
+    public void MarkRepaired(long page) => _damaged.Remove(page);
+
+    /// <summary>The digests now describe what the damaged pages hold.</summary>
+    public void ClearDamage() => _damaged.Clear();
+
+    /// <summary>Reads a page from the image. An unreadable page becomes zeros, also in memory.</summary>
+    /// <returns>False if it was unreadable.</returns>
+    public bool ReadOrZero(long page, Span<byte> content)
+    {
+        if (Image!.TryRead(page, content))
+        {
+            return true;
+        }
+        content.Clear();
+        Image.ReplaceUnreadable(page);
+        return false;
+    }
+
+    public void Dispose()
+    {
+        _anonymous?.Dispose();
+        Image?.Dispose();
+    }
+}
