@@ -36,7 +36,7 @@ internal struct Superblock
     public long LastChangeNanos;
     private uint _freedHint;
 
-    /// <summary>One more than the index of the client that has the delegation; 0: nobody.</summary>
+    /// <summary>The index of the delegation's holder plus one; 0: there is none.</summary>
     public uint DelegatedTo;
 
     /// <summary>When the delegation was recalled; 0: it was not.</summary>

@@ -58,7 +58,7 @@ public sealed class AccessListTests : IDisposable
 
     private uint ModeOf(FileHandle file) => _volume.GetAttr(file).Attributes().Mode & ModeBits.Permissions;
 
-    /// <summary>What somebody may do with the file.</summary>
+    /// <summary>The permissions that a user has on the file.</summary>
     private int RightsOf(uint uid, params uint[] groups)
     {
         (_volume.Uid, _volume.Gid, _volume.Groups) = (uid, uid, groups);

@@ -4,7 +4,7 @@ using BfsSim;
 
 namespace BfsTests.Snfsd;
 
-/// <summary>Room that a file has before it is written, and holes made later.</summary>
+/// <summary>Preallocation and hole punching.</summary>
 public sealed class AllocateTests : IDisposable
 {
     private readonly TestVolume _volume = new();

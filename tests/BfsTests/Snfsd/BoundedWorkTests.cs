@@ -3,7 +3,9 @@ using BfsReplica.Snfsd;
 
 namespace BfsTests.Snfsd;
 
-/// <summary>The worst requests and chores that a user can cause, measured in reads and dirtied pages.</summary>
+/// <summary>
+/// The most expensive requests and background steps that a user can cause, in reads and dirtied pages.
+/// </summary>
 public sealed class BoundedWorkTests : IDisposable
 {
     private const long Second = 1_000_000_000;
@@ -30,12 +32,12 @@ public sealed class BoundedWorkTests : IDisposable
         return results;
     }
 
-    private void FinishChores(int most)
+    private void FinishBackgroundWork(int most)
     {
-        for (int i = 0; _volume.HasChores; i++)
+        for (int i = 0; _volume.HasBackgroundWork; i++)
         {
             Assert.InRange(i, 0, most);
-            Work.Of(_volume, _volume.DoChores).AssertAtMost(reads: 50_000, dirtied: 2100);
+            Work.Of(_volume, _volume.DoBackgroundWork).AssertAtMost(reads: 50_000, dirtied: 2100);
         }
     }
 
@@ -55,7 +57,7 @@ public sealed class BoundedWorkTests : IDisposable
 
         Assert.Equal(Errno.Ok, _volume.AsRoot().SetQuota(Root, 1234, 1 << 20, 0).Status);
         Work.Of(_volume, () => _volume.NewFile(bottom, "file")).AssertAtMost(reads: 500, dirtied: 10);
-        FinishChores(most: 20);
+        FinishBackgroundWork(most: 20);
     }
 
     /// <summary>Each directory has a higher inode number than its child, so the count meets it too late.</summary>
@@ -72,7 +74,7 @@ public sealed class BoundedWorkTests : IDisposable
             _volume.Rename(Root, "new", Root, "d");
         }
         Assert.Equal(Errno.Ok, _volume.SetQuota(top, null, 0, 1_000_000).Status);
-        FinishChores(most: 12);
+        FinishBackgroundWork(most: 12);
         QuotaEntry quota = Assert.Single(_volume.Quotas());
         Assert.Equal((true, levels + 1ul), (quota.IsCounted, quota.Files));
     }
@@ -154,7 +156,9 @@ public sealed class BoundedWorkTests : IDisposable
         Assert.Equal(Errno.Ok, _volume.Delegate().Status);
     }
 
-    /// <summary>The file is cut once before the counter is set, and so has a number that comes again.</summary>
+    /// <summary>
+    /// The file is truncated once before the counter is set, so it has an ID that will be issued again.
+    /// </summary>
     [Theory]
     [InlineData(0)]
     [InlineData(int.MaxValue - 1)]
@@ -170,7 +174,7 @@ public sealed class BoundedWorkTests : IDisposable
             }
             if (round == 1)
             {
-                _volume.FinishChores();
+                _volume.FinishBackgroundWork();
                 _volume.Service.Volume.ChangeSuper().NextGeneration = next;
             }
             _volume.SetAttr(file, SetAttrMask.Size, size: round == 0 ? 1ul : 0);

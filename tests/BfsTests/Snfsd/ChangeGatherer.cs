@@ -3,9 +3,8 @@ using BfsCore.FileProtocol;
 namespace BfsTests.Snfsd;
 
 /// <summary>
-/// Stands before two drives on which one client has the delegation, and makes changes of the operations that both are
-/// given: the twin gets each at once, the other one many together. Both must give the same results. What is no change
-/// goes to both as it is.
+/// Turns the operations for two delegated drives into changes: the twin gets each at once, the other drive gets them in
+/// batches. Both must give the same results. Other operations go to both unchanged.
 /// </summary>
 internal sealed class ChangeGatherer
 {

@@ -192,7 +192,7 @@ public sealed class ChangesTests : IDisposable
         Assert.Equal(Errno.Ok, _volume.Execute(first).Status);
         Assert.Equal(Errno.EAGAIN, _volume.Execute(first).Status);
         Assert.Equal(Errno.Ok, _volume.Execute(second).Status);
-        // Who sends without a turn takes the next one.
+        // A Changes without a turn takes the next one.
         _volume.Changes(new Change(0, default, Create("c")));
         Assert.Equal(Errno.Ok, _volume.Execute(InTurn(3, Create("d"))).Status);
         _volume.Return();
@@ -209,7 +209,7 @@ public sealed class ChangesTests : IDisposable
     }
 
     [Fact]
-    public void Who_sends_changes_after_the_delegation_has_ended_does_not_lose_them()
+    public void Changes_that_arrive_after_the_delegation_are_executed()
     {
         _volume.Return();
         Assert.Equal(Errno.Ok,

@@ -86,7 +86,7 @@ public sealed class CopyTests : IDisposable
     }
 
     [Fact]
-    public void Who_copies_may_read_the_one_and_write_the_other()
+    public void A_copy_needs_read_and_write_permission()
     {
         (FileHandle secret, FileHandle open) = (_volume.NewFile(Root, "a", 0x180), _volume.NewFile(Root, "b", 0x1b6));
         _volume.Write(secret, 0, [1]);

@@ -4,9 +4,8 @@ using BfsReplica.Snfsd;
 namespace BfsTests.Snfsd;
 
 /// <summary>
-/// Names that somebody made up so that their keys begin alike: the index goes as deep as their common bits, and must
-/// not take more blocks than were there when the operation was let through, or every replica would end at the same
-/// batch.
+/// Names crafted so that their keys share a prefix. The index grows as deep as that prefix, and must not allocate more
+/// blocks than the space check allowed for, or every replica would crash at the same batch.
 /// </summary>
 public sealed class CrowdedNamesTests : IDisposable
 {
@@ -69,7 +68,7 @@ public sealed class CrowdedNamesTests : IDisposable
         {
         }
         Errno status = Errno.ENOSPC;
-        // The drive gets emptier block by block: whenever the name is let through, there is room for all that it takes.
+        // The drive is emptied block by block: whenever the space check passes, the name must fit.
         for (ulong size = _volume.GetAttr(filler).Attributes().SizeBytes; status == Errno.ENOSPC; size -= 4096)
         {
             _volume.SetAttr(filler, SetAttrMask.Size, size: size - 4096);

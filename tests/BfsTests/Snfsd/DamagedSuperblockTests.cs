@@ -6,8 +6,8 @@ using BfsReplica.Snfsd;
 namespace BfsTests.Snfsd;
 
 /// <summary>
-/// A service that was opened over what an attacker left does right as soon as the state is: it remembers nothing of the
-/// damaged superblock (simulator seed 9200594).
+/// A service that was opened on a corrupt state works once the state is repaired: it caches nothing from the damaged
+/// superblock (simulator seed 9200594).
 /// </summary>
 public sealed class DamagedSuperblockTests
 {

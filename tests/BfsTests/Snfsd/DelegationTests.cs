@@ -4,7 +4,7 @@ using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Snfsd;
 
-/// <summary>Who gets the delegation, what it means for others, and how it ends.</summary>
+/// <summary>How the delegation is granted, excludes other clients, and ends.</summary>
 public sealed class DelegationTests : IDisposable
 {
     private const long Second = 1_000_000_000;
@@ -25,7 +25,7 @@ public sealed class DelegationTests : IDisposable
     }
 
     [Fact]
-    public void Nobody_else_does_anything_on_a_delegated_drive()
+    public void A_delegated_drive_refuses_other_clients()
     {
         FileHandle file = As(1).NewFile(Root, "f");
         Assert.Equal(Errno.Ok, As(0).Delegate().Status);
@@ -103,7 +103,7 @@ public sealed class DelegationTests : IDisposable
     }
 
     [Fact]
-    public void The_holder_is_told_once_that_somebody_wants_the_drive()
+    public void The_holder_is_notified_once_of_a_recall()
     {
         Assert.Equal(Errno.Ok, As(1).Recall().Status);
         As(0).Delegate();
@@ -133,7 +133,7 @@ public sealed class DelegationTests : IDisposable
     }
 
     [Fact]
-    public void Who_takes_long_to_return_it_makes_others_wait_seldom()
+    public void A_slow_return_lengthens_the_pause()
     {
         As(0).Delegate();
         As(1).Recall();
@@ -154,7 +154,7 @@ public sealed class DelegationTests : IDisposable
     }
 
     [Fact]
-    public void Who_does_not_return_it_loses_it_and_nobody_gets_it_for_long()
+    public void An_unreturned_delegation_is_revoked_with_a_long_pause()
     {
         As(0).Delegate(1);
         long recalled = _volume.NextTime;
@@ -171,7 +171,7 @@ public sealed class DelegationTests : IDisposable
         ComesAfter(revoked + (600 * Second));
     }
 
-    /// <summary>Nobody gets a delegation before a time.</summary>
+    /// <summary>Asserts that no delegation is granted before a time.</summary>
     private void ComesAfter(long timeNanos)
     {
         foreach (int client in new[] { 0, 1 })

@@ -5,8 +5,8 @@ using BfsReplica.Snfsd;
 namespace BfsTests.Snfsd;
 
 /// <summary>
-/// What an earlier build has logged is executed again by its rules, and leaves the state that it left there. The
-/// digests are those of the last build that knew no newer rules, or version.
+/// The log of an earlier build replays under that build's rules to the same state. The digests are those of the last
+/// build that knew no newer rules or version.
 /// </summary>
 public sealed class EarlierRulesTests : IDisposable
 {

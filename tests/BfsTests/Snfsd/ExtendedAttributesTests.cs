@@ -95,7 +95,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     }
 
     [Fact]
-    public void Capabilities_are_given_by_root_since_version_5_and_taken_by_who_may_write()
+    public void Root_sets_capabilities_since_version_5_and_any_writer_removes_them()
     {
         const string name = "security.capability";
         _volume.SetAttr(_file, SetAttrMask.Uid, uid: 1000);
@@ -110,7 +110,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     }
 
     [Fact]
-    public void Who_may_use_them_depends_on_their_kind()
+    public void Permissions_depend_on_the_namespace()
     {
         _volume.SetAttr(_file, SetAttrMask.Mode, mode: 0x1a4);
         Assert.Equal(Errno.Ok, Set("trusted.overlay.opaque", "y"));

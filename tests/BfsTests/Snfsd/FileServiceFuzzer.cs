@@ -53,7 +53,8 @@ internal sealed class FileServiceFuzzer : IDisposable
 
     private Volume Volume => _service.Volume;
 
-    private bool HasChores => _service.HasChoresIn(new ExecutionContext { Version = _version, Clients = _clients });
+    private bool HasBackgroundWork =>
+        _service.HasChoresIn(new ExecutionContext { Version = _version, Clients = _clients });
 
     public void Dispose()
     {
@@ -71,7 +72,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         {
             _version = step == steps / 2 ? 8 : _version;
             ChangeCircumstances();
-            if (HasChores && _random.PerMille(60))
+            if (HasBackgroundWork && _random.PerMille(60))
             {
                 Step([]);
                 continue;
@@ -112,7 +113,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         _calls.Groups = _operations.Pick<uint[]>([], [ClientGroup], [0, 60], [FileLimits.CapableGroup]);
     }
 
-    /// <param name="operation">Empty for a chore.</param>
+    /// <param name="operation">Empty for a background step.</param>
     private Reply Step(byte[] operation)
     {
         FileOp op = OpOf(operation);
@@ -139,19 +140,19 @@ internal sealed class FileServiceFuzzer : IDisposable
 
     private Reply Execute(byte[] operation)
     {
-        bool isChore = operation.Length == 0, readOnly = !isChore && _service.IsReadOnly(operation);
-        var context = new ExecutionContext(isChore ? default : _clients[_calls.Client].Id, ++_nowNanos, readOnly)
+        bool isBackground = operation.Length == 0, readOnly = !isBackground && _service.IsReadOnly(operation);
+        var context = new ExecutionContext(isBackground ? default : _clients[_calls.Client].Id, ++_nowNanos, readOnly)
         {
             SpaceLimit = _spaceLimit,
             Version = _version,
-            Clients = isChore ? _clients : null,
+            Clients = isBackground ? _clients : null,
         };
         _twin.Open(_twinPages.Window(0, _sizeBytes));
         _pages.ReadOnlyGuard = readOnly;
         byte[] result = _result[.._service.Execute(context, operation, _result)];
         _pages.ReadOnlyGuard = false;
         Assert.True(_result.AsSpan(0, _twin.Execute(context, operation, _result)).SequenceEqual(result));
-        return isChore ? default : new Reply((Errno)BitConverter.ToInt32(result), result[sizeof(int)..]);
+        return isBackground ? default : new Reply((Errno)BitConverter.ToInt32(result), result[sizeof(int)..]);
     }
 
     private Dictionary<ulong, Quota> Quotas()
@@ -190,7 +191,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         _calls.AsLimited(ClientGroup).Instead = Execute;
         bool isReached = _calls.GetAttr(handle).Status == Errno.Ok;
         bool hasPath = handle == FileHandle.Root || HasPath(FileHandle.Root, handle);
-        bool knowsAllParents = inode.IsDirectory || (inode.Nlink <= 2 && !HasChores);
+        bool knowsAllParents = inode.IsDirectory || (inode.Nlink <= 2 && !HasBackgroundWork);
         // In doubt it reaches its own files, and no others.
         bool mayErr = inode.Uid == 1000 ? isReached && !inode.IsDirectory && inode.HasUnrecordedNames
             : hasPath && !knowsAllParents;
@@ -229,7 +230,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         _clients[1] = _clients[1] with { IsRevoked = true };
         _calls.AsRoot().Instead = Step;
         _calls.Return();
-        FinishChores();
+        FinishBackgroundWork();
         Empty(FileHandle.Root);
         _calls.SetQuota(FileHandle.Root, null, 0, 0);
         foreach (ulong user in Quotas().Keys.Where(subject => subject < FileLimits.FirstTree))
@@ -242,15 +243,15 @@ internal sealed class FileServiceFuzzer : IDisposable
             _nowNanos += 40_000_000_000;
             _calls.ReclaimOrphans();
         }
-        FinishChores();
+        FinishBackgroundWork();
         Assert.Equal(Inode.SizeBytes + (Volume.GetInode(1).HasXattrs ? Volume.BlockBytes : 0), Volume.SpaceUsed);
     }
 
-    private void FinishChores()
+    private void FinishBackgroundWork()
     {
-        for (int i = 0; HasChores; i++)
+        for (int i = 0; HasBackgroundWork; i++)
         {
-            Assert.True(i < 1000, "the chores do not end");
+            Assert.True(i < 1000, "the background work does not end");
             Step([]);
         }
     }

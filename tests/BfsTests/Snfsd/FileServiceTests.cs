@@ -182,7 +182,7 @@ public sealed class FileServiceTests
         volume.Client = 1;
         Assert.Equal(Errno.EINVAL, volume.ReleaseOrphan(a).Status);
         Assert.Equal(Errno.Ok, volume.ReclaimOrphans().Status);
-        // After half a minute nobody else may have files open.
+        // After 30 s no other client counts as having files open.
         volume.NextTime += 30_000_000_000;
         volume.Client = 0;
         Assert.Equal(Errno.Ok, volume.ReleaseOrphan(a).Status);
@@ -226,7 +226,7 @@ public sealed class FileServiceTests
         Assert.Equal((blocks, inodes), volume.Free());
     }
 
-    /// <summary>Whoever adds a name knows the attributes then, however names are stored.</summary>
+    /// <summary>A mount can predict a directory's attributes, however its names are stored.</summary>
     [Fact]
     public void The_size_of_a_directory_follows_from_its_names()
     {
@@ -346,7 +346,7 @@ public sealed class FileServiceTests
         Assert.Equal(Pattern(100), volume.Read(file, 0, 61_440).Body);
     }
 
-    /// <summary>Parts that do not say what they are made of, and what only a Write may ask for.</summary>
+    /// <summary>Parts whose lengths do not match the data, and a flag that only Write accepts.</summary>
     [Theory]
     [InlineData(0, 0, new int[0], 0)]
     [InlineData(0, 33, new int[0], 0)]
@@ -493,7 +493,7 @@ public sealed class FileServiceTests
         }
     }
 
-    /// <summary>Who knows size and blocks knows whether the next write takes a block.</summary>
+    /// <summary>Size and blocks tell a mount whether the next write allocates a block.</summary>
     [Fact]
     public void A_short_file_without_blocks_is_in_its_inode_whatever_size_it_had()
     {

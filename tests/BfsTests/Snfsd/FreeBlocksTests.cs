@@ -4,7 +4,7 @@ using BfsReplica.Snfsd;
 
 namespace BfsTests.Snfsd;
 
-/// <summary>Which blocks are taken: each free one in the end, and those first that were freed lately.</summary>
+/// <summary>The allocator uses every free block eventually, and recently freed ones first.</summary>
 public sealed class FreeBlocksTests : IDisposable
 {
     private const long SizeBytes = 512L << 20;

@@ -5,7 +5,7 @@ using BfsSim;
 
 namespace BfsTests.Snfsd;
 
-/// <summary>Large files are removed and made shorter at once, and their blocks are freed by and by.</summary>
+/// <summary>Large files are removed and truncated at once, and their blocks are freed incrementally.</summary>
 public sealed class FreeingTests : IDisposable
 {
     private const int BlockBytes = 4096;
@@ -22,7 +22,7 @@ public sealed class FreeingTests : IDisposable
 
     public FreeingTests()
     {
-        // What files may be open elsewhere is not what this is about.
+        // Lets the retention of removed files expire.
         _volume.NextTime += 60_000_000_000;
         _free = _volume.Free().BlocksFree;
     }
@@ -72,8 +72,8 @@ public sealed class FreeingTests : IDisposable
         Assert.InRange(_volume.Pages.ModifiedPagesInEpoch, 1, MostPages);
     }
 
-    /// <summary>Operations go on, one in so many microseconds.</summary>
-    /// <returns>How many it took until nothing waited any more.</returns>
+    /// <summary>Runs operations at an interval in microseconds.</summary>
+    /// <returns>How many ran until no deferred block was left.</returns>
     private int WaitUntilFree(int micros = 3000)
     {
         int operations = 0;
@@ -106,7 +106,7 @@ public sealed class FreeingTests : IDisposable
     }
 
     [Fact]
-    public void While_nobody_uses_the_drive_it_is_freed_as_well()
+    public void Background_work_frees_blocks_on_an_idle_drive()
     {
         NewScattered("file", 1_000);
         Assert.False(_volume.Service.HasChores);
@@ -115,13 +115,13 @@ public sealed class FreeingTests : IDisposable
         for (; _volume.Service.HasChores; times++)
         {
             long used = _volume.Service.SpaceUsed!.Value;
-            _volume.DoChores();
+            _volume.DoBackgroundWork();
             Assert.InRange(used - _volume.Service.SpaceUsed!.Value, 1, 128 * BlockBytes);
         }
         Assert.InRange(times, 2_000 / 128, 20);
         Assert.Equal((0u, _free), (Super.DeferredBlocks, _volume.Free().BlocksFree));
         // There is nothing more to do, and a client cannot ask for it.
-        _volume.DoChores();
+        _volume.DoBackgroundWork();
         Assert.Equal(Errno.EINVAL, _volume.Execute([]).Status);
     }
 
@@ -180,7 +180,7 @@ public sealed class FreeingTests : IDisposable
     }
 
     [Fact]
-    public void Who_needs_the_room_gets_it_at_once()
+    public void Deferred_blocks_are_freed_at_once_when_needed()
     {
         int blocks = (int)Super.BlockCount * 9 / 10;
         for (int round = 0; round < 3; round++)
@@ -195,9 +195,9 @@ public sealed class FreeingTests : IDisposable
         Assert.Equal(100 * 8UL + 8, _volume.Write(shortened, 0, [1]).Attributes().Blocks512);
     }
 
-    /// <summary>Clients foresee how many blocks a file has that is no larger.</summary>
+    /// <summary>Mounts predict the block count of files up to this size.</summary>
     [Fact]
-    public void A_file_of_256_KB_is_made_shorter_whole()
+    public void Truncating_a_file_of_256_KB_defers_nothing()
     {
         NewScattered("waiting", 1000);
         _volume.Unlink(Root, "waiting");
@@ -206,9 +206,7 @@ public sealed class FreeingTests : IDisposable
             _volume.SetAttr(file, SetAttrMask.Size, size: 20 * BlockBytes).Attributes().Blocks512);
     }
 
-    /// <summary>
-    /// A few files with blocks here and there, of which each is a number: written, made shorter and longer, removed.
-    /// </summary>
+    /// <summary>A few sparse files with numbered blocks are written, truncated, extended and removed.</summary>
     [Theory]
     [InlineData(1)]
     [InlineData(2)]

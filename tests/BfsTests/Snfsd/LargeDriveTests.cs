@@ -39,7 +39,7 @@ public sealed class LargeDriveTests
             PageOwners.Describe(volume.Pages.Window(0, LargeBytes), [page, page + 9999]).Select(o => $"{o}"));
 
         Assert.Equal(Errno.Ok, volume.Unlink(Root, "far").Status);
-        Assert.InRange(DoChores(volume), 1, 3);
+        Assert.InRange(DoBackgroundWork(volume), 1, 3);
         Assert.Equal((long)free, blocks.Zones.FreeIn(Reach.Wide));
     }
 
@@ -59,13 +59,13 @@ public sealed class LargeDriveTests
     }
 
     [Fact]
-    public void A_limit_may_be_above_16_TiB_and_is_counted_as_fast_as_on_a_small_drive()
+    public void A_quota_may_exceed_16_TiB_and_is_counted_as_fast_as_on_a_small_drive()
     {
         using var volume = new TestVolume(LargeBytes);
         FileHandle directory = volume.NewDirectory(Root, "limited");
         Assert.Equal(Errno.Ok, Write(volume, volume.NewFile(directory, "older"), 1, 1));
         Assert.Equal(Errno.Ok, volume.SetQuota(directory, null, 17UL << 40, 0).Status);
-        Assert.Equal(1, DoChores(volume));
+        Assert.Equal(1, DoBackgroundWork(volume));
         QuotaEntry quota = Assert.Single(volume.Quotas());
         Assert.Equal((17UL << 40, (ulong)BlockBytes), (quota.MostBytes, quota.Bytes));
     }
@@ -166,13 +166,13 @@ public sealed class LargeDriveTests
     }
 
     /// <returns>How many there were.</returns>
-    private static int DoChores(TestVolume volume)
+    private static int DoBackgroundWork(TestVolume volume)
     {
-        int chores = 0;
-        for (; volume.Service.HasChores; chores++)
+        int steps = 0;
+        for (; volume.Service.HasChores; steps++)
         {
-            volume.DoChores();
+            volume.DoBackgroundWork();
         }
-        return chores;
+        return steps;
     }
 }

@@ -6,8 +6,8 @@ using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 namespace BfsTests.Snfsd;
 
 /// <summary>
-/// A client was cut off while it had the delegation, and another did not wait for it. What the first changed comes
-/// late: it must not undo what the other has done.
+/// A client was cut off while it held the delegation, which another client then revoked. The first client's changes
+/// arrive late, and must not undo the other's.
 /// </summary>
 public sealed class LateChangesTests : IDisposable
 {
@@ -197,8 +197,8 @@ public sealed class LateChangesTests : IDisposable
     }
 
     /// <summary>
-    /// Of files that were changed last under an earlier release nobody knows by whom; none can have been since the
-    /// delegation was given.
+    /// Files that an earlier release changed last have no recorded writer; none can have changed since the delegation
+    /// was granted.
     /// </summary>
     [Fact]
     public void Changes_that_others_made_before_are_no_hindrance()

@@ -160,7 +160,7 @@ public sealed class LimitedClientTests : IDisposable
         Array.ForEach([Root, open, closed[2]], directory => _volume.Link(file, directory, "file"));
         Assert.Equal(Errno.Ok, Reach(file));
         _volume.Unlink(Root, "file");
-        _volume.FinishChores();
+        _volume.FinishBackgroundWork();
         Assert.Equal(Errno.Ok, Reach(file));
         _volume.Unlink(open, "file");
         Assert.Equal(Errno.EACCES, Reach(file));
@@ -174,7 +174,7 @@ public sealed class LimitedClientTests : IDisposable
         _volume.Link(file, Root, "moves");
         _volume.Link(file, closed[0], "file");
         _volume.Rename(Root, "moves", closed[1], "file");
-        _volume.AsLimited().FinishChores();
+        _volume.AsLimited().FinishBackgroundWork();
         Assert.Equal(Errno.Ok, Reach(file));
     }
 
@@ -202,9 +202,9 @@ public sealed class LimitedClientTests : IDisposable
         FileHandle closed = _volume.NewDirectory(Root, "closed", Closed), file = _volume.NewFile(Root, "a");
         _volume.Link(file, Root, "b");
         _volume.Version = 8;
-        _volume.AsLimited().FinishChores();
+        _volume.AsLimited().FinishBackgroundWork();
         _volume.AsRoot().Rename(Root, "a", closed, "a");
-        _volume.FinishChores();
+        _volume.FinishBackgroundWork();
         Assert.Equal(Errno.Ok, Reach(file));
     }
 
@@ -229,9 +229,9 @@ public sealed class LimitedClientTests : IDisposable
         FileHandle closed = volume.NewDirectory(Root, "closed", Closed), open = volume.NewFile(Root, "open");
         FileHandle[] hidden = [.. Enumerable.Range(0, 3000).Select(i => volume.NewFile(closed, $"{i}"))];
         volume.Version = 8;
-        Assert.False(volume.HasChores);
+        Assert.False(volume.HasBackgroundWork);
         Assert.Equal(Errno.Ok, volume.AsLimited().GetAttr(open).Status);
-        Assert.InRange(volume.FinishChores(), 3, 10);
+        Assert.InRange(volume.FinishBackgroundWork(), 3, 10);
         Assert.Equal(Errno.Ok, volume.GetAttr(open).Status);
         Assert.All(hidden, file => Assert.Equal(Errno.EACCES, volume.GetAttr(file).Status));
         Assert.Empty(ConsistencyCheck.Run(volume.Service));
@@ -246,7 +246,7 @@ public sealed class LimitedClientTests : IDisposable
         FileHandle home = volume.AsLimited().NewDirectory(Root, "home", Closed), own = volume.NewFile(home, "own");
         Array.ForEach(backups, backup => volume.AsRoot().Link(own, backup, "own"));
         volume.Version = 8;
-        Assert.Equal(1, volume.AsLimited().FinishChores());
+        Assert.Equal(1, volume.AsLimited().FinishBackgroundWork());
         Assert.Equal(Errno.Ok, volume.GetAttr(own).Status);
         volume.Unlink(home, "own");
         Assert.Equal(Errno.EACCES, volume.GetAttr(own).Status);
@@ -261,7 +261,7 @@ public sealed class LimitedClientTests : IDisposable
         FileHandle file = volume.NewFile(volume.NewDirectory(Root, "open"), "file");
         volume.Link(file, closed, "file");
         volume.Version = 8;
-        for (volume.AsLimited(); volume.HasChores; volume.DoChores())
+        for (volume.AsLimited(); volume.HasBackgroundWork; volume.DoBackgroundWork())
         {
             Assert.Equal(Errno.Ok, volume.GetAttr(file).Status);
         }

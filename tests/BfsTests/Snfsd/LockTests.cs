@@ -49,7 +49,7 @@ public sealed class LockTests : IDisposable
     }
 
     [Fact]
-    public void Who_may_no_longer_use_a_file_can_give_up_its_locks()
+    public void Unlocking_needs_no_permission()
     {
         _volume.Uid = 1000;
         Assert.Equal(Errno.Ok, Set(0, (LockKind.Exclusive, 0, 9)));
@@ -75,14 +75,14 @@ public sealed class LockTests : IDisposable
     }
 
     [Fact]
-    public void Who_mounts_again_has_lost_its_locks()
+    public void A_remount_releases_the_locks_of_its_client()
     {
         Set(0, (LockKind.Exclusive, 0, 9));
         _volume.ReclaimOrphans();
         Assert.Equal(Errno.Ok, Set(1, (LockKind.Exclusive, 0, 9)));
     }
 
-    /// <summary>However long the replicas stood still, its client had no chance to say that it is there.</summary>
+    /// <summary>However long the replicas were unavailable, the client had no chance to renew the lock.</summary>
     [Fact]
     public void A_lock_that_is_not_confirmed_is_lost_when_others_have_wanted_it_for_half_a_minute()
     {
@@ -206,7 +206,7 @@ public sealed class LockTests : IDisposable
     }
 
     [Fact]
-    public void Who_may_not_use_a_file_may_not_lock_it()
+    public void Locking_needs_permission()
     {
         _volume.SetAttr(_file, SetAttrMask.Mode, mode: 0x180);
         _volume.Uid = 1000;

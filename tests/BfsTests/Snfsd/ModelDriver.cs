@@ -43,17 +43,17 @@ internal sealed class ModelDriver : IDisposable
     {
         foreach (Step step in steps)
         {
-            BecomeSomebody(step);
+            SwitchCaller(step);
             Carry(step);
         }
         CompareEverything();
         CompareTwins();
     }
 
-    /// <summary>Limits a user and a directory, and has all be counted that there is.</summary>
+    /// <summary>Sets quotas for a user and a directory, and runs the scan to its end.</summary>
     public void Limit(int number)
     {
-        BecomeSomebody(default);
+        SwitchCaller(default);
         ModelNode directory = Directory(number);
         if (!directory.IsDirectory || directory.Nlink == 0 || directory.Gone || _model.TreeLimit is not null)
         {
@@ -66,12 +66,12 @@ internal sealed class ModelDriver : IDisposable
         Assert.Equal(Errno.Ok, Both(v => v.SetQuota(H(directory), 1000, 0, (ulong)most)).Status);
         while (_volume.Service.HasChores)
         {
-            _volume.DoChores();
-            _twin.DoChores();
+            _volume.DoBackgroundWork();
+            _twin.DoBackgroundWork();
         }
     }
 
-    private void BecomeSomebody(Step step)
+    private void SwitchCaller(Step step)
     {
         (uint uid, uint gid, uint[] groups) = Users[step.D % Users.Length];
         foreach (TestVolume volume in new[] { _volume, _twin })
@@ -385,7 +385,7 @@ internal sealed class ModelDriver : IDisposable
 
     private void CompareEverything()
     {
-        BecomeSomebody(default);
+        SwitchCaller(default);
         foreach (ModelNode node in _model.All)
         {
             Reply reply = _volume.GetAttr(H(node));

@@ -21,7 +21,7 @@ internal sealed class ModelNode
     /// <summary>The client that holds it open after its last name went; -1 for none.</summary>
     public int Orphan { get; set; } = -1;
 
-    /// <summary>It counts for the limited directory.</summary>
+    /// <summary>It is charged to the quota tree.</summary>
     public bool IsLimited { get; set; }
 
     /// <summary>Freed: its handle is stale.</summary>
@@ -33,8 +33,8 @@ internal sealed class ModelNode
 }
 
 /// <summary>
-/// What snfsd is to do, as plainly as it can be said: nodes, dictionaries, byte arrays. It knows no blocks, no inodes
-/// and no handles; callers name nodes.
+/// The specification of snfsd as a plain model of nodes, dictionaries and byte arrays. It has no blocks, inodes or
+/// handles; callers name nodes.
 /// </summary>
 internal sealed class ModelFileSystem
 {

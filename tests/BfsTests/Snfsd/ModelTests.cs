@@ -24,7 +24,7 @@ public sealed class ModelTests
 
     [Fact]
     [Trait("Category", "Slow")]
-    public void Random_operations_keep_to_limits_that_are_set_in_between() =>
+    public void Random_operations_obey_quotas_that_are_set_in_between() =>
         Prop.ForAll(Steps, Steps, static (before, steps) =>
         {
             using var driver = new ModelDriver();

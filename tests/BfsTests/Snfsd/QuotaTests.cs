@@ -4,7 +4,7 @@ using BfsSim;
 
 namespace BfsTests.Snfsd;
 
-/// <summary>Limits for users and directories; what they count is compared with a recount after each test.</summary>
+/// <summary>Quotas of users and directories. Their usage is compared with a recount after each test.</summary>
 public sealed class QuotaTests : IDisposable
 {
     private const uint User = 1000;
@@ -34,11 +34,11 @@ public sealed class QuotaTests : IDisposable
     {
         while (_volume.Service.HasChores)
         {
-            _volume.DoChores();
+            _volume.DoBackgroundWork();
         }
     }
 
-    /// <summary>Blocks and files that are taken of the only limit.</summary>
+    /// <summary>The blocks and files that are charged to the only quota.</summary>
     private (ulong Blocks, ulong Files) Taken()
     {
         QuotaEntry quota = Assert.Single(_volume.Quotas());
@@ -50,7 +50,7 @@ public sealed class QuotaTests : IDisposable
         _volume.Write(file, (ulong)firstBlock * BlockBytes, new byte[blocks * BlockBytes]).Status;
 
     [Fact]
-    public void No_limited_directory_moves_into_the_depths_of_one_that_is_being_counted()
+    public void No_quota_tree_moves_deep_into_one_that_is_being_scanned()
     {
         FileHandle around = _volume.NewDirectory(Root, "around"), top = _volume.NewDirectory(Root, "top"), deep = top;
         Limit(_volume.NewDirectory(around, "inner"), user: null, blocks: 0, files: 100);
@@ -67,7 +67,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void A_user_can_take_what_the_limit_says_to_the_last_block_and_file()
+    public void A_user_can_fill_a_quota_to_the_last_block_and_file()
     {
         Limit(Root, User, blocks: 20, files: 2);
         _volume.Uid = User;
@@ -120,7 +120,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void A_file_that_is_kept_for_others_does_not_count()
+    public void A_retained_file_is_not_charged()
     {
         Limit(Root, User, blocks: 0, files: 10);
         FileHandle file = _volume.NewFile(Root, "file");
@@ -161,7 +161,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void A_directory_is_limited_with_all_below_it_also_for_root()
+    public void A_directory_quota_covers_its_tree_and_binds_root()
     {
         FileHandle limited = _volume.NewDirectory(Root, "limited"), below = _volume.NewDirectory(limited, "below");
         FileHandle file = _volume.NewFile(below, "file");
@@ -181,7 +181,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void Nothing_gets_into_a_limited_directory_or_out_of_it_without_being_copied()
+    public void Nothing_enters_or_leaves_a_quota_tree_without_being_copied()
     {
         FileHandle limited = _volume.NewDirectory(Root, "limited"), below = _volume.NewDirectory(limited, "below");
         FileHandle inside = _volume.NewFile(below, "inside"), outside = _volume.NewFile(Root, "outside");
@@ -211,7 +211,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void Only_root_sets_limits_and_none_for_itself()
+    public void Only_root_sets_quotas_and_none_for_itself()
     {
         Assert.Equal(Errno.EINVAL, _volume.SetQuota(Root, 0, 1, 1).Status);
         Assert.Equal(Errno.ENODATA, _volume.SetQuota(Root, User, 0, 0).Status);
@@ -251,7 +251,7 @@ public sealed class QuotaTests : IDisposable
     }
 
     [Fact]
-    public void With_a_limited_directory_its_limit_goes_though_a_file_in_it_is_still_open()
+    public void Removing_a_directory_removes_its_quota_though_a_file_in_it_is_open()
     {
         FileHandle first = _volume.NewDirectory(Root, "first"), second = _volume.NewDirectory(Root, "second");
         Limit(first, null, blocks: 10, files: 0);
@@ -269,7 +269,7 @@ public sealed class QuotaTests : IDisposable
         Assert.Equal((0ul, 1ul), Taken());
     }
 
-    /// <summary>Limits come and go while a random program works, and chores count in between.</summary>
+    /// <summary>Quotas are set and removed during a random workload, with background steps in between.</summary>
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
@@ -313,7 +313,7 @@ public sealed class QuotaTests : IDisposable
                     _ = random.PerMille(700) ? _volume.Unlink(from, name) : _volume.Rmdir(from, name);
                     break;
                 case 11 when random.PerMille(100):
-                    _volume.DoChores();
+                    _volume.DoBackgroundWork();
                     break;
                 case 12 or 13:
                     _volume.Uid = 0;
@@ -339,18 +339,18 @@ public sealed class QuotaTests : IDisposable
         }
         Assert.Equal(Errno.Ok, _volume.SetQuota(directory, null, 0, 10_000).Status);
         Assert.Equal(Errno.Ok, _volume.SetQuota(directory, User, 0, 10_000).Status);
-        int chores = 0;
-        for (; _volume.Service.HasChores; chores++)
+        int steps = 0;
+        for (; _volume.Service.HasChores; steps++)
         {
-            _volume.DoChores();
-            _volume.NewFile(directory, $"new {chores}");
+            _volume.DoBackgroundWork();
+            _volume.NewFile(directory, $"new {steps}");
         }
-        Assert.InRange(chores, 4, 10);
-        Assert.Equal(6001ul + (ulong)chores, _volume.Quotas()[1].Files);
+        Assert.InRange(steps, 4, 10);
+        Assert.Equal(6001ul + (ulong)steps, _volume.Quotas()[1].Files);
     }
 
     [Fact]
-    public void The_delegation_waits_for_the_count_and_is_for_those_who_know_of_limits()
+    public void The_delegation_waits_for_the_scan_and_needs_support_for_quotas()
     {
         Assert.Equal(Errno.Ok, _volume.SetQuota(Root, User, 0, 10).Status);
         Assert.Equal(Errno.EAGAIN, DelegateKnowing().Status);

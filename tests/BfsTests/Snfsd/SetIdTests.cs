@@ -4,7 +4,7 @@ using BfsReplica.Snfsd;
 namespace BfsTests.Snfsd;
 
 /// <summary>
-/// Who changes a file's content, owner or group takes setuid and setgid from it, by the rules of Linux since version 4.
+/// Changing a file's content, owner or group clears setuid and setgid, by Linux's rules since version 4.
 /// </summary>
 public sealed class SetIdTests : IDisposable
 {

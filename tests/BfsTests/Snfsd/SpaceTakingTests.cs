@@ -24,7 +24,7 @@ public sealed class SpaceTakingTests : IDisposable
     private void Limit(ulong blocks, ulong files)
     {
         _volume.AsRoot().SetQuota(Root, 1000, blocks * BlockBytes, files);
-        _volume.FinishChores();
+        _volume.FinishBackgroundWork();
         _volume.AsLimited();
     }
 
@@ -113,7 +113,7 @@ public sealed class SpaceTakingTests : IDisposable
         _volume.AsLimited().KeepOpen(file);
         _volume.Unlink(Root, "file", file);
         _volume.Clients[1] = _volume.Clients[1] with { IsRevoked = true };
-        _volume.AsRoot().FinishChores();
+        _volume.AsRoot().FinishBackgroundWork();
         for (int i = 0; i < 6; i++)
         {
             _volume.NextTime += 10_000_000_000;
@@ -130,7 +130,7 @@ public sealed class SpaceTakingTests : IDisposable
         _volume.AsLimited().LockBytes(_volume.CreateUnnamed(Root).Handle, 1);
         FileHandle reserved = Assert.Single(TestVolume.Reserved(_volume.AsRoot().DelegateKnowingAll(1)));
         _volume.Clients[1] = _volume.Clients[1] with { IsRevoked = true };
-        Assert.Equal(1, _volume.FinishChores());
+        Assert.Equal(1, _volume.FinishBackgroundWork());
         Assert.Equal([Errno.Ok],
             _volume.Batch(new Change(0, reserved, _volume.Encode(() => _volume.Create(Root, "new")))));
         Assert.Equal((Errno.Ok, 1L), (_volume.Return().Status, (long)_volume.Service.Volume.Super.Locks));
@@ -144,12 +144,12 @@ public sealed class SpaceTakingTests : IDisposable
         Assert.Equal(Errno.Ok, _volume.AsLimited().LockBytes(locked, 500).Status);
         _volume.Allocate(_volume.CreateUnnamed(Root).Handle, 0, 1 << 19, AllocateChange.Extend);
         ReserveAll();
-        Assert.False(_volume.HasChores);
+        Assert.False(_volume.HasBackgroundWork);
         _volume.Clients[1] = _volume.Clients[1] with { IsRevoked = true };
         _volume.Version = 7;
-        Assert.False(_volume.HasChores);
+        Assert.False(_volume.HasBackgroundWork);
         _volume.Version = 8;
-        Assert.InRange(_volume.FinishChores(), 1024 / WorkBudget.MaxFreedFiles, 10);
+        Assert.InRange(_volume.FinishBackgroundWork(), 1024 / WorkBudget.MaxFreedFiles, 10);
         Assert.Equal(used, _volume.Service.SpaceUsed);
         Assert.Equal(Errno.Ok, _volume.AsRoot().LockBytes(locked, 1).Status);
     }

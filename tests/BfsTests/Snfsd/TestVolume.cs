@@ -61,7 +61,7 @@ internal sealed class TestVolume : IDisposable
     public FileService Service { get; }
     public ResultPages ResultPages { get; }
 
-    /// <summary>Who the next operations come from.</summary>
+    /// <summary>The credentials of the next operations.</summary>
     public uint Uid { get; set; }
     public uint Gid { get; set; }
     public uint[] Groups { get; set; } = [];
@@ -131,7 +131,7 @@ internal sealed class TestVolume : IDisposable
         ResultPages.Clear();
         int length = Service.Execute(context, operation, _result);
         Pages.ReadOnlyGuard = false;
-        // Whatever the service says of pages in the result, a replica that does not send it has its digest.
+        // A replica that does not send the result must compute the same digest from the placed pages.
         Digest digest = ResultPages.Complete(_result.AsSpan(0, length), whole: false);
         ResultPages.Complete(_result.AsSpan(0, length), whole: true);
         Assert.Equal(ContentDigest.Of(_result.AsSpan(0, length)), digest);
@@ -139,8 +139,8 @@ internal sealed class TestVolume : IDisposable
         return new Reply((Errno)reader.I32(), reader.ToEnd().ToArray());
     }
 
-    /// <summary>What the replicas ask for while nobody else does.</summary>
-    public void DoChores()
+    /// <summary>Runs one step of background work.</summary>
+    public void DoBackgroundWork()
     {
         Parts.Clear();
         var context = new ExecutionContext(default, ++_time, ReadOnly: false, Parts: Parts)
@@ -152,19 +152,19 @@ internal sealed class TestVolume : IDisposable
         Service.Execute(context, default, _result);
     }
 
-    /// <summary>The members that chores are told of.</summary>
+    /// <summary>The clients that background work sees.</summary>
     public ClientInfo[] Clients { get; }
 
-    public bool HasChores => Service.HasChoresIn(new ExecutionContext { Version = Version, Clients = Clients });
+    public bool HasBackgroundWork => Service.HasChoresIn(new ExecutionContext { Version = Version, Clients = Clients });
 
     /// <returns>How many there were.</returns>
-    public int FinishChores()
+    public int FinishBackgroundWork()
     {
         int count = 0;
-        for (; HasChores; count++)
+        for (; HasBackgroundWork; count++)
         {
-            Assert.True(count < 100_000, "the chores do not end");
-            DoChores();
+            Assert.True(count < 100_000, "the background work does not end");
+            DoBackgroundWork();
         }
         return count;
     }
@@ -176,7 +176,7 @@ internal sealed class TestVolume : IDisposable
         return this;
     }
 
-    /// <summary>They come from user 1000 on client 1, which may act as nobody else.</summary>
+    /// <summary>The next operations come from user 1000 on client 1, which may act as no other user.</summary>
     public TestVolume AsLimited(params uint[] allowedGroups)
     {
         Clients[1] = Clients[1] with { RootSquash = true, AllowedUids = [1000], AllowedGids = allowedGroups };
@@ -460,7 +460,10 @@ internal sealed class TestVolume : IDisposable
 
     public Reply Delegate(int count = 0) => Call(FileOp.Delegate, (ref WireWriter w) => w.U16((ushort)count));
 
-    /// <summary>Limits a user, or without one a directory; <see cref="FileLimits.SameQuota"/> leaves a limit.</summary>
+    /// <summary>
+    /// Sets the quota of a user or, without one, a directory. <see cref="FileLimits.SameQuota"/> leaves a limit
+    /// unchanged.
+    /// </summary>
     public Reply SetQuota(FileHandle directory, uint? user, ulong bytes, ulong files) =>
         Call(FileOp.SetQuota, (ref WireWriter w) =>
     {
@@ -471,7 +474,7 @@ internal sealed class TestVolume : IDisposable
         w.U64(files);
     });
 
-    /// <summary>All limits, asked for so many at a time.</summary>
+    /// <summary>All quotas, requested in pages.</summary>
     public List<QuotaEntry> Quotas(int atATime = FileLimits.MaxQuotas)
     {
         var all = new List<QuotaEntry>();

@@ -40,7 +40,7 @@ public sealed class UnnamedFilesTests : IDisposable
     [Fact]
     public void Others_are_gone_at_once_when_they_are_closed_or_their_mount_dies()
     {
-        // Files that had a name would be kept for a client that may have them open.
+        // A file that had a name would be retained for a client that may have it open.
         _volume.Client = 1;
         _volume.KeepOpen();
         _volume.Client = 0;
@@ -54,7 +54,7 @@ public sealed class UnnamedFilesTests : IDisposable
     }
 
     [Fact]
-    public void Who_may_make_a_name_in_a_directory_may_make_them_and_only_their_client_names_them()
+    public void Creating_one_needs_write_permission_and_only_its_client_links_it()
     {
         FileHandle directory = _volume.NewDirectory(Root, "directory", 0x5ff);
         _volume.SetAttr(directory, SetAttrMask.Mode | SetAttrMask.Gid, mode: 0x5ff, gid: 7);

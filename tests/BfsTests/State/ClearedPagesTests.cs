@@ -17,7 +17,7 @@ public sealed class ClearedPagesTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
-    public void Clearing_copies_nothing_until_somebody_looks()
+    public void Clearing_copies_nothing_until_a_page_is_accessed()
     {
         using var disk = new FaultyDisk(_directory);
         using StateFile file = StateFile.Open(disk, SizeBytes);
@@ -64,7 +64,7 @@ public sealed class ClearedPagesTests : IDisposable
         Assert.False(again.State.IsDamaged);
     }
 
-    /// <summary>Nobody reads the disk for pages that are removed, damaged or not.</summary>
+    /// <summary>Cleared pages are not read from disk, damaged or not.</summary>
     [Fact]
     public void Pages_that_were_not_compared_yet_need_not_be()
     {
@@ -87,7 +87,7 @@ public sealed class ClearedPagesTests : IDisposable
         Assert.Equal([70], again.State.Damaged);
     }
 
-    /// <summary>Against full copies, with saves under way and older checkpoints held.</summary>
+    /// <summary>Compares with full copies, during saves and with older checkpoints held.</summary>
     [Fact]
     [Trait("Category", "Slow")]
     public void The_state_is_the_same_as_if_all_was_written()
@@ -151,7 +151,7 @@ public sealed class ClearedPagesTests : IDisposable
                     _reference.TakeCheckpoint(_number);
                     break;
                 case 14:
-                    // What a save still reads stays, whoever discards it.
+                    // A checkpoint that a save is reading stays pinned.
                     long kept = _saving == 1 ? Pick() : Math.Min(Pick(), file.SavedCheckpoint.Value);
                     kept = _reference.Checkpoints.Last(n => n <= Math.Max(kept, _reference.Checkpoints[0]));
                     _state.DiscardBefore(new SeqNum(kept));

@@ -3,7 +3,7 @@ using BfsCore.State;
 
 namespace BfsTests.State;
 
-/// <summary>Whom a transfer asks, and for how much at a time (pitfall 29).</summary>
+/// <summary>The choice of sources for a transfer, and their windows (pitfall 29).</summary>
 public sealed class FetchSourcesTests
 {
     private const ulong All = 0b1110;
@@ -58,7 +58,7 @@ public sealed class FetchSourcesTests
     }
 
     [Fact]
-    public void A_liar_is_asked_only_when_there_is_nobody_else()
+    public void A_liar_is_asked_only_if_there_is_no_other_source()
     {
         var sources = new FetchSources(4);
         sources.Lied(new ReplicaId(2));

@@ -5,7 +5,7 @@ using BfsTests.Mounted;
 
 namespace BfsTests.State;
 
-/// <summary>A replica's files on a disk of which somebody else takes every block that is or becomes free.</summary>
+/// <summary>A replica's files on a disk where another process takes every block that is or becomes free.</summary>
 [Trait("Category", "Mounted")]
 public sealed class LastBlockTests : IDisposable
 {

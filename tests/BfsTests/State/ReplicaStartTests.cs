@@ -95,7 +95,9 @@ public sealed class ReplicaStartTests : IDisposable
         Assert.True(Node.Replica.IsSilent);
     }
 
-    /// <summary>Image and log together may be the last copy, and whoever moved the image may bring it back.</summary>
+    /// <summary>
+    /// Image and log together may be the last copy, and an operator who moved the image may restore it.
+    /// </summary>
     [Fact]
     public void Starts_without_the_image_keep_the_log_that_follows_it()
     {

@@ -461,7 +461,7 @@ public sealed class StateFileTests : IDisposable
         Assert.True(olds >= 6 && news >= 13, $"{olds} old, {news} new");
     }
 
-    /// <param name="goesOn">The state changes while the second save is under way.</param>
+    /// <param name="goesOn">The state changes during the second save.</param>
     /// <param name="fillsUp">Before the power fails, the journal gives away what it can of its reserve.</param>
     private (byte[] Before, byte[] After, bool Done) SaveTwiceAndStop(int stop, Random random, bool goesOn,
         bool fillsUp)
@@ -555,9 +555,7 @@ public sealed class StateFileTests : IDisposable
         }
     }
 
-    /// <summary>
-    /// Execution, checkpoints and rollbacks go on while a save is under way, and the next save brings them.
-    /// </summary>
+    /// <summary>Execution, checkpoints and rollbacks continue during a save, and the next save includes them.</summary>
     [Fact]
     public void What_changes_during_a_save_is_saved_by_the_next_one()
     {
@@ -656,8 +654,7 @@ public sealed class StateFileTests : IDisposable
     }
 
     /// <summary>
-    /// §4.3.2: an attacker may have saved a state under a number that nobody can have; the right one is lower, and is
-    /// saved.
+    /// §4.3.2: an attacker may have saved a state under an impossible number; the right one is lower, and is saved.
     /// </summary>
     [Fact]
     public void What_was_saved_under_a_wrong_number_does_not_keep_a_lower_checkpoint_from_being_saved()

@@ -82,8 +82,8 @@ public sealed class StateMemoryTests : IDisposable
     }
 
     /// <summary>
-    /// A chunk of 64 pages becomes plain memory with the sixteenth of them: it must hold what was saved, what a save
-    /// under way brings to the file, and what was modified since.
+    /// A chunk of 64 pages becomes anonymous memory when the sixteenth is modified. It must hold what was saved, what
+    /// the save in progress writes, and what was modified since.
     /// </summary>
     [Fact]
     public void A_chunk_that_is_modified_much_becomes_plain_memory_with_the_same_content()

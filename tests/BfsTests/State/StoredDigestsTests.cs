@@ -65,7 +65,7 @@ public sealed class StoredDigestsTests : IDisposable
         Assert.Equal((1, 2, false), (At(again, 0), At(again, 200), again.State.IsDamaged));
     }
 
-    /// <summary>A state of a build that kept no digests, or of one that saved without knowing of them.</summary>
+    /// <summary>A state from a build that stored no digests, or that saved without updating them.</summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -149,7 +149,7 @@ public sealed class StoredDigestsTests : IDisposable
 
     /// <summary>The root is compared at the start, the others when they are needed.</summary>
     [Fact]
-    public void Damaged_digests_end_the_process_and_are_computed_anew()
+    public void Damaged_digests_end_the_process_and_are_recomputed()
     {
         Digest root = Save(7);
         Flip(Digests, 130 * Digest.SizeBytes);

@@ -278,7 +278,7 @@ public sealed class VoteLogFileTests : IDisposable
         Assert.Equal($"{large} small {large}", Reopened());
     }
 
-    /// <summary>Blocks are given back when nobody waits, and nothing that is in the log with them.</summary>
+    /// <summary>Blocks are released when no sync is waiting, and no record is lost with them.</summary>
     [Fact]
     public void What_large_writes_needed_is_given_back_later()
     {

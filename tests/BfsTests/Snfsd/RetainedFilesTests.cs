@@ -5,7 +5,7 @@ using BfsSim;
 namespace BfsTests.Snfsd;
 
 /// <summary>Files that one client removes while another may have them open.</summary>
-public sealed class KeptFilesTests : IDisposable
+public sealed class RetainedFilesTests : IDisposable
 {
     private const long Second = 1_000_000_000;
     private static readonly FileHandle Root = FileHandle.Root;
@@ -51,7 +51,7 @@ public sealed class KeptFilesTests : IDisposable
     }
 
     [Fact]
-    public void Who_has_a_removed_file_open_reads_and_writes_it_for_as_long_as_it_says_so()
+    public void A_removed_file_stays_usable_while_a_client_claims_it()
     {
         FileHandle file = NewFile("file"), replaced = NewFile("replaced"), unused = NewFile("unused");
         NewFile("new");
@@ -74,7 +74,7 @@ public sealed class KeptFilesTests : IDisposable
     }
 
     [Fact]
-    public void Nothing_is_kept_where_nobody_else_has_files_open()
+    public void Nothing_is_retained_if_no_other_client_has_files_open()
     {
         FileHandle file = NewFile("file"), second = NewFile("second");
         As(0).KeepOpen(file);
@@ -133,7 +133,7 @@ public sealed class KeptFilesTests : IDisposable
     }
 
     [Fact]
-    public void What_is_kept_for_nobody_counts_as_free_and_makes_room()
+    public void Unclaimed_files_count_as_free_and_are_evicted()
     {
         FileHandle used = NewFile("used");
         (ulong Blocks, ulong Inodes) before = _volume.Free();
@@ -149,7 +149,7 @@ public sealed class KeptFilesTests : IDisposable
 
     /// <summary>Else one client could fill the drive with what others remove.</summary>
     [Fact]
-    public void What_somebody_claims_takes_no_more_than_a_quarter_of_a_full_drive()
+    public void Claimed_files_take_at_most_a_quarter_of_a_full_drive()
     {
         FileHandle[] files = [.. Enumerable.Range(0, 7).Select(i => NewFile($"file{i}", 2_000_000))];
         As(1).KeepOpen();
