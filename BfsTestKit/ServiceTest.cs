@@ -18,7 +18,7 @@ public static class ServiceTest
     /// <summary>Runs everything.</summary>
     /// <param name="create">A new instance, as each replica has one.</param>
     /// <param name="operation">An operation, drawn at random; the kit adds ones that make no sense.</param>
-    /// <param name="options">What else the kit is to know; null for the defaults.</param>
+    /// <param name="options">Further settings; null for the defaults.</param>
     /// <exception cref="ServiceMistakeException">The service has a mistake.</exception>
     public static void Run(Func<IService> create, Func<Random, byte[]> operation, ServiceTestOptions? options = null)
     {

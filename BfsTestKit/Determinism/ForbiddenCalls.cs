@@ -87,7 +87,7 @@ internal static class ForbiddenCalls
             }
         }
 
-        // Whoever has an object may call what others declare and it overrides.
+        // A holder of the object can call overrides of methods that other types declare.
         void AddType(Type type)
         {
             for (Type? own = type; own is not null && types.Add(own); own = own.BaseType)

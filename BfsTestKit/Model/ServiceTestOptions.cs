@@ -1,11 +1,11 @@
 namespace BfsTestKit;
 
-/// <summary>What a <see cref="ServiceTest"/> may be told about a service.</summary>
+/// <summary>Options of a <see cref="ServiceTest"/>.</summary>
 public sealed record ServiceTestOptions
 {
     /// <summary>
-    /// Whether a result says that the operation was refused. Then it must have changed nothing: without this the kit
-    /// cannot know that an operation has left a half of what it should have done.
+    /// Whether a result means that the operation was refused. A refused operation must change nothing; without this
+    /// predicate the kit cannot detect partial changes.
     /// </summary>
     public Func<ReadOnlyMemory<byte>, bool>? IsRefusal { get; init; }
 

@@ -5,8 +5,8 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsTestKit.Simulated;
 
 /// <summary>
-/// The service under operations that begin with a number, which it does not see: so the simulator can tell apart two
-/// that are the same.
+/// Prefixes the service's operations with a number that the service does not see, so that the simulator can distinguish
+/// equal operations.
 /// </summary>
 internal sealed class NumberedService(IService inner) : IService
 {

@@ -8,8 +8,8 @@ using BfsSim.Services;
 namespace BfsTestKit.Simulated;
 
 /// <summary>
-/// Any service in the simulator. What its clients saw is compared with what one instance on its own does in the order
-/// that the replicas executed.
+/// Runs any service in the simulator, and compares its clients' results with those of a single instance that executes
+/// the replicas' order.
 /// </summary>
 internal sealed class ServiceUnderTest(Func<IService> create, Func<Random, byte[]> operation, long stateBytes)
     : ServiceSuite

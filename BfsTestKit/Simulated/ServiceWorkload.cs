@@ -4,7 +4,7 @@ using BfsSim.Nodes;
 
 namespace BfsTestKit.Simulated;
 
-/// <summary>What the simulated clients ask of the service.</summary>
+/// <summary>The operations of the simulated clients.</summary>
 internal sealed class ServiceWorkload(IService service, Func<Random, byte[]> operation, SimOptions options,
     SimRandom random, bool faulty) : IWorkload
 {
@@ -24,6 +24,6 @@ internal sealed class ServiceWorkload(IService service, Func<Random, byte[]> ope
 
     public void Completed(byte[] operation, ReadOnlySpan<byte> result)
     {
-        // What comes next does not depend on it.
+        // Later operations do not depend on results.
     }
 }

@@ -24,8 +24,8 @@ internal static class SimulatedCluster
     }
 
     /// <summary>
-    /// Not for a service: clients that keep results, which only know the simulator's own; and an attacker who writes
-    /// anything into the state of a replica, which no service need understand.
+    /// Disables client caching, which knows only the simulator's own service, and intrusions, which corrupt the state
+    /// in ways that no service has to handle.
     /// </summary>
     private static SimOptions Adjust(SimOptions options) => options with
     {

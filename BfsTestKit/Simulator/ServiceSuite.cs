@@ -5,9 +5,7 @@ using BfsSim.Nodes;
 
 namespace BfsSim.Services;
 
-/// <summary>
-/// A service to simulate: its instances, what clients do with it, and how their histories are judged.
-/// </summary>
+/// <summary>A service to simulate: its instances, its workload, and the check of its histories.</summary>
 internal abstract class ServiceSuite
 {
     public abstract long StateBytes { get; }
@@ -15,7 +13,7 @@ internal abstract class ServiceSuite
     /// <summary>The service of a replica, when it starts and whenever it starts again.</summary>
     public abstract IService CreateService(int replica, ClusterConfig config);
 
-    /// <summary>A correct replica knows that what it executed last has committed.</summary>
+    /// <summary>A correct replica has learned that its last executed batch committed.</summary>
     public virtual void OnCommitted(int replica)
     {
     }

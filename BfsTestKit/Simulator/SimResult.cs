@@ -2,7 +2,7 @@ using BfsCore;
 
 namespace BfsSim;
 
-/// <summary>What a run that violated nothing was like.</summary>
+/// <summary>Statistics of a run without violations.</summary>
 internal record SimResult
 {
     public const string OperationsName = "client operations";
@@ -24,7 +24,7 @@ internal record SimResult
     /// <summary>States that replicas fetched from others.</summary>
     public long StateTransfers { get; init; }
 
-    /// <summary>What happened, by name: faults, strategies, lies.</summary>
+    /// <summary>Counts of faults, strategies and lies, by name.</summary>
     public required Tally Tally { get; init; }
 
     public sealed override string ToString() =>

@@ -20,10 +20,10 @@ internal sealed class Simulation : ISimulation
     /// <summary>Virtual time that completing everything may take once the network is perfect.</summary>
     private const long CompletionMicros = 120_000_000;
 
-    /// <summary>Events in a whole run: far above what any seed needs, far below for ever.</summary>
+    /// <summary>A bound on the events of a run, far above what any seed needs.</summary>
     private const long MaxEvents = 20_000_000;
 
-    /// <summary>Checkpoints that a replica may keep for others that fetch them.</summary>
+    /// <summary>Checkpoints that a replica may retain for peers that fetch them.</summary>
     private const int MaxPinnedCheckpoints = 16;
 
     private readonly ServiceSuite _suite;
@@ -101,26 +101,26 @@ internal sealed class Simulation : ISimulation
     public AgreementChecker Agreement { get; }
     public History History { get; } = new();
 
-    /// <summary>What happened, by name.</summary>
+    /// <summary>Event counts by name.</summary>
     public Tally Tally { get; } = new();
     public IReadOnlyList<ReplicaNode> Replicas => _replicas;
     public IReadOnlyList<ClientNode> Clients => _clients;
     public VirtualNetwork Network => _network;
 
-    /// <summary>Told about every delivery, for debugging; null when nobody looks.</summary>
+    /// <summary>Receives every delivery, for debugging; may be null.</summary>
     public Action<string>? Trace
     {
         get => Agreement.Trace;
         set => Agreement.Trace = value;
     }
 
-    /// <summary>A replica sends a message that nobody has changed.</summary>
+    /// <summary>A replica sends an unaltered message.</summary>
     private void OnSaid(int replica, byte[] message)
     {
         _statements.Said(replica, message);
         if (Options.Intrusions == 0)
         {
-            // Else those who voted may be others than those who are faulty now.
+            // With intrusions, the replicas that were faulty at a vote may differ from those that are now.
             _votes.Said(replica, message);
         }
     }
@@ -174,7 +174,7 @@ internal sealed class Simulation : ISimulation
         new(Config.N + index, Config.Clients[index].Id, Config, Options, _events, random, _network,
             new SimKeyExchange(Config.N, secret), workload, history);
 
-    /// <summary>The whole run. Throws <see cref="SimulationException"/> for what must not happen.</summary>
+    /// <summary>Runs the seed. Throws <see cref="SimulationException"/> on a violation.</summary>
     public SimResult Run()
     {
         _faults.Draw();
@@ -226,7 +226,7 @@ internal sealed class Simulation : ISimulation
         long start = Replica.StateBytes(Config) - Config.ServiceStateBytes;
         foreach (ReplicaNode node in _replicas)
         {
-            // What a disk has damaged is found when it is used, which may still be to come.
+            // Disk damage is detected on first use, which may not have happened yet.
             bool isReadable = !node.Disk.HasDecayed
                 || node.State.Compare(start / PagedState.PageBytes, expected.PageCount);
             if (isReadable && IsCorrect(node) && node.Replica.LastCommitted == last
@@ -252,7 +252,7 @@ internal sealed class Simulation : ISimulation
             SeqNum? common = null;
             if (Options.ReplacesMachines && !Array.TrueForAll(_replicas, IsCorrect))
             {
-                // The machine that takes a replica's place does its part in the end.
+                // Every replacement machine must eventually take part.
                 return false;
             }
             if (Array.Exists(_replicas,
@@ -279,8 +279,8 @@ internal sealed class Simulation : ISimulation
     }
 
     /// <summary>
-    /// After a power failure of all the first 2f+1 go on, and who starts later is silent for a while (§4.3.2): until
-    /// then no liar among the others may refuse to vote.
+    /// After a total power failure the first 2f+1 replicas resume, and later ones are non-voting for a while (§4.3.2).
+    /// Until they vote, progress needs every resumed replica, including a faulty one.
     /// </summary>
     private bool TooManyAreMissing => Options.PowerTakesAll
         && _replicas.Count(r => !IsCorrect(r) || r.Replica.IsSilent) > Config.F && _replicas.Any(r => !IsCorrect(r));
@@ -324,13 +324,13 @@ internal sealed class Simulation : ISimulation
         }
     }
 
-    /// <summary>Whoever lies, correct clients get their operations done almost as soon as without.</summary>
+    /// <summary>Faulty nodes must barely increase the latency of correct clients.</summary>
     private void CheckPace()
     {
         long waited = _clients.Sum(c => c.Waited.Micros), operations = _clients.Sum(c => c.Waited.Operations);
         Tally.Add("ms that clients waited", waited / 1000);
-        NoProgressException.Require(Options.MostMeanMicros == 0 || waited <= Options.MostMeanMicros * operations,
-            $"{operations} operations took {waited / 1000} ms together: more than {Options.MostMeanMicros} us each");
+        NoProgressException.Require(Options.MaxMeanMicros == 0 || waited <= Options.MaxMeanMicros * operations,
+            $"{operations} operations took {waited / 1000} ms together: more than {Options.MaxMeanMicros} us each");
     }
 
     private void CheckLiveness()
@@ -372,7 +372,7 @@ internal sealed class Simulation : ISimulation
             {
                 if (!node.State.Compare(page, 1) || !other.State.Compare(page, 1))
                 {
-                    // Bad sectors of the disk that it started from, which nobody has needed since.
+                    // Bad sectors in pages that have not been read since the start.
                     continue;
                 }
                 long offset = page * PagedState.PageBytes;
@@ -385,7 +385,7 @@ internal sealed class Simulation : ISimulation
         }
     }
 
-    /// <summary>What a replica holds is bounded by the log, whatever happened before.</summary>
+    /// <summary>A replica's memory is bounded by its log, whatever the history.</summary>
     private void CheckBounds()
     {
         long slots = (long)Config.Clients.Count * Options.SlotsPerClient;
@@ -417,7 +417,7 @@ internal sealed class Simulation : ISimulation
         Tally.Add("of these in tentative state", _replicas.Where(IsCorrect)
             .Sum(r => r.Replica.Counters.ReadTentatively));
         Tally.Add("reads asked again in committed state", _clients.Sum(c => c.Client.CommittedReads));
-        Tally.Add("reads answered by what was kept", _clients.Sum(c => c.KeptReadsUsed));
+        Tally.Add("reads answered from the cache", _clients.Sum(c => c.CacheHits));
         Tally.Add("promises of replicas that ended", _clients.Sum(c => c.Client.Lease.Breaks));
         Tally.Add("blocks read by known digests", _replicas.Where(IsCorrect)
             .Sum(r => r.Replica.Counters.ReadBlocksKnown));

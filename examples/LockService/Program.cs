@@ -1,6 +1,6 @@
-// Locks. The replicas are "dotnet run 0" to "dotnet run 3"; "dotnet run NAME COMMAND ..." runs a command while no
-// other one runs under that name. Who ends or sleeps loses the lock after ten seconds. The command finds the number of
-// its turn in $TURN: what it writes elsewhere should carry it, so that one who is late can be turned away.
+// Locks. The replicas are "dotnet run 0" to "dotnet run 3"; "dotnet run NAME COMMAND ..." runs a command while no other
+// one runs under that name. A holder that dies or is suspended loses the lock after ten seconds. $TURN is a fencing
+// token: the command should attach it to its writes elsewhere, so that those of a former holder can be rejected.
 using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Runtime.InteropServices;

@@ -125,7 +125,7 @@ internal sealed class RunTotals(Func<long, string?> profileOf)
         }
     }
 
-    /// <summary>Runs a seed: what it was like, or what it violated.</summary>
+    /// <summary>Runs a seed, and returns its result or its violation.</summary>
     private (SimResult? Result, string? Failure) Try(long seed)
     {
         try

@@ -3,7 +3,7 @@ namespace BfsSim;
 /// <summary>Runs seeds in order until one of them fails.</summary>
 internal static class SeedHunt
 {
-    /// <summary>What begins the line that tells of the failure; its seed follows.</summary>
+    /// <summary>The prefix of the line that reports the failure; the seed follows.</summary>
     public const string Found = "first failure: seed ";
 
     /// <param name="profile">A name in <see cref="SimProfiles"/>; null for the common mix.</param>
@@ -16,7 +16,7 @@ internal static class SeedHunt
         var lockObject = new Lock();
         Parallel.For(0, jobs, new ParallelOptions { MaxDegreeOfParallelism = jobs }, _ =>
         {
-            // Seeds are taken in order, so all below the one that failed are done or under way when the others stop.
+            // Seeds are taken in order, so all below the one that failed are done or in flight when the others stop.
             while (true)
             {
                 long seed = Interlocked.Increment(ref next);

@@ -106,8 +106,8 @@ internal static class SimProfiles
     };
 
     /// <summary>
-    /// The same where values come back, replicas are cut off, and one that is not lacks what tells it that batches
-    /// committed: each of three may then have another reason to say what was so before.
+    /// The same with recurring values, disconnected replicas, and a connected one that misses commits: three replicas
+    /// may then each have a different reason to return an old value.
     /// </summary>
     private static SimOptions Returning(SimOptions options) => Reader(options) with
     {
@@ -137,9 +137,7 @@ internal static class SimProfiles
         ViewChangeTimeoutMillis = 1000,
     };
 
-    /// <summary>
-    /// Replicas fall behind again and again, and a liar tells those who are ahead apart from those who are not.
-    /// </summary>
+    /// <summary>Replicas lag repeatedly, and a liar treats advanced and lagging ones differently.</summary>
     private static SimOptions Divided(SimOptions options) => Liar(options) with
     {
         Liars = nameof(Divider),
@@ -155,8 +153,8 @@ internal static class SimProfiles
     };
 
     /// <summary>
-    /// Replicas are cut off in the middle of batches, and the next view has something else at their numbers: what was
-    /// executed tentatively is undone, and no checkpoint of others hides what is left of it.
+    /// Replicas are disconnected in the middle of batches, and the next view orders other batches at those numbers:
+    /// tentative executions are rolled back, and no fetched checkpoint hides what a rollback leaves behind.
     /// </summary>
     private static SimOptions Undone(SimOptions options) => Liar(options) with
     {
@@ -180,8 +178,8 @@ internal static class SimProfiles
     };
 
     /// <summary>
-    /// Disks are full and have room again, all the time. Reads are ordered, since free space is not the same before and
-    /// after a replica said what its disk can take.
+    /// Disks repeatedly fill up and get space again. Reads are ordered, since the free space changes whenever a replica
+    /// reports its disk's capacity.
     /// </summary>
     private static SimOptions Full(SimOptions options) => Restarts(options) with
     {
@@ -223,7 +221,7 @@ internal static class SimProfiles
     };
 
     /// <summary>
-    /// The power fails at one replica, which asks how far the others are, and a liar says where nobody will ever be.
+    /// One replica loses power and queries the others' progress, and a liar reports an unreachable checkpoint.
     /// </summary>
     private static SimOptions Misled(SimOptions options) => Powerless(options) with
     {
@@ -274,11 +272,11 @@ internal static class SimProfiles
         Operations = 10_000,
         LargeValuesPerMille = 0,
         HealMicros = 8_000_000,
-        MostMeanMicros = 4_000,
+        MaxMeanMicros = 4_000,
     };
 
     /// <summary>
-    /// One replica holds back what it proposes, if it is the primary. What was possible without is known before.
+    /// One replica delays its proposals when it is the primary, after the others have measured the normal throughput.
     /// </summary>
     private static SimOptions HeldUp(SimOptions options) => Calm(options) with
     {
@@ -290,7 +288,7 @@ internal static class SimProfiles
         ReadsPerMille = 0,
         LargeValuesPerMille = 0,
         HealMicros = 13_000_000,
-        MostMeanMicros = 2_500,
+        MaxMeanMicros = 2_500,
     };
 
     /// <summary>A client of the drive wants to undo what the others do.</summary>
@@ -302,7 +300,7 @@ internal static class SimProfiles
         Operations = options.Operations,
     };
 
-    /// <summary>Nothing but a liar is in the way: what takes long or is late is his doing.</summary>
+    /// <summary>No faults but a liar, which is therefore the cause of any delay.</summary>
     private static SimOptions Calm(SimOptions options) => options with
     {
         Files = false,
@@ -349,8 +347,8 @@ internal static class SimProfiles
     };
 
     /// <summary>
-    /// Several clients keep what they read of few keys, while replicas and connections come and go. In half of the
-    /// seeds replicas that lie break promises, in a third clients that lie never take note of changes.
+    /// Several clients cache reads of few keys while replicas and links fail. In half of the seeds faulty replicas omit
+    /// invalidations; in a third faulty clients never acknowledge them.
     /// </summary>
     private static SimOptions Leased(SimOptions options) => options with
     {

@@ -3,21 +3,20 @@ using BfsCore.Messages;
 
 namespace BfsSim.Attacks;
 
-/// <summary>What an attack has its client ask for: operations of the service that is attacked.</summary>
+/// <summary>The operations of the target service that an attack invokes.</summary>
 /// <param name="Write">Changes something.</param>
 /// <param name="Reads">Read what other clients change.</param>
 internal sealed record AttackOperations(byte[] Write, IReadOnlyList<byte[]> Reads);
 
-/// <summary>What an attack has to work with.</summary>
+/// <summary>The environment of an attack.</summary>
 /// <param name="Session">The client's keys.</param>
 /// <param name="Send">Carries a message to a replica.</param>
 internal sealed record AttackSite(ClientSession Session, ClusterConfig Config, AttackOperations Operations,
     Action<int, byte[]> Send);
 
 /// <summary>
-/// A faulty client without an engine: it does what it likes with a client's key. Written once for the tests of the
-/// engine, the simulator and the benchmark, which call it once in a millisecond, real or virtual, and carry its
-/// messages.
+/// A faulty client that uses a client's key without the engine. Engine tests, the simulator and the benchmark share
+/// these attacks: they call them every millisecond, real or virtual, and carry their messages.
 /// </summary>
 internal abstract class ClientAttack(AttackSite site)
 {
@@ -25,7 +24,7 @@ internal abstract class ClientAttack(AttackSite site)
     protected ClusterConfig Config { get; } = site.Config;
     protected AttackOperations Operations { get; } = site.Operations;
 
-    /// <summary>The primary, as far as replies tell.</summary>
+    /// <summary>The primary according to the latest reply.</summary>
     protected int Primary { get; private set; }
 
     protected void Send(int replica, byte[] message) => site.Send(replica, message);
@@ -44,7 +43,7 @@ internal abstract class ClientAttack(AttackSite site)
     /// <param name="milli">The number of the millisecond.</param>
     public abstract void Act(long milli);
 
-    /// <summary>A message for the client, of whose sender nobody makes sure.</summary>
+    /// <summary>Receives a message for the client, without authenticating it.</summary>
     public virtual void Hear(ReadOnlySpan<byte> message)
     {
         if (Reply.TryParse(message, Config.Format, out Reply reply))

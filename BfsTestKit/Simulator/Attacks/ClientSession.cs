@@ -5,8 +5,8 @@ using BfsCore.Messages;
 namespace BfsSim.Attacks;
 
 /// <summary>
-/// What somebody who has a client's key can say in its name without the client's engine: sessions, requests and leases
-/// as he likes. The receivers are for the caller to choose.
+/// Builds arbitrary sessions, requests and lease messages with a client's key, bypassing the client engine. The caller
+/// chooses the receivers.
 /// </summary>
 internal sealed class ClientSession(ClientId id, ClusterConfig config, IKeyExchange exchange, IEntropy entropy)
 {
@@ -55,7 +55,7 @@ internal sealed class ClientSession(ClientId id, ClusterConfig config, IKeyExcha
     /// <summary>A LEASE for one replica.</summary>
     /// <param name="askedMicros">Later each time.</param>
     /// <param name="life">Of the last GRANT of that replica.</param>
-    /// <param name="told">All changes up to this one are taken note of.</param>
+    /// <param name="told">Acknowledges all invalidations up to this one.</param>
     public byte[] Lease(int replica, long askedMicros, ulong life, long told)
     {
         byte[] message = new byte[BfsCore.Messages.Lease.SizeBytes];

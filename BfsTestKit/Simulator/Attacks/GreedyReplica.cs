@@ -6,8 +6,8 @@ using BfsCore.State;
 namespace BfsSim.Attacks;
 
 /// <summary>
-/// What a faulty replica asks of the others when it asks for everything, again and again: batches, pages, and that they
-/// take new keys of it (§5.2, §5.3.2, §4.3.1). To be called once in a millisecond; its engine goes on as it was.
+/// A faulty replica's flood of requests for batches, pages and key changes (§5.2, §5.3.2, §4.3.1). Call it every
+/// millisecond; the replica's engine runs unchanged.
 /// </summary>
 /// <param name="engine">Whose keys it has.</param>
 /// <param name="pages">That replica's memory.</param>
@@ -19,7 +19,7 @@ internal sealed class GreedyReplica(Func<Replica> engine, Func<PagedState> pages
     /// <summary>How often it chooses new keys.</summary>
     private const int KeysEveryMillis = 10;
 
-    /// <summary>How often it asks each of the others in a millisecond, for batches and for pages.</summary>
+    /// <summary>Requests per peer and millisecond, for batches and for pages.</summary>
     public int StatusEachMilli { get; init; } = 4;
     public int FetchesEachMilli { get; init; } = 4;
 
@@ -48,7 +48,7 @@ internal sealed class GreedyReplica(Func<Replica> engine, Func<PagedState> pages
         }
     }
 
-    /// <summary>It has nothing since its stable checkpoint, it says.</summary>
+    /// <summary>Claims to have nothing above its stable checkpoint.</summary>
     private byte[] Status(Replica self)
     {
         byte[] buffer = new byte[StatusActive.SizeFor(config.LogSize, StatusActive.MaxMissing, config.Format)];

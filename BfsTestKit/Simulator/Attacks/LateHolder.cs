@@ -4,21 +4,21 @@ using BfsCore.Messages;
 namespace BfsSim.Attacks;
 
 /// <summary>
-/// Has a lease on what others change, reads it again at once, and takes note of each change late, for which they wait
-/// (docs/protocol.md, "Leases"): never so late that it counts as one that does not answer.
+/// Holds a lease on data that others change, rereads it at once, and acknowledges each invalidation late, which delays
+/// the writers (docs/protocol.md, "Leases"). It is never late enough to count as unresponsive.
 /// </summary>
 internal sealed class LateHolder(AttackSite site) : ClientAttack(site)
 {
-    /// <summary>How often it asks for more time.</summary>
+    /// <summary>The interval between lease renewals.</summary>
     private const int RenewMillis = 100;
 
-    /// <summary>If its lease is to end well now and then: so often, and so long it asks for none.</summary>
+    /// <summary>The period and the length of the pauses in which it lets its lease expire.</summary>
     private const int EndsEveryMillis = 3_000;
     private const int PauseMillis = 600;
 
     private readonly ulong[] _life = new ulong[site.Config.N];
 
-    // What each replica told it last, and when it will say that it knows; zero: there is nothing to say.
+    // Each replica's last invalidation, and when to acknowledge it; zero if none is pending.
     private readonly (long Number, long DueMillis)[] _told = new (long, long)[site.Config.N];
     private long _milli;
     private long _asked;
@@ -26,7 +26,7 @@ internal sealed class LateHolder(AttackSite site) : ClientAttack(site)
 
     public int LateMillis { get; init; } = 120;
 
-    /// <summary>Now and then it takes note of everything and lets its lease end, as one should.</summary>
+    /// <summary>Periodically acknowledges everything and lets its lease expire, as a correct client would.</summary>
     public bool EndsWell { get; init; }
 
     /// <summary>How often a replica promised it something.</summary>

@@ -30,15 +30,15 @@ internal sealed class LargeToPrimary(AttackSite site) : ClientAttack(site)
 }
 
 /// <summary>
-/// Requests that only the primary can authenticate (§3.2.2); afterwards, if it is to, a session with other keys, before
-/// anybody has held them against the client.
+/// Sends requests that only the primary can authenticate (§3.2.2). Optionally it then starts a new session, before the
+/// replicas penalize the client.
 /// </summary>
 internal sealed class BadMacs(AttackSite site) : ClientAttack(site)
 {
     /// <summary>Replicas take five new keys of a client in a second.</summary>
     private const int EveryMillis = 200;
 
-    /// <summary>So long the primary has to order it.</summary>
+    /// <summary>The time that the primary gets to order the request.</summary>
     private const int HeadStartMillis = 3;
 
     private ulong _timestamp;
@@ -62,15 +62,14 @@ internal sealed class BadMacs(AttackSite site) : ClientAttack(site)
         }
         else if (phase == EveryMillis / 2)
         {
-            // One like any other, whose replies tell who is the primary now.
+            // A valid request, whose replies name the current primary.
             SendToAll(Session.Request(0, ++_timestamp, Operations.Write));
         }
     }
 }
 
 /// <summary>
-/// Requests in the names of all clients, which nobody can authenticate; some claim to be signed, which costs more to
-/// find out.
+/// Sends unauthentic requests in the names of all clients; some claim to be signed, which is more expensive to refute.
 /// </summary>
 internal sealed class Forgeries(AttackSite site) : ClientAttack(site)
 {

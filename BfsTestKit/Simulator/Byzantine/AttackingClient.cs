@@ -8,7 +8,7 @@ internal sealed class AttackingClient : ISendStrategy, IListener
 {
     private const int MillisecondMicros = 1_000;
 
-    /// <summary>Of those that correct clients write, so many it reads: all, where it matters.</summary>
+    /// <summary>The number of correct clients' keys that it reads: all of them in the profiles that use it.</summary>
     public const int Keys = 2;
 
     private readonly FaultyClient _self;
@@ -37,6 +37,6 @@ internal sealed class AttackingClient : ISendStrategy, IListener
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
-        // The engine in it has another session, which nobody knows any more.
+        // The client engine's session has been superseded.
     }
 }

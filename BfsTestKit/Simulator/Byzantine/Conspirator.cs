@@ -5,11 +5,10 @@ using BfsCore.Replication;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// Lies with a plan. As primary it proposes another batch to one backup than to the rest, and votes to each for what it
-/// told it, as a backup too. When the view changes it says that the one's batch prepared, which the one can half
-/// confirm; or that nothing did, or the null batch; or it says what it said some view changes ago, as if it had fallen
-/// behind; or it names a checkpoint that there is not. That is what the choice of a checkpoint and conditions A1, A2
-/// and B of §3.2.4 are for.
+/// A coordinated attack. As primary it proposes one batch to one backup and another to the rest, and sends each the
+/// matching votes, also as a backup. In a view change it claims that the single backup's batch prepared, which that
+/// backup can partly confirm; or that nothing or the null batch did; or it repeats an old VIEW-CHANGE, as if it lagged;
+/// or it invents a checkpoint. This exercises the checkpoint choice and conditions A1, A2 and B of §3.2.4.
 /// </summary>
 internal sealed class Conspirator : ISendStrategy
 {
@@ -21,7 +20,7 @@ internal sealed class Conspirator : ISendStrategy
     private readonly int _lyingPerMille;
     private readonly int _claim;
 
-    // The same to all, or nobody would vouch for it.
+    // The same for all receivers, or no backup would acknowledge it.
     private readonly Digest _invented;
     private readonly int _back;
     private readonly Dictionary<(long View, long Seq), Digest> _told = [];
@@ -125,7 +124,7 @@ internal sealed class Conspirator : ISendStrategy
         return Write(honest, honest.StableCheckpoint, checkpoints, [.. p.Values], [.. q.Values]);
     }
 
-    /// <summary>What was so some view changes ago, and nothing prepared since.</summary>
+    /// <summary>Reports the state of some view changes ago, as if nothing had prepared since.</summary>
     private byte[] ClaimFewer(in ViewChange honest, ViewChangeFacts facts)
     {
         if (_said.Count == 0 || _said.Last().StableCheckpoint < facts.StableCheckpoint)

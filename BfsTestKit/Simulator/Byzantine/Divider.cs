@@ -5,11 +5,10 @@ using BfsCore.Replication;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// Brings one replica a checkpoint further than the rest: its own CHECKPOINT goes to that one alone, and its commit of
-/// the last batch before one late, so that the checkpoint is stable there when the view is left. As the next primary it
-/// waits for a replica that has seen nothing of all that, says the same as that one, and begins the view where those
-/// two are, and proposes something else for numbers that have committed: those who know more of them are too few or not
-/// asked. The choice of the checkpoint (§3.2.4) is against that.
+/// Advances one replica a checkpoint beyond the rest: it sends its CHECKPOINT to that replica alone, and delays its
+/// commit of the last batch before a checkpoint, so that only there the checkpoint is stable when the view ends. As the
+/// next primary it waits for a replica that saw none of this, copies that one's VIEW-CHANGE, starts the view from their
+/// old checkpoint, and proposes other batches for committed numbers. The checkpoint choice (§3.2.4) must prevent this.
 /// </summary>
 internal sealed class Divider : ISendStrategy, IListener
 {
@@ -75,7 +74,7 @@ internal sealed class Divider : ISendStrategy, IListener
     private bool Leads(View view) => view.Primary(_self.N).Value == _self.Address;
 
     /// <summary>
-    /// Looks for a replica whose word, said twice, supports a beginning below what another one has reached.
+    /// Looks for a replica whose VIEW-CHANGE, duplicated, supports a start below another replica's checkpoint.
     /// </summary>
     private void Divide()
     {
@@ -92,7 +91,7 @@ internal sealed class Divider : ISendStrategy, IListener
         }
     }
 
-    /// <summary>The view begins there if that is supported, and nothing that anybody tells of is above.</summary>
+    /// <summary>Starts the view there if the messages support it and report nothing above it.</summary>
     private void Consider(ViewChangeEntry start, int[] others)
     {
         byte[] own = _self.WriteViewChange(_view, start.Seq, _self.Address, [start], [], []);

@@ -4,12 +4,12 @@ using BfsCore.Messages;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// Doubts requests of the last client, and votes for both batches when the primary proposes anew without them (§3.2.2):
+/// Disputes requests of the last client, and votes for both batches when the primary re-proposes without them (§3.2.2):
 /// for the first to one backup, just before the second arrives there, and for the second to the others.
 /// </summary>
 internal sealed class DoubleVoter(FaultyReplica self) : ISendStrategy, IListener
 {
-    /// <summary>Until the others have said that they doubt; then as long as the primary waits, and a little.</summary>
+    /// <summary>The time until the others have disputed; then slightly more than the primary's timeout.</summary>
     private const int OthersDoubtMicros = 60_000, PrimaryWaitsMicros = 31_000;
 
     private readonly int _firstTo = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;

@@ -6,14 +6,14 @@ using BfsSim.Nodes;
 
 namespace BfsSim.Byzantine;
 
-/// <summary>What a strategy has of the client that it makes lie.</summary>
+/// <summary>A strategy's access to its faulty client.</summary>
 internal sealed class FaultyClient(ClientNode node, ClusterConfig config, EventQueue events, SimRandom random,
     Tally tally, Action<int, byte[]> send) : FaultyNode(node, events, random, tally, send)
 {
     private readonly MessageFormat _format = config.Format;
     private readonly BftClient _client = node.Client;
 
-    /// <summary>What an attack needs that does without the engine.</summary>
+    /// <summary>The environment for an attack that bypasses the engine.</summary>
     public AttackSite SiteFor(AttackOperations operations) =>
         new(new ClientSession(node.Client.Id, config, node.Keys, Random.Fork()), config, operations, Send);
 

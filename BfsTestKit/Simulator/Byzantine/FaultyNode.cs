@@ -2,9 +2,7 @@ using BfsSim.Nodes;
 
 namespace BfsSim.Byzantine;
 
-/// <summary>
-/// What a strategy has of any node that it makes lie: time, chance, and the network past the strategies.
-/// </summary>
+/// <summary>A strategy's access to its faulty node: time, randomness, and the network below the strategies.</summary>
 internal abstract class FaultyNode(SimNode node, EventQueue events, SimRandom random, Tally tally,
     Action<int, byte[]> send)
 {
@@ -27,9 +25,9 @@ internal abstract class FaultyNode(SimNode node, EventQueue events, SimRandom ra
         Repeatedly(longestMicros, action);
     });
 
-    /// <summary>A lie was told.</summary>
+    /// <summary>Counts a lie.</summary>
     public void Count(ISendStrategy strategy) => tally.Add($"lies of {strategy.GetType().Name}");
 
-    /// <summary>Puts the node's wall clock ahead by so much.</summary>
+    /// <summary>Sets the offset of the node's wall clock.</summary>
     public void SetClockAhead(long nanos) => node.AheadNanos = nanos;
 }

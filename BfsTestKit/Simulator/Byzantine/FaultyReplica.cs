@@ -8,8 +8,8 @@ using BfsSim.Nodes;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// What a strategy has of the replica that it makes lie: its keys, so that what it changes is authentic again, its
-/// engine to look at, time and chance.
+/// A strategy's access to its faulty replica: its keys, to authenticate altered messages, its engine, time and
+/// randomness.
 /// </summary>
 internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, EventQueue events, SimRandom random,
     Tally tally, Action<int, byte[]> send) : FaultyNode(node, events, random, tally, send)
@@ -18,7 +18,7 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
     public int N { get; } = config.N;
     public MessageFormat Format { get; } = config.Format;
 
-    /// <summary>What it can prove and forge in a VIEW-CHANGE.</summary>
+    /// <summary>Builds its true and forged VIEW-CHANGEs.</summary>
     public ProvenViewChange ViewChanges => field ??= new ProvenViewChange(this);
     public Replica Engine => node.Replica;
 
@@ -37,8 +37,8 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
     }
 
     /// <summary>
-    /// The attacker loses the replica: it runs right code again. What he does in its name from now on he does with the
-    /// session keys that it had (§4.3.2).
+    /// The replica runs correct code again. From now on the attacker forges its messages with the stolen session keys
+    /// (§4.3.2).
     /// </summary>
     public void Lose() => _stolen = node.Replica.Keys;
 
@@ -111,7 +111,7 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
         return signatures;
     }
 
-    /// <summary>What a VIEW-CHANGE says of checkpoints when only the last stable one is left.</summary>
+    /// <summary>The checkpoint list of a VIEW-CHANGE that names only the last stable checkpoint.</summary>
     public IReadOnlyList<ViewChangeEntry> StableOnly() =>
         Engine.StateIsWhole ? [new ViewChangeEntry(Engine.StableCheckpoint, Engine.StableDigest, default)] : [];
 

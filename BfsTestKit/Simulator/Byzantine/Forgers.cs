@@ -4,9 +4,7 @@ using BfsCore.State;
 
 namespace BfsSim.Byzantine;
 
-/// <summary>
-/// Says in the names of others what it says itself, and what it would like them to say; their MACs it cannot make.
-/// </summary>
+/// <summary>Sends its own and invented messages in the names of other replicas, whose MACs it cannot compute.</summary>
 internal sealed class Impersonator(FaultyReplica self) : ISendStrategy
 {
     private readonly int _victim = (self.Address + 1 + self.Random.Below(self.N - 1)) % self.N;
@@ -46,7 +44,7 @@ internal sealed class Impersonator(FaultyReplica self) : ISendStrategy
         send(self.Seal(vote));
     }
 
-    /// <summary>A result that nobody computed, from everybody.</summary>
+    /// <summary>An invented result in the name of every replica.</summary>
     private void SendReplies(Reply reply, Action<byte[]> send)
     {
         byte[] result = [7, .. reply.HasResult ? reply.Result : []];
@@ -120,7 +118,7 @@ internal sealed class Substitutor(FaultyReplica self) : ISendStrategy
     }
 }
 
-/// <summary>As primary, orders what no client asked for, in the name of one that asks for other things.</summary>
+/// <summary>As primary, orders forged requests in the name of an active client.</summary>
 internal sealed class RequestForger(FaultyReplica self) : ISendStrategy
 {
     private byte[]? _honest;

@@ -1,8 +1,8 @@
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// Is closer to everybody than they are to each other, and forwards what clients send: the other replicas get it from
-/// here first.
+/// Has the lowest latency to every node and forwards clients' messages, so that the other replicas receive its copy
+/// first.
 /// </summary>
 internal sealed class Forwarder(FaultyReplica self) : ISendStrategy, IListener
 {
@@ -10,7 +10,7 @@ internal sealed class Forwarder(FaultyReplica self) : ISendStrategy, IListener
 
     public void Send(int to, byte[] message, Action<byte[]> send)
     {
-        // It says nothing itself, so a client needs the replies of all others.
+        // It sends nothing itself, so a client needs the replies of all others.
     }
 
     public void Hear(int from, byte[] message)

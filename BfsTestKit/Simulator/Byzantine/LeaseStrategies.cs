@@ -2,7 +2,7 @@ using BfsCore.Messages;
 
 namespace BfsSim.Byzantine;
 
-/// <summary>Takes leases, and never says that what changed has reached it, so that others wait.</summary>
+/// <summary>Takes leases and never acknowledges invalidations, which delays writers.</summary>
 internal sealed class LeaseHoarder(FaultyClient self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
@@ -16,9 +16,7 @@ internal sealed class LeaseHoarder(FaultyClient self) : ISendStrategy
     }
 }
 
-/// <summary>
-/// Promises clients to tell them of changes and does not, or tells them of changes that there were not.
-/// </summary>
+/// <summary>Grants leases and omits their invalidations, or sends false ones.</summary>
 internal sealed class PromiseBreaker(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)

@@ -1,6 +1,6 @@
 namespace BfsSim.Byzantine;
 
-/// <summary>Says nothing.</summary>
+/// <summary>Sends nothing.</summary>
 internal sealed class Mute : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
@@ -8,7 +8,7 @@ internal sealed class Mute : ISendStrategy
     }
 }
 
-/// <summary>Speaks to some, never to others.</summary>
+/// <summary>Sends to a fixed subset of the nodes.</summary>
 internal sealed class Selective(SimRandom random) : ISendStrategy
 {
     private readonly ulong _spokenTo = random.NextUInt64();
@@ -36,7 +36,7 @@ internal sealed class Garbler(SimRandom random) : ISendStrategy
     }
 }
 
-/// <summary>Sends, beside each message, an old one, perhaps meant for somebody else.</summary>
+/// <summary>Replays an old message with each new one, possibly to another receiver.</summary>
 internal sealed class Replayer(SimRandom random) : ISendStrategy
 {
     private const int Remembered = 500;

@@ -4,7 +4,7 @@ using BfsCore.State;
 
 namespace BfsSim.Byzantine;
 
-/// <summary>Answers those who fetch state or batches with something else.</summary>
+/// <summary>Answers fetches of state or batches with wrong data.</summary>
 internal sealed class StateCorrupter(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
@@ -48,7 +48,7 @@ internal sealed class KeyChanger : ISendStrategy
     public void Send(int to, byte[] message, Action<byte[]> send) => send(message);
 }
 
-/// <summary>Fetches parts of the state that it does not need, so that others keep checkpoints for it.</summary>
+/// <summary>Fetches state that it does not need, so that others retain checkpoints for it.</summary>
 internal sealed class GreedyFetcher : ISendStrategy
 {
     private readonly FaultyReplica _self;
@@ -76,7 +76,7 @@ internal sealed class GreedyFetcher : ISendStrategy
     }
 }
 
-/// <summary>Several strategies one after the other: each sees what the one before it sends.</summary>
+/// <summary>Two strategies in sequence: the second sees the output of the first.</summary>
 internal sealed class Chain(ISendStrategy first, ISendStrategy second) : ISendStrategy, IListener
 {
     public void Hear(int from, byte[] message)

@@ -5,10 +5,9 @@ using BfsCore.Replication;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// Leaves views with a VIEW-CHANGE that the new primary can authenticate and others cannot, or says one thing to the
-/// primary and another to a backup (§3.2.4): a new view that rests on it is one that not all can enter. Its word is
-/// there before the others leave, so that it is among the first 2f+1; and it does nothing else, so that every correct
-/// replica is needed.
+/// Sends a VIEW-CHANGE that only the new primary can authenticate, or different ones to the primary and a backup
+/// (§3.2.4), so that some replicas cannot enter a view based on it. It sends before the others, to be among the first
+/// 2f+1, and is otherwise mute, so that every correct replica is needed.
 /// </summary>
 internal sealed class PartialLeaver : ISendStrategy, IListener
 {
@@ -53,7 +52,7 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
         }
     }
 
-    /// <summary>Somebody leaves: it does too, before the others.</summary>
+    /// <summary>Follows the first VIEW-CHANGE that it receives, ahead of the others.</summary>
     public void Hear(int from, byte[] message)
     {
         if (FaultyReplica.TagOf(message) == MessageTag.ViewChange
@@ -66,8 +65,7 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
 
     private void LeaveEarly()
     {
-        // As an active primary it would take all with it at once; where it is to be the primary nobody waits for its
-        // word.
+        // As the active primary it would end the view at once; as the next primary its VIEW-CHANGE is not awaited.
         if (_self.Engine.ViewActive != (_self.Engine.View.Primary(_self.N).Value == _self.Address))
         {
             LeaveFor(_self.Engine.View.Next);
@@ -87,7 +85,7 @@ internal sealed class PartialLeaver : ISendStrategy, IListener
         }
     }
 
-    /// <summary>What it says to a replica when it leaves for a view: always the same.</summary>
+    /// <summary>Its VIEW-CHANGE for one receiver and view; repeated calls return the same.</summary>
     private byte[] WordFor(int to, View view, byte[] message)
     {
         if (!_said.TryGetValue(view.Value, out (byte[] Usual, byte[] Other) said))

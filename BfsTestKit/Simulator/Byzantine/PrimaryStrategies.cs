@@ -4,8 +4,8 @@ using BfsCore.Messages;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// Proposes other batches to some backups than to the rest, at the same number: another time or order, fewer requests,
-/// one twice, an old one again, none. Then it votes to each group for what it told that group.
+/// Equivocates: proposes different batches to two groups of backups at one number (another time or order, fewer
+/// requests, a duplicate, an old request, none), and sends each group the matching votes.
 /// </summary>
 internal sealed class Equivocator(FaultyReplica self) : ISendStrategy
 {

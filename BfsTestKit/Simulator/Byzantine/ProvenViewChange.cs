@@ -4,9 +4,9 @@ using BfsCore.Messages;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// VIEW-CHANGEs that a liar writes. With MACs it may claim anything; in BFT-PK it has certificates for what is so, now
-/// or some time ago, may leave entries out, and forges what it has not: others' certificates under new entries, too few
-/// voters, its own signature in the name of others.
+/// A faulty replica's VIEW-CHANGEs. With MACs it can claim anything. In BFT-PK it can use current or old certificates,
+/// omit entries, and forge the rest: others' certificates under new entries, too few voters, or its own signature under
+/// other names.
 /// </summary>
 internal sealed class ProvenViewChange(FaultyReplica self)
 {
@@ -43,7 +43,7 @@ internal sealed class ProvenViewChange(FaultyReplica self)
         return self.Seal(message);
     }
 
-    /// <summary>Keeps what this replica's own messages prove.</summary>
+    /// <summary>Records the certificates in this replica's own messages.</summary>
     public void Learn(in ViewChange honest)
     {
         if (!self.Format.Signed)

@@ -4,7 +4,7 @@ using BfsSim.Attacks;
 
 namespace BfsSim.Byzantine;
 
-/// <summary>Asks for everything again and again, in addition to what its engine does.</summary>
+/// <summary>Floods its peers with retransmission requests, in addition to its engine's messages.</summary>
 internal sealed class Greedy : ISendStrategy
 {
     private const int MillisecondMicros = 1_000;
@@ -32,8 +32,7 @@ internal sealed class Greedy : ISendStrategy
 }
 
 /// <summary>
-/// A primary that is as fast as any at first, and then holds each proposal back, for less than what a timer allows
-/// (pitfall 9).
+/// A primary that starts at full speed and then delays each proposal by less than the timeout (pitfall 9).
 /// </summary>
 internal sealed class SlowPrimary(FaultyReplica self) : ISendStrategy
 {
@@ -63,8 +62,8 @@ internal sealed class SlowPrimary(FaultyReplica self) : ISendStrategy
 }
 
 /// <summary>
-/// Names those who ask how far it is a checkpoint that nobody will ever reach, or says that it has forgotten its votes
-/// too (§4.3.2). Otherwise it takes part like any other.
+/// Answers QUERY-STABLE with an unreachable checkpoint, or claims to have lost its votes too (§4.3.2). Otherwise it
+/// behaves correctly.
 /// </summary>
 internal sealed class FarSeer(FaultyReplica self) : ISendStrategy
 {

@@ -4,8 +4,8 @@ using BfsCore.Messages;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// Answers what is asked as read-only as a replica would that is behind: with the result that the same question had
-/// before (§5.1.3). It keeps one correct replica behind as well as it can, whose answers are then like its own.
+/// Answers read-only requests with an earlier result of the same request, like a lagging replica (§5.1.3). It also
+/// tries to make one correct replica lag, whose answers then match.
 /// </summary>
 /// <param name="keepsCommits">
 /// Another correct one is to vote for what it cannot execute yet: it hears of nothing that committed.

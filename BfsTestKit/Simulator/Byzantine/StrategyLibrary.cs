@@ -5,7 +5,7 @@ namespace BfsSim.Byzantine;
 /// <summary>All ways of lying that a seed draws from.</summary>
 internal static class StrategyLibrary
 {
-    /// <summary>A <see cref="StaleReader"/> that also keeps commits from one replica.</summary>
+    /// <summary>A <see cref="StaleReader"/> that also withholds commits from one replica.</summary>
     public const string KeepsCommits = "KeepsCommits";
 
     public static IReadOnlyList<Func<FaultyReplica, ISendStrategy>> ForReplicas { get; } =

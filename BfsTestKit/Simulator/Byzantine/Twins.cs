@@ -24,7 +24,7 @@ internal sealed class Twins
         second.Restart();
     }
 
-    /// <summary>Which of the two hears another node and is heard by it.</summary>
+    /// <summary>The copy that communicates with a node.</summary>
     public ReplicaNode For(int other) => (_group >> other & 1) == 0 ? _first : _second;
 
     private void Part()

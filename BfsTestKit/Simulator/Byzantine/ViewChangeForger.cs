@@ -5,10 +5,10 @@ using BfsCore.Replication;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// As the primary of a new view, answers every VIEW-CHANGE with ones that it forged in the names of other replicas and
-/// of the sender itself, its word that they are authentic, and a NEW-VIEW that rests on them: that the null batch had
-/// prepared, or nothing at all. Their MACs are wrong, and f backups would have to vouch for them (§3.2.4). True ones it
-/// names where they do not contradict it. As a backup it forges too, to be in the way of what is authentic.
+/// As the primary of a new view, answers every VIEW-CHANGE with forged ones in the names of other replicas and of the
+/// sender, acknowledgments for them, and a NEW-VIEW based on them. They claim that the null batch prepared, or nothing.
+/// Their MACs are wrong, so f backups would have to vouch for them (§3.2.4). It includes true messages that do not
+/// contradict them. As a backup it forges too, to displace authentic messages.
 /// </summary>
 internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, IListener
 {
@@ -62,9 +62,7 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
 
     private bool Leads(View view) => view.Primary(self.N).Value == self.Address;
 
-    /// <summary>
-    /// What everybody is to have said when they left for a view: the same for all, or it would support nothing.
-    /// </summary>
+    /// <summary>Forges all replicas' VIEW-CHANGEs for a view. They must agree to support a decision.</summary>
     private void Claim(View view)
     {
         if (view == _view)
@@ -85,7 +83,7 @@ internal sealed class ViewChangeForger(FaultyReplica self) : ISendStrategy, ILis
         {
             return;
         }
-        // The victim's own word first: it has an authentic one of nobody for certain but itself.
+        // The victim's message comes first: it is the only one of which the victim certainly has an authentic copy.
         List<byte[]> told = [Said(self.Address), Said(victim)];
         int first = self.Random.Below(self.N);
         for (int i = 0; i < self.N && told.Count < self.Config.Quorum; i++)

@@ -5,8 +5,8 @@ using BfsCore.Replication;
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// Lies in its VIEW-CHANGE about what prepared and pre-prepared (claims what was not, omits what was, in false views),
-/// and about checkpoints; to each replica something else.
+/// Lies in its VIEW-CHANGE about prepared and pre-prepared batches (invented, omitted, or in false views) and about
+/// checkpoints, differently to each replica.
 /// </summary>
 internal sealed class ViewChangeLiar(FaultyReplica self) : ISendStrategy
 {
@@ -68,7 +68,7 @@ internal sealed class ViewChangeLiar(FaultyReplica self) : ISendStrategy
                 Replace(q, e => e with { View = new View(self.Random.Below(view.Value)) });
                 break;
             case 5:
-                // Prepared and pre-prepared, what nobody has ever seen.
+                // An invented batch, claimed as prepared and pre-prepared.
                 ViewChangeEntry made = new(stable + 1 + self.Random.Below(self.Config.LogSize), self.RandomDigest(),
                     new View(self.Random.Below(view.Value)));
                 p.RemoveAll(e => e.Seq == made.Seq);
@@ -129,7 +129,7 @@ internal sealed class FalseAcknowledger(FaultyReplica self) : ISendStrategy
     }
 }
 
-/// <summary>As the primary of a new view, decides what its view-changes do not support.</summary>
+/// <summary>As the primary of a new view, sends a decision that its VIEW-CHANGEs do not support.</summary>
 internal sealed class NewViewLiar(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)
@@ -187,7 +187,7 @@ internal sealed class NewViewLiar(FaultyReplica self) : ISendStrategy
         return self.Seal(message);
     }
 
-    /// <summary>Its pre-prepares of what it decided: right ones, or all but the last.</summary>
+    /// <summary>The pre-prepares for its decision: all correct, or all but the last.</summary>
     private byte[] Signed(View view, SeqNum checkpoint, List<ViewChangeEntry> batches)
     {
         byte[] signatures = self.SignPrePrepares(view, checkpoint, batches);
@@ -199,7 +199,7 @@ internal sealed class NewViewLiar(FaultyReplica self) : ISendStrategy
     }
 }
 
-/// <summary>Leaves views without reason, for the next ones or far ones, and goes on in the old one.</summary>
+/// <summary>Sends VIEW-CHANGEs without cause, for near or distant views, and stays active in the old view.</summary>
 internal sealed class Deserter : ISendStrategy
 {
     private readonly FaultyReplica _self;

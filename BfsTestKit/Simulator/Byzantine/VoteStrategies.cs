@@ -47,9 +47,7 @@ internal sealed class WrongDigests(FaultyReplica self) : ISendStrategy
     }
 }
 
-/// <summary>
-/// Claims that batches committed which never were, and checkpoints nobody reached, to draw others after them.
-/// </summary>
+/// <summary>Claims false commits and unreached checkpoints, to lure others ahead.</summary>
 internal sealed class FalseProphet : ISendStrategy
 {
     private readonly FaultyReplica _self;
@@ -115,7 +113,7 @@ internal sealed class ReplyLiar(FaultyReplica self) : ISendStrategy
     }
 }
 
-/// <summary>Says of itself in status messages what is not so, and makes others send again and again.</summary>
+/// <summary>Sends false status messages, which cause repeated retransmissions.</summary>
 internal sealed class StatusLiar(FaultyReplica self) : ISendStrategy
 {
     public void Send(int to, byte[] message, Action<byte[]> send)

@@ -1,25 +1,24 @@
 namespace BfsSim.Checkers;
 
 /// <summary>
-/// Whether agreed time passes no faster than time does, but for catching up slowly (§5.4): else a primary could end
-/// what others have for a while. It looks at the times of what correct replicas execute, at the moment that the first
-/// of them does. Not for runs in which that may be long after the batch was proposed.
+/// Checks that agreed time advances no faster than real time, apart from a slow catch-up (§5.4); otherwise a primary
+/// could expire others' leases and locks. It samples each batch's time when the first correct replica executes it, so
+/// it does not suit runs in which execution may lag far behind the proposal.
 /// </summary>
 internal sealed class AgreedClock(EventQueue events)
 {
     /// <summary>
-    /// What a batch may take on its way, which is a view change of a second and a little, and the half second that may
-    /// come on top of that at once.
+    /// A batch's longest transit, a view change of just over a second, plus the half second by which time may jump.
     /// </summary>
     private const long LeewayNanos = 2_000_000_000;
 
-    /// <summary>What is behind may catch up by one part in so many.</summary>
+    /// <summary>Lagging time may catch up by 1/CatchingUpParts of the time that passes.</summary>
     private const int CatchingUpParts = 4;
 
     private long _latestNanos;
     private long _atNanos;
 
-    // Agreed time minus time: the least that it was, and what it may have caught up since.
+    // Agreed time minus real time: its minimum so far plus the catch-up allowed since.
     private long _aheadNanos = long.MaxValue;
 
     public void Executed(long timeNanos)

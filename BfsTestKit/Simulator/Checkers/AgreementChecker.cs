@@ -6,11 +6,11 @@ using BfsSim.Nodes;
 namespace BfsSim.Checkers;
 
 /// <summary>
-/// Safety among correct replicas (§2.2), checked at every step: batches that prepared in one view at one number are the
-/// same; what is executed for good prepared at f+1 of them in one view, and nothing else prepares in a later one;
-/// batches executed at one number are the same, tentative ones within a view; each replica executes and commits number
-/// after number, unless it fetched a state or went back to one; checkpoints of committed states are equal. Does not
-/// check what batches contain; the clients' histories do.
+/// Checks safety among correct replicas (§2.2) at every step. Batches prepared at one view and number are equal. A
+/// committed batch prepared at f+1 replicas in one view, and no other prepares there in a later view. Batches executed
+/// at one number are equal (tentative ones within a view). Each replica executes and commits in sequence, except after
+/// a state transfer or rollback. Checkpoints of committed states are equal. The clients' histories, not this class,
+/// check the batches' contents.
 /// </summary>
 internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
 {
@@ -28,8 +28,10 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
     private readonly Dictionary<SeqNum, Digest> _checkpoints = [];
     private readonly Dictionary<SeqNum, Digest>[] _ownCheckpoints;
 
-    /// <summary>What had prepared at f+1 before a power failure, and may have been lost.</summary>
-    private readonly HashSet<(SeqNum, Digest)> _mayBeKept = [];
+    /// <summary>
+    /// Batches that had prepared at f+1 replicas before a power failure, and may or may not have survived.
+    /// </summary>
+    private readonly HashSet<(SeqNum, Digest)> _mayHaveSurvived = [];
 
     public AgreementChecker(int replicas, int checkpointPeriod)
     {
@@ -53,13 +55,13 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
     /// <summary>States that replicas fetched from others and went on from.</summary>
     public long StateTransfers { get; private set; }
 
-    /// <summary>Times that a replica undid what it had executed.</summary>
+    /// <summary>The number of rollbacks of executed batches.</summary>
     public long Rollbacks { get; private set; }
 
-    /// <summary>Told of every step, for debugging; null when nobody looks.</summary>
+    /// <summary>Receives every step, for debugging; may be null.</summary>
     public Action<string>? Trace { get; set; }
 
-    /// <summary>Told of every batch that a correct replica knows to have committed.</summary>
+    /// <summary>Called for every batch that a correct replica knows to be committed.</summary>
     public Action<ReplicaId, SeqNum, Digest>? Committed { get; set; }
 
     /// <summary>The highest stable checkpoint of any correct replica.</summary>
@@ -69,8 +71,8 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
     public void MarkFaulty(ReplicaId replica)
     {
         _faulty[replica.Value] = true;
-        // What only it and f others had prepared cannot have committed with the help of faulty ones: those before it
-        // have recovered, so that all they can have voted for is stable (§4.3.2).
+        // A batch that only it and f others prepared cannot have committed with faulty replicas' help: earlier faulty
+        // ones have recovered, so everything they voted for is stable (§4.3.2).
         foreach (SortedDictionary<long, ulong> views in _preparedAt.Values)
         {
             foreach (long view in views.Keys.ToList())
@@ -80,7 +82,7 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
         }
     }
 
-    /// <summary>It has recovered (§4.3.2): from what it is now on, everything counts again.</summary>
+    /// <summary>The replica has recovered (§4.3.2), and is checked again from its current state on.</summary>
     public void MarkCorrect(ReplicaId replica, ReplicaNode node)
     {
         int i = replica.Value;
@@ -100,8 +102,8 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
     }
 
     /// <summary>
-    /// The power failed everywhere: other batches may take the place of those that are lost. What durable operations
-    /// rest on must not be among these, which the clients' histories tell.
+    /// After a total power failure other batches may replace lost ones. The clients' histories check that no durable
+    /// operation is among them.
     /// </summary>
     public void ForgetAll()
     {
@@ -109,7 +111,7 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
         {
             foreach ((long view, _) in views.Where(v => BitOperations.PopCount(v.Value) > MaxFaulty))
             {
-                _mayBeKept.Add((seq, _prepared[(new View(view), seq)]));
+                _mayHaveSurvived.Add((seq, _prepared[(new View(view), seq)]));
             }
         }
         Array.Clear(_lastPrepared);
@@ -120,12 +122,10 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
         _checkpoints.Clear();
     }
 
-    /// <summary>
-    /// Whether a correct replica says nothing that others may count on, as it may have forgotten votes.
-    /// </summary>
+    /// <summary>Whether a correct replica is non-voting, because it may have lost votes.</summary>
     public Func<ReplicaId, bool> IsSilent { get; set; } = _ => false;
 
-    /// <summary>Whether it tells nobody what it has executed, as others may go back behind it.</summary>
+    /// <summary>Whether a replica withholds its progress, because the others may restart below it.</summary>
     public Func<ReplicaId, bool> IsAdopting { get; set; } = _ => false;
 
     public bool IsFaulty(ReplicaId replica) => _faulty[replica.Value];
@@ -184,7 +184,7 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
         bool found = _preparedAt.TryGetValue(seq, out SortedDictionary<long, ulong>? views)
             && views.Any(v => _prepared[(new View(v.Key), seq)] == batch
             && BitOperations.PopCount(v.Value) > MaxFaulty);
-        SimulationException.Require(found || IsAside(replica) || _mayBeKept.Contains((seq, batch)),
+        SimulationException.Require(found || IsAside(replica) || _mayHaveSurvived.Contains((seq, batch)),
             $"{replica} takes {seq} for committed as {batch}, which f+1 correct replicas prepared in no view");
     }
 
@@ -286,9 +286,9 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
         Agree(_checkpoints, seq, state, replica, "stable checkpoint");
     }
 
-    /// <summary>It may hold to what the others no longer have, and says nothing of it.</summary>
+    /// <summary>The replica may hold batches that the others have lost, and does not report them.</summary>
     private bool IsAside(ReplicaId replica, bool isVote = false) =>
-        _mayBeKept.Count > 0 && (IsSilent(replica) || (!isVote && IsAdopting(replica)));
+        _mayHaveSurvived.Count > 0 && (IsSilent(replica) || (!isVote && IsAdopting(replica)));
 
     private void Agree<TKey>(Dictionary<TKey, Digest> known, TKey key, Digest digest, ReplicaId replica,
         string what, bool isVote = false)

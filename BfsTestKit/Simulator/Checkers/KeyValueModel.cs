@@ -4,8 +4,8 @@ using BfsSim.Services;
 namespace BfsSim.Checkers;
 
 /// <summary>
-/// What <see cref="KeyValueService"/> does to one key, written a second time and plainly. The state is "absent" or "="
-/// and the value.
+/// An independent, simple model of <see cref="KeyValueService"/> for one key. The state is "absent", or "=" and the
+/// value.
 /// </summary>
 internal sealed class KeyValueModel : ISequentialModel
 {
@@ -15,8 +15,7 @@ internal sealed class KeyValueModel : ISequentialModel
         operation[0] == 'g' || result.AsSpan().SequenceEqual([KeyValueService.Refused]);
 
     /// <summary>
-    /// Every result begins with the value that was there before, but a refusal: an append's tells how long it was, a
-    /// put's nothing.
+    /// Every result but a refusal begins with the previous value; an append returns its length and a put nothing.
     /// </summary>
     public bool IsSeen(string state, byte[] operation, byte[] result) => result[0] == KeyValueService.Refused
         ? operation[0] == 'a'

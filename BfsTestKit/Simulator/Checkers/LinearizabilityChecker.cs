@@ -1,8 +1,6 @@
 namespace BfsSim.Checkers;
 
-/// <summary>
-/// What a service does when nothing happens at the same time. States are immutable and compared by value.
-/// </summary>
+/// <summary>The sequential specification of a service. States are immutable and compared by value.</summary>
 internal interface ISequentialModel
 {
     /// <summary>Operations with different objects do not affect each other and are checked separately.</summary>
@@ -15,7 +13,7 @@ internal interface ISequentialModel
     /// <summary>Whether an operation that has this result did not change the state, whenever it took place.</summary>
     bool ChangedNothing(byte[] operation, byte[] result);
 
-    /// <summary>Whether an operation's result tells of this state, or of one that was made from it.</summary>
+    /// <summary>Whether an operation's result reflects this state or one derived from it.</summary>
     bool IsSeen(string state, byte[] operation, byte[] result);
 }
 

@@ -4,12 +4,12 @@ using BfsCore.Messages;
 namespace BfsSim.Checkers;
 
 /// <summary>
-/// What correct replicas say of their states is so. A reply to a read that rests on a batch not known to have committed
-/// says that it is tentative (§5.1.3), and no read is answered from a state that lacks what had prepared at this
-/// replica when the read came, if that committed (docs/protocol.md, "Reads of tentative state"). Checkpoints are
-/// announced of committed states only (pitfall 27). And a client takes a result only if f+1 correct replicas said so of
-/// the same execution, in committed states or in one tentative state (§5.1.2, §5.1.3). What results are right the
-/// clients' histories tell.
+/// Checks correct replicas' statements about their state. A read's reply is marked tentative if it depends on an
+/// uncommitted batch (§5.1.3). No read is answered from a state that lacks a batch which had prepared at that replica
+/// when the read arrived and later committed (docs/protocol.md, "Reads of tentative state"). Only committed states are
+/// announced as checkpoints (pitfall 27). A client accepts a result only if f+1 correct replicas reported it for the
+/// same execution, in committed states or in one tentative state (§5.1.2, §5.1.3). The clients' histories check the
+/// results themselves.
 /// </summary>
 internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig config)
 {
@@ -18,7 +18,7 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
     private readonly Dictionary<(int Replica, int Client, int Slot, ulong Timestamp), (SeqNum, Digest, View)>
         _asked = [];
 
-    /// <summary>How far new views went that a replica was told of, or told of.</summary>
+    /// <summary>The last sequence number of each NEW-VIEW that a replica sent or received.</summary>
     private readonly List<(int Replica, View View, SeqNum Last)> _newViews = [];
     private readonly List<(int Replica, SeqNum State, SeqNum Prepared, Digest Batch)> _before = [];
 
@@ -42,7 +42,7 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
         }
     }
 
-    /// <summary>A replica sends a message that nobody has changed.</summary>
+    /// <summary>A replica sends an unaltered message.</summary>
     public void Said(int replica, byte[] message)
     {
         var id = new ReplicaId(replica);
@@ -91,7 +91,7 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
 
     private static (int, int, ulong) Question(in Reply reply) => (reply.Client.Value, reply.Slot, reply.Timestamp);
 
-    /// <summary>What a correct replica said.</summary>
+    /// <summary>A correct replica's reply.</summary>
     private readonly record struct Answer(int Replica, Digest Digest, View View, SeqNum State, bool IsFinal);
 
     private void CheckRead(ReplicaId id, in Reply reply)
@@ -109,7 +109,7 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
         }
     }
 
-    /// <summary>To be called in the end, when it is known what committed.</summary>
+    /// <summary>Call at the end of the run, when the committed batches are known.</summary>
     public void CheckReads()
     {
         foreach ((int replica, SeqNum state, SeqNum prepared, Digest batch) in _before)

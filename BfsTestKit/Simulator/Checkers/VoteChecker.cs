@@ -6,10 +6,9 @@ using BfsCore.Messages;
 namespace BfsSim.Checkers;
 
 /// <summary>
-/// Correct replicas keep their word (§2.3.3 to §2.3.5, §3.2.4), by what they say, whether or not others relied on it:
-/// each votes for one batch of a number in a view, for none in a view that it has left or that has not begun for it,
-/// and for COMMIT only after a quorum prepared. What it voted for is in its later VIEW-CHANGEs. Restarts change nothing
-/// of that.
+/// Checks the votes that correct replicas send (§2.3.3 to §2.3.5, §3.2.4), whether or not others rely on them. A
+/// replica votes for one batch per view and number, only in its active view, and sends COMMIT only after a quorum
+/// prepared. Its later VIEW-CHANGEs report its votes. All this holds across restarts.
 /// </summary>
 internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFaulty)
 {
@@ -19,15 +18,17 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
     private readonly Dictionary<SeqNum, HashSet<View>> _viewsWithVotes = [];
     private readonly Dictionary<int, View> _left = [];
 
-    /// <summary>What a quorum voted for, its own commits not counted that may not have left a replica yet.</summary>
+    /// <summary>
+    /// Batches with a quorum of commits, not counting a replica's own commits that it may not have sent yet.
+    /// </summary>
     private readonly HashSet<(SeqNum Seq, Digest Batch)> _committed = [];
     private readonly HashSet<(int Replica, View View)> _begun = [];
     private readonly List<(int Replica, View View, byte[] Message)> _newViews = [];
 
-    /// <summary>Whether a quorum has to have said what a replica concludes from votes.</summary>
+    /// <summary>Whether a replica's conclusions must be backed by a quorum of sent votes.</summary>
     private bool _countsVoters = true;
 
-    /// <summary>All may have forgotten their votes: what was said before binds nobody any more.</summary>
+    /// <summary>All replicas may have lost their votes, so earlier votes no longer bind them.</summary>
     public void Forget()
     {
         _countsVoters = false;
@@ -39,7 +40,7 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
     /// <summary>A message reaches a replica.</summary>
     public void Heard(int replica, byte[] message) => NoteNewView(replica, message);
 
-    /// <summary>A replica sends a message that nobody has changed.</summary>
+    /// <summary>A replica sends an unaltered message.</summary>
     public void Said(int replica, byte[] message)
     {
         var id = new ReplicaId(replica);
@@ -99,7 +100,7 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
         }
     }
 
-    /// <summary>P has what it said COMMIT to, and Q what it said PREPARE to, or what took their places since.</summary>
+    /// <summary>P must contain the replica's COMMITs and Q its PREPAREs, unless they were superseded.</summary>
     private void CheckViewChange(ReplicaId id, in ViewChange message)
     {
         if (_left.TryGetValue(id.Value, out View left) && left >= message.View)
@@ -124,7 +125,9 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
         }
     }
 
-    /// <summary>Another batch has committed there, or a later view that the replica knows began without it.</summary>
+    /// <summary>
+    /// Another batch committed at that number, or a later view known to the replica started without this one.
+    /// </summary>
     private bool IsSuperseded(ReplicaId id, SeqNum seq, View prepared, View before)
     {
         Digest batch = _votes[(id.Value, MessageTag.Commit, prepared, seq)];

@@ -4,11 +4,10 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsSim.Checkers;
 
 /// <summary>
-/// Whether a history is linearizable in the order that the replicas say they executed: every completed operation is in
-/// the order at most once and has the result that a single instance gives there, or, if it was answered read-only, the
-/// result that the instance gives after some prefix; and the order contradicts nothing that one client saw before
-/// another asked (§2.2). Unlike a search it takes any service and is linear. All operations of a history must differ.
-/// Clients that the history does not know may have done anything.
+/// Checks that a history is linearizable in the order that the replicas report. Every completed operation appears at
+/// most once and has the result that a single instance gives there or, if it was answered read-only, after some prefix;
+/// and the order respects real-time precedence (§2.2). Unlike a search, this works for any service in linear time. All
+/// operations of a history must differ. Clients outside the history are unconstrained.
 /// </summary>
 internal sealed class WitnessChecker
 {
@@ -119,7 +118,7 @@ internal sealed class WitnessChecker
 
     private long Latest(HistoryEntry read) => Window(read).Latest;
 
-    /// <summary>What ordered operations before and after it in real time say about a read.</summary>
+    /// <summary>The range of positions that preceding and following ordered operations leave for a read.</summary>
     private (long Earliest, long Latest) Window(HistoryEntry read)
     {
         if (!_windows.TryGetValue(read, out (long Earliest, long Latest) window))
@@ -140,8 +139,8 @@ internal sealed class WitnessChecker
     }
 
     /// <summary>
-    /// Walks through real time: what is invoked takes place no earlier than all that had returned. A read takes the
-    /// earliest place that is right, which leaves the others the most room.
+    /// Walks through real time: an operation takes effect after all that had returned at its invocation. A read takes
+    /// its earliest valid position, which constrains the others least.
     /// </summary>
     private void CheckOrder()
     {

@@ -28,7 +28,7 @@ internal sealed class WitnessLog
     }
 
     /// <summary>
-    /// What correct replicas executed, in order. Every batch counts once; all that executed it did the same.
+    /// The operations that correct replicas executed, in order. Each batch counts once; all replicas executed it alike.
     /// </summary>
     public List<WitnessedOperation> Order => [.. _batches.Values.SelectMany(batch => batch)];
 
@@ -52,7 +52,7 @@ internal sealed class WitnessedService(IService inner, WitnessLog log, int repli
 
     public void Open(StateRegion state) => inner.Open(state);
 
-    /// <summary>What was executed last is undone, or has been followed by what was fetched.</summary>
+    /// <summary>The last execution was rolled back, or superseded by a state transfer.</summary>
     public void StateReplaced()
     {
         _batch = [];
@@ -79,7 +79,7 @@ internal sealed class WitnessedService(IService inner, WitnessLog log, int repli
         return inner.Execute(context, operation, result);
     }
 
-    /// <summary>What was executed last has committed.</summary>
+    /// <summary>The last executed batch has committed.</summary>
     public void Commit()
     {
         if (_batch.Count > 0)

@@ -12,7 +12,7 @@ internal sealed class HistoryEntry
     /// <summary>It was to outlast a power failure.</summary>
     public bool Durable { get; init; }
 
-    /// <summary>A power failure may have taken it, whatever its client was told.</summary>
+    /// <summary>A power failure may have undone it, even if it completed.</summary>
     public bool MayBeLost { get; set; }
 
     /// <summary>Null while the operation is outstanding.</summary>
@@ -20,7 +20,7 @@ internal sealed class HistoryEntry
     public long Returned { get; set; } = long.MaxValue;
 }
 
-/// <summary>Everything that clients asked and were answered.</summary>
+/// <summary>All invocations and responses of the clients.</summary>
 internal sealed class History
 {
     private long _moment;
@@ -52,8 +52,8 @@ internal sealed class History
     }
 
     /// <summary>
-    /// The power failed everywhere. What had returned before a durable operation was invoked that has returned too must
-    /// be left; anything else may have taken place or not, as if its client had never heard.
+    /// Records a total power failure. An operation must survive if it returned before a completed durable operation was
+    /// invoked; any other may or may not have taken effect, like one without a response.
     /// </summary>
     public void PowerFailed()
     {

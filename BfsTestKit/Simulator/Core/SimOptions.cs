@@ -20,7 +20,7 @@ internal sealed record SimOptions
     public required bool ReadOnlyOptimization { get; init; }
 
     /// <summary>
-    /// Three clusters of four; not drawn for itself, so that the seeds before it was there still draw what they drew.
+    /// True in three clusters of four. Derived instead of drawn, so that existing seeds keep their options.
     /// </summary>
     public bool PreferredQuorums => Operations % 4 != 0;
     public required bool PiggybackCommits { get; init; }
@@ -69,13 +69,13 @@ internal sealed record SimOptions
     /// <summary>Times when all nodes are parted into two groups for a while.</summary>
     public required int Partitions { get; init; }
 
-    /// <summary>Times when one node does not hear another, which hears it.</summary>
+    /// <summary>The number of one-way link failures.</summary>
     public required int OneWayCuts { get; init; }
 
-    /// <summary>Times when a replica's process ends, to start again with what its files hold.</summary>
+    /// <summary>The number of crashes after which a replica restarts from its files.</summary>
     public required int Restarts { get; init; }
 
-    /// <summary>Of these, how often all replicas end at once.</summary>
+    /// <summary>The share of restarts that hit all replicas at once.</summary>
     public required int MassRestartsPerMille { get; init; }
 
     /// <summary>
@@ -86,27 +86,25 @@ internal sealed record SimOptions
     /// <summary>Of these, how often everywhere.</summary>
     public int PowerFailsEverywherePerMille { get; init; } = 500;
 
-    /// <summary>
-    /// Each replica then loses what was not on its disk, and of what clients did only the durable must be left.
-    /// </summary>
+    /// <summary>Each replica then loses its unsynced data, and only durable operations must survive.</summary>
     public bool PowerTakesAll { get; init; }
 
     /// <summary>How many of the ordered operations are to be durable.</summary>
     public int DurablePerMille { get; init; }
 
-    /// <summary>So long a log may take to reach the disk; 0: no time.</summary>
+    /// <summary>The longest sync of a log; 0: immediate.</summary>
     public long SlowestDiskMicros { get; init; }
 
-    /// <summary>The replicas' disks can take more or less of the state as time goes on.</summary>
+    /// <summary>The free space on the replicas' disks varies over time.</summary>
     public bool DisksFill { get; init; }
 
-    /// <summary>Replicas say which version they speak, and go over to it.</summary>
+    /// <summary>Replicas announce their protocol versions and upgrade.</summary>
     public bool TellVersions { get; init; }
 
     /// <summary>How many stable checkpoints a replica saves as an image.</summary>
     public required int ImageSavesPerMille { get; init; }
 
-    /// <summary>Views change regularly, every so many checkpoints; zero: they do not.</summary>
+    /// <summary>The view rotation period in checkpoints; zero disables rotation.</summary>
     public required int ViewRotationCheckpoints { get; init; }
 
     /// <summary>First wait of the view-change timer; short ones make honest primaries suspects.</summary>
@@ -121,19 +119,19 @@ internal sealed record SimOptions
     /// <summary>How many replicas an attacker owns one after the other, each until it has recovered (§4.3.3).</summary>
     public int Intrusions { get; init; }
 
-    /// <summary>Another machine takes the place of each replica that he has had.</summary>
+    /// <summary>Each compromised replica is replaced by another machine.</summary>
     public bool ReplacesMachines { get; init; }
 
     /// <summary>BFT-PK: signatures instead of MACs (§2.3).</summary>
     public bool Signed { get; init; }
 
-    /// <summary>Clients keep what they read, under leases.</summary>
+    /// <summary>Clients cache reads under leases.</summary>
     public bool Leases { get; init; }
 
-    /// <summary>What is written to a key is one of two values: what was there before comes back.</summary>
+    /// <summary>Each key alternates between two values, so earlier values recur.</summary>
     public bool ValuesReturn { get; init; }
 
-    /// <summary>No correct replica may be silent in the end.</summary>
+    /// <summary>Every correct replica must be voting at the end.</summary>
     public bool AllSpeak { get; init; }
 
     /// <summary>
@@ -141,10 +139,10 @@ internal sealed record SimOptions
     /// </summary>
     public bool IsPrompt { get; init; }
 
-    /// <summary>What operations of correct clients may take on average until the network heals; 0: any time.</summary>
-    public long MostMeanMicros { get; init; }
+    /// <summary>The bound on correct clients' mean latency until the network heals; 0: none.</summary>
+    public long MaxMeanMicros { get; init; }
 
-    /// <summary>From here on the network is perfect, and what is outstanding must complete.</summary>
+    /// <summary>The time at which the network heals; all outstanding operations must then complete.</summary>
     public required long HealMicros { get; init; }
 
     public ClusterConfig BuildConfig(long stateBytes) => new()

@@ -19,7 +19,7 @@ internal sealed class SimRandom : IEntropy
         _d = SplitMix(ref seed);
     }
 
-    /// <summary>A generator of its own, so that what one part draws does not change what another part sees.</summary>
+    /// <summary>An independent generator, so that one component's draws do not affect another's.</summary>
     public SimRandom Fork() => new(NextUInt64());
 
     /// <summary>The generator of a number: the same whatever was drawn before from other numbers' ones.</summary>

@@ -23,7 +23,7 @@ internal class SimulationException : Exception
         Require(condition, condition ? "" : message.ToString());
 }
 
-/// <summary>What had to happen has not, though nothing wrong did.</summary>
+/// <summary>A liveness failure without a safety violation.</summary>
 internal sealed class NoProgressException(string message) : SimulationException(message)
 {
     public static new void Require(bool condition, string message)

@@ -1,6 +1,6 @@
 namespace BfsSim;
 
-/// <summary>How often what happened in one run or in many, by name.</summary>
+/// <summary>Event counts by name, of one run or many.</summary>
 internal sealed class Tally
 {
     private readonly SortedDictionary<string, long> _counts = new(StringComparer.Ordinal);

@@ -7,8 +7,8 @@ using BfsSim.Nodes;
 namespace BfsSim.Faults;
 
 /// <summary>
-/// Replaces machines that somebody else has had: has the others agree on it, and starts the new one, which knows
-/// nothing, when f+1 of them say so, as the command does.
+/// Replaces compromised machines as the command does: it has the others agree on the change, and starts the blank
+/// successor once f+1 of them confirm it.
 /// </summary>
 internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas, EventQueue events,
     VirtualNetwork network)
@@ -17,7 +17,7 @@ internal sealed class Administrator(ClusterConfig config, ReplicaNode[] replicas
 
     private readonly List<MemberChange> _changes = [];
 
-    /// <param name="started">Told when the new machine runs.</param>
+    /// <param name="started">Called when the new machine runs.</param>
     public void Replace(ReplicaNode node, Action started)
     {
         byte[] publicKey = new byte[PublicKeys.PointBytes];

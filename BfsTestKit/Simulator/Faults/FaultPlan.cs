@@ -7,8 +7,8 @@ using BfsSim.Nodes;
 namespace BfsSim.Faults;
 
 /// <summary>
-/// What goes wrong and when, drawn from the seed: up to f replicas that are faulty for good, and, for any node, times
-/// when it is cut off, parted from others, or its process is down. All but the first ends when the network heals.
+/// The seed's fault schedule: up to f permanently faulty replicas, and temporary outages, partitions and crashes of any
+/// node. The temporary faults end when the network heals.
 /// </summary>
 internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRandom random, EventQueue events,
     VirtualNetwork network,
@@ -25,7 +25,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
     private Intruder? _intruder;
     private bool _healed;
 
-    /// <summary>Told before the power fails everywhere.</summary>
+    /// <summary>Called before a total power failure.</summary>
     public Action? PowerFailed { get; init; }
 
     public void Draw()
@@ -63,7 +63,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
         }
     }
 
-    /// <summary>The network is perfect from now on, and whoever is to come back does so now.</summary>
+    /// <summary>Heals the network, and restarts the nodes that are due to return.</summary>
     public void Heal()
     {
         _healed = true;
@@ -79,8 +79,8 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
     }
 
     /// <summary>
-    /// An operator has a faulty replica recover. Whoever made it lie goes on with the keys that it had; unless keys
-    /// change only by agreement, which he could prevent for ever.
+    /// An operator recovers a faulty replica. The attacker continues with the stolen keys, unless keys change only by
+    /// agreement, which it could block forever.
     /// </summary>
     public void Repair(ReplicaNode node)
     {
@@ -103,12 +103,12 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
         var candidates = Enumerable.Range(0, options.Replicas).ToList();
         for (int i = 0; i < options.FaultyReplicas; i++)
         {
-            // The first primary more often than others: lies about the order are told by primaries.
+            // Favour the first primary, since only primaries can lie about the order.
             int replica = i == 0 && random.PerMille(400) ? 0 : candidates[random.Below(candidates.Count)];
             candidates.Remove(replica);
             if (random.PerMille(150))
             {
-                // It stays correct, but the others cannot count on what it knew: it takes the place of a faulty one.
+                // It stays correct, but may lose data, so it counts as one of the f faulty replicas.
                 bool decays = random.PerMille(500);
                 string what = decays ? "restart from bad sectors" : "restart without image";
                 At(random.Below(options.HealMicros), what, () =>
@@ -189,7 +189,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
         for (int more = random.Choose(0, 0, 1, 2); more > 0; more--)
         {
             ISendStrategy another = DrawStrategy(self);
-            // One that flips bits comes last: the others understand what they change.
+            // A garbler comes last, because the other strategies parse the messages they alter.
             strategies = another is Garbler ? new Chain(strategies, another) : new Chain(another, strategies);
         }
         return strategies;
@@ -244,7 +244,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
         During("outage", () => network.CutOff(replica), () => network.Reconnect(replica));
     }
 
-    /// <summary>Two groups of nodes; in half of the cases one of them still hears the other.</summary>
+    /// <summary>Two groups of nodes; half of the partitions are one-way.</summary>
     private void DrawPartition()
     {
         ulong group = random.NextUInt64();
@@ -278,9 +278,9 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
     }
 
     /// <summary>
-    /// Everywhere, or at one replica: then nobody else may have forgotten, as it is one of the f that others cannot
-    /// count on until it votes again. Where the power failed everywhere the logs are whole, by luck, unless it takes
-    /// all: what is checked is that all go on together.
+    /// A power failure of all replicas or of one. A single one counts among the f until it votes again, so no other may
+    /// have lost votes. In a total failure the logs stay intact unless <see cref="SimOptions.PowerTakesAll"/> is set;
+    /// the run checks that all replicas resume together.
     /// </summary>
     private void DrawPowerFailure()
     {
@@ -336,7 +336,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
         });
     }
 
-    /// <summary>Ends a process; later it starts again with its files, unless something has happened to them.</summary>
+    /// <summary>Crashes a process, and later restarts it from its files, which may have been damaged.</summary>
     private void StopThenStart(int replica, Action<ReplicaNode> damage)
     {
         ReplicaNode node = replicas[replica];

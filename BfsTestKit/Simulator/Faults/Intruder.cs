@@ -9,10 +9,9 @@ using BfsSim.Nodes;
 namespace BfsSim.Faults;
 
 /// <summary>
-/// An attacker who owns one replica after the other, never more than one within a window of vulnerability (§4.3.3).
-/// While he has it, it lies; he takes its session keys along, changes its memory and its files, and when its monitor
-/// has restarted it, he goes on to forge messages of it with the keys that he took. Over a run more than f replicas are
-/// faulty.
+/// An attacker that compromises one replica after another, at most one per window of vulnerability (§4.3.3). It makes
+/// the replica lie, steals its session keys, corrupts its memory and files, and after the monitor's restart forges its
+/// messages with the stolen keys. Over a run more than f replicas are faulty.
 /// </summary>
 internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueue events, VirtualNetwork network,
     ReplicaNode[] replicas,
@@ -29,7 +28,7 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
     private int _owned = -1;
     private FaultyReplica? _liar;
 
-    /// <summary>Begins so many intrusions, one after the other.</summary>
+    /// <summary>Starts a series of intrusions.</summary>
     public void Begin(int intrusions)
     {
         _left = intrusions;
@@ -64,7 +63,7 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
     }
 
     /// <summary>
-    /// The watchdog goes off: the monitor ends the process and starts right code on whatever it finds.
+    /// The watchdog fires: the monitor stops the process and starts correct code on the files it finds.
     /// </summary>
     private void Restart(int replica)
     {
@@ -84,7 +83,7 @@ internal sealed class Intruder(ClusterConfig config, SimRandom random, EventQueu
         node.Crash();
         if (administrator is not null)
         {
-            // The machine is still his.
+            // The attacker still controls the machine.
             Forge(node, stolen);
             tally.Add("machine replaced");
             administrator.Replace(node, started: () => AwaitRecovery(node));

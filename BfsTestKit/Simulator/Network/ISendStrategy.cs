@@ -1,8 +1,8 @@
 namespace BfsSim.Byzantine;
 
 /// <summary>
-/// How a faulty node treats what the engine in it sends, for each destination on its own: pass it on, change it, drop
-/// it, send several. The engine itself stays as compiled.
+/// How a faulty node treats its engine's outgoing messages, per destination: forward, alter, drop or duplicate them.
+/// The engine itself is unmodified.
 /// </summary>
 internal interface ISendStrategy
 {
@@ -15,7 +15,7 @@ internal interface ISendStrategy
     void Send(int to, byte[] message, Action<byte[]> send);
 }
 
-/// <summary>A strategy that also looks at what reaches its node, before the engine does.</summary>
+/// <summary>A strategy that also sees incoming messages, before the engine does.</summary>
 internal interface IListener
 {
     /// <param name="from">The sender's address.</param>

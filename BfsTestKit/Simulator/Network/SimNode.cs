@@ -4,8 +4,7 @@ using BfsSim.Network;
 namespace BfsSim.Nodes;
 
 /// <summary>
-/// A process: an inbox, a clock of its own, and an event loop as in a real process, which handles what has arrived and
-/// then lets time pass.
+/// A process with an inbox, its own clock, and an event loop that, like the real one, handles all input and then ticks.
 /// </summary>
 internal abstract class SimNode
 {
@@ -29,10 +28,10 @@ internal abstract class SimNode
 
     public int Address { get; }
 
-    /// <summary>Stopped: neither hears nor says anything.</summary>
+    /// <summary>A crashed node neither receives nor sends.</summary>
     public bool Crashed { get; private set; }
 
-    /// <summary>By how much its wall clock is ahead of what it was at the start, when it is faulty.</summary>
+    /// <summary>The offset of a faulty node's wall clock.</summary>
     public long AheadNanos { get; set; }
 
     protected Instant Now => new(_monotonicStart + _events.NowMicros,
@@ -50,7 +49,7 @@ internal abstract class SimNode
         _inbox.Clear();
     }
 
-    /// <summary>Runs again; what it knows is for the caller to restore.</summary>
+    /// <summary>Resumes the node; the caller restores its state.</summary>
     protected void Revive()
     {
         Crashed = false;

@@ -1,14 +1,14 @@
 namespace BfsSim.Network;
 
 /// <summary>
-/// What a correct replica sends another one is bounded, whatever that one asks for and however often (§5.2).
+/// Checks that a correct replica's traffic to each peer is bounded, whatever the peer requests (§5.2).
 /// </summary>
 internal sealed class TrafficMeter(int replicas, EventQueue events)
 {
     private const long WindowMicros = 250_000;
 
-    /// <summary>Twice of what a replica that is behind can be sent at most: 100 MB in a second.</summary>
-    private const long MostBytesInWindow = 50_000_000;
+    /// <summary>Twice the highest rate at which a lagging replica can be served: 100 MB/s.</summary>
+    private const long MaxBytesPerWindow = 50_000_000;
 
     private readonly long[] _bytes = new long[replicas * replicas];
     private long _windowEndMicros;
@@ -22,7 +22,7 @@ internal sealed class TrafficMeter(int replicas, EventQueue events)
         }
         ref long sent = ref _bytes[(from * replicas) + to];
         sent += bytes;
-        SimulationException.Require(sent <= MostBytesInWindow,
+        SimulationException.Require(sent <= MaxBytesPerWindow,
             $"replica {from} sent replica {to} {sent / 1_000_000} MB within {WindowMicros / 1_000} ms");
     }
 }

@@ -10,7 +10,7 @@ namespace BfsSim.Network;
 /// </summary>
 internal sealed class VirtualNetwork
 {
-    /// <summary>More messages than this under way at once mean that nodes answer each other without end.</summary>
+    /// <summary>More messages in flight than this indicate an endless exchange.</summary>
     private const int MaxInFlight = 200_000;
 
     private const int HealedDelayMicros = 100;
@@ -33,7 +33,7 @@ internal sealed class VirtualNetwork
         _traffic = new TrafficMeter(options.Replicas, events);
     }
 
-    /// <summary>Told what a replica sends that does not lie.</summary>
+    /// <summary>Receives each message that a correct replica sends.</summary>
     public Action<int, byte[]>? Said { get; init; }
 
     /// <summary>Addresses: replicas come first, then clients.</summary>
@@ -57,7 +57,7 @@ internal sealed class VirtualNetwork
     /// <param name="copyFor">Selects the copy that talks to a peer; null restores a single copy.</param>
     public void SetTwins(int address, Func<int, SimNode>? copyFor) => _twins[address] = copyFor;
 
-    /// <summary>The process at an address that hears a node: with twins one of two.</summary>
+    /// <summary>The process at an address that receives from a node; with twins, one of the two.</summary>
     public SimNode HeardBy(SimNode node, int from) =>
         node.Address < _twins.Length && _twins[node.Address] is { } twins ? twins(from) : node;
 
@@ -157,7 +157,7 @@ internal sealed class VirtualNetwork
         int copies = !Healed && _random.PerMille(_options.DuplicationPerMille) ? 2 : 1;
         for (int i = 0; i < copies; i++)
         {
-            SimulationException.Require(++InFlight <= MaxInFlight, $"more than {MaxInFlight} messages under way");
+            SimulationException.Require(++InFlight <= MaxInFlight, $"more than {MaxInFlight} messages in flight");
             bool isShortcut = _strategies[from] is { HasNoDelay: true } || _strategies[to] is { HasNoDelay: true };
             _events.Deliver(isShortcut ? 1 : Delay(), from, to, MaybeCorrupt(message));
         }

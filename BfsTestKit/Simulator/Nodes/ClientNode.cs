@@ -18,7 +18,7 @@ internal sealed class ClientNode : SimNode, IClientHandler
     private readonly History _history;
     private readonly NodePort _port;
     private readonly Dictionary<long, Begun> _outstanding = [];
-    private readonly KeptReads? _kept;
+    private readonly ReadCache? _cache;
     private long _nextTag;
 
     public ClientNode(int address, ClientId id, ClusterConfig config, SimOptions options, EventQueue events,
@@ -30,12 +30,12 @@ internal sealed class ClientNode : SimNode, IClientHandler
         Keys = keys;
         _port = new NodePort(network, this, config.N);
         Client = new BftClient(id, config, _port, random.Fork(), keys, this);
-        _kept = options is { Leases: true, Files: false } ? new KeptReads(Client) : null;
+        _cache = options is { Leases: true, Files: false } ? new ReadCache(Client) : null;
     }
 
     public BftClient Client { get; }
 
-    /// <summary>Told of each reply that completes an operation.</summary>
+    /// <summary>Called with each reply that completes an operation.</summary>
     public Action<byte[]>? Accepted { get; set; }
 
     private byte[] _handled = [];
@@ -44,13 +44,11 @@ internal sealed class ClientNode : SimNode, IClientHandler
     public IKeyExchange Keys { get; }
 
     /// <summary>Reads that it answered itself.</summary>
-    public long KeptReadsUsed => _kept?.Used ?? 0;
+    public long CacheHits => _cache?.Used ?? 0;
 
     public int Outstanding => _outstanding.Count;
 
-    /// <summary>
-    /// How long all its operations have taken so far, and how many there are, those under way included.
-    /// </summary>
+    /// <summary>The total latency and the number of its operations, including those in flight.</summary>
     public (long Micros, int Operations) Waited =>
         (_waitedMicros + _outstanding.Values.Sum(o => _events.NowMicros - o.BeganMicros), _answered + Outstanding);
 
@@ -85,7 +83,7 @@ internal sealed class ClientNode : SimNode, IClientHandler
         Accepted?.Invoke(_handled);
         _waitedMicros += _events.NowMicros - begun.BeganMicros;
         _answered++;
-        _kept?.Completed(begun.Entry.Operation, result, begun.Kept);
+        _cache?.Completed(begun.Entry.Operation, result, begun.Kept);
         Return(begun.Entry, result);
     }
 
@@ -106,7 +104,7 @@ internal sealed class ClientNode : SimNode, IClientHandler
         }
         (byte[] operation, bool readOnly) = _workload.Next();
         Tick(Now);
-        if (_kept?.Find(operation, Now.MonotonicMicros) is { } known)
+        if (_cache?.Find(operation, Now.MonotonicMicros) is { } known)
         {
             Return(_history.Invoke(Client.Id.Value, operation), known);
             WakeUpSoon();
@@ -115,12 +113,12 @@ internal sealed class ClientNode : SimNode, IClientHandler
         long tag = _nextTag++;
         bool durable = !readOnly && _options.DurablePerMille > 0 && _random.PerMille(_options.DurablePerMille);
         HistoryEntry entry = _history.Invoke(Client.Id.Value, operation, durable);
-        _outstanding.Add(tag, new Begun(entry, _kept?.Begin(operation) ?? default, _events.NowMicros));
+        _outstanding.Add(tag, new Begun(entry, _cache?.Begin(operation) ?? default, _events.NowMicros));
         SimulationException.Require(Client.TryInvoke(operation, readOnly ? RequestKind.ReadOnly
             : durable ? RequestKind.Durable : RequestKind.Ordered, tag), "a client has no slot for its lane");
         WakeUpSoon();
     }
 
-    /// <summary>An operation under way, and when it began.</summary>
+    /// <summary>An operation in flight, and its start.</summary>
     private readonly record struct Begun(HistoryEntry Entry, (long, long) Kept, long BeganMicros);
 }

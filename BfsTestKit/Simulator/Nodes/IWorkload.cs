@@ -1,6 +1,6 @@
 namespace BfsSim.Nodes;
 
-/// <summary>What clients do: operations drawn from a seed, perhaps from what came back earlier.</summary>
+/// <summary>The clients' operations, drawn from a seed and possibly from earlier results.</summary>
 internal interface IWorkload
 {
     /// <summary>How many more operations all clients together invoke.</summary>

@@ -3,8 +3,8 @@ using System.Text;
 namespace BfsSim.Nodes;
 
 /// <summary>
-/// Operations of the key-value service, drawn from a seed. Every value is written once, so results tell much, unless
-/// values are to return.
+/// Operations of the key-value service, drawn from a seed. Values are unique, which makes results informative, unless
+/// <see cref="SimOptions.ValuesReturn"/> is set.
 /// </summary>
 /// <param name="keys">How the names of keys begin: clients whose histories are not known use others.</param>
 internal sealed class KeyValueWorkload(SimOptions options, SimRandom random, string keys = "key") : IWorkload
@@ -26,14 +26,14 @@ internal sealed class KeyValueWorkload(SimOptions options, SimRandom random, str
         byte kind = random.Choose((byte)'p', (byte)'p', (byte)'a');
         int number = options.ValuesReturn ? random.Below(2) : _values++;
         byte[] value = Encoding.ASCII.GetBytes($"<{number}>".PadRight(options.ValuesReturn ? 0 : ValueBytes(), '.'));
-        // Sometimes a write that claims to be read-only: it must be ordered all the same, but only when the client asks
-        // again, which is no lack of speed.
-        return ([kind, (byte)key.Length, .. key, .. value], random.PerMille(options.MostMeanMicros > 0 ? 0 : 10));
+        // Sometimes a write flagged as read-only. It is ordered only when the client retries, so it does not count as
+        // slow.
+        return ([kind, (byte)key.Length, .. key, .. value], random.PerMille(options.MaxMeanMicros > 0 ? 0 : 10));
     }
 
     public void Completed(byte[] operation, ReadOnlySpan<byte> result)
     {
-        // What comes next does not depend on it.
+        // Later operations do not depend on results.
     }
 
     private int ValueBytes()

@@ -10,8 +10,7 @@ using BfsSim.Storage;
 namespace BfsSim.Nodes;
 
 /// <summary>
-/// A replica process: the engine and the host's storage code as they are compiled, its service, and its disk. It may
-/// end and start again.
+/// A replica process that can crash and restart: the unmodified engine and storage code, its service, and its disk.
 /// </summary>
 internal sealed class ReplicaNode : SimNode, IDisposable
 {
@@ -28,7 +27,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     private readonly Func<IService> _service;
     private readonly IReplicaObserver _observer;
 
-    /// <summary>The period of what a host does every second: often shorter, as runs are short.</summary>
+    /// <summary>The period of the host's one-second timer; often shorter, because runs are short.</summary>
     private readonly int _timerMicros;
 
     private IKeyExchange _keys;
@@ -61,10 +60,10 @@ internal sealed class ReplicaNode : SimNode, IDisposable
 
     public ReplicaDisk Disk { get; }
 
-    /// <summary>The protocol version that it speaks from its next start on.</summary>
+    /// <summary>The protocol version that it supports from its next start on.</summary>
     public int Speaks { get; set; } = ProtocolVersion.Latest;
 
-    /// <summary>About so much of the state its disk can take; null for all.</summary>
+    /// <summary>The approximate capacity of its disk for state; null for unlimited.</summary>
     public long? SpaceBytes
     {
         get => Disk.SpaceBytes;
@@ -75,14 +74,14 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     public bool IsRecovering => Replica.Recovery.Phase is not (RecoveryPhase.None or RecoveryPhase.Recovered);
 
     /// <summary>
-    /// It votes for nothing: what it does may rest on what the others no longer have, as the power failed.
+    /// It is non-voting: after a power failure its state may depend on batches that the others have lost.
     /// </summary>
     public bool IsSilent => _readsOldLog || Replica?.IsSilent == true;
 
     /// <summary>Views that this replica left, in all its lives.</summary>
     public long ViewChanges => _earlierViewChanges + Replica.Counters.ViewChanges;
 
-    /// <summary>Nobody has damaged its memory or its files, so that any damage is the storage code's fault.</summary>
+    /// <summary>No fault has damaged its memory or files, so any damage is a bug of the storage code.</summary>
     private bool MustBeIntact => _options.Intrusions == 0 && !Disk.WasTamperedWith;
 
     /// <summary>Another process with the same identity, in which nothing has happened yet.</summary>
@@ -108,8 +107,8 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     }
 
     /// <summary>
-    /// Starts again with what its files hold, after <see cref="SimNode.Crash"/>. Now and then a first attempt is killed
-    /// half way. On a full disk it may stay down, and tries again by itself.
+    /// Restarts from its files after <see cref="SimNode.Crash"/>. Sometimes the first attempt is killed midway. On a
+    /// full disk it may stay down, and retries by itself.
     /// </summary>
     /// <param name="recover">Its monitor starts it, to recover (§4.3.2).</param>
     /// <param name="votesAnyway">See <see cref="Replica.VoteAnyway"/>.</param>
@@ -141,7 +140,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         }
         catch (StateFileException) when (!MustBeIntact && !isRetry)
         {
-            // Damaged digests end one start, and the next computes them again.
+            // Damaged digests abort one start; the next recomputes them.
             Restart(recover, votesAnyway, isRetry: true);
             return;
         }
@@ -149,9 +148,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         Start();
     }
 
-    /// <summary>
-    /// Another machine takes its place, with a key of its own and an empty disk; it knows who the members are.
-    /// </summary>
+    /// <summary>Replaces the machine by one with a new key, an empty disk and the current membership.</summary>
     public void MoveTo(ClusterConfig members, ReadOnlyMemory<byte> publicKey)
     {
         _keys = _newKeys();
@@ -186,7 +183,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         CheckInvariants();
     }
 
-    /// <summary>Whoever was owned by an attacker is whole again when it has recovered.</summary>
+    /// <summary>A compromised replica must be intact once it has recovered.</summary>
     private void CheckInvariants()
     {
         string? broken = IsRecovering || Crashed ? null : Replica.FirstBrokenInvariant();
@@ -194,8 +191,8 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     }
 
     /// <summary>
-    /// A process may end because its disk is full. And a state that an attacker left may be such that its service
-    /// cannot go on: then the monitor puts it aside and starts the replica with nothing.
+    /// A process may exit because its disk is full. If an attacker has left a state that the service cannot run on, the
+    /// monitor sets it aside and starts the replica blank.
     /// </summary>
     private void Guard(Action action)
     {
@@ -319,7 +316,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         }
     }
 
-    /// <summary>What the host's event loop does beside messages.</summary>
+    /// <summary>Runs work of the host's event loop other than messages.</summary>
     private void Run(Action action)
     {
         Guard(action);
@@ -366,7 +363,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
     }
 }
 
-/// <summary>Told when a replica's process starts again.</summary>
+/// <summary>Observes restarts of a replica's process.</summary>
 internal interface IRestartObserver
 {
     /// <param name="image">The checkpoint that its memory holds at first.</param>

@@ -5,9 +5,8 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsSim.Services;
 
 /// <summary>
-/// A service whose word on the pages of its results is not believed: the digest that a replica makes of them must be
-/// that of the result. Replicas that all say the same wrong one would contradict neither each other nor, as the read is
-/// ordered after all, any history.
+/// Verifies the pages that a service names in its results: their digest must equal the result's. If all replicas agreed
+/// on a wrong digest, no other checker would notice, since the read would just be retried in order.
 /// </summary>
 internal sealed class DigestedService(IService inner) : IService
 {

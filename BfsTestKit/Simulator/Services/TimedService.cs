@@ -5,12 +5,11 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsSim.Services;
 
 /// <summary>
-/// A service that looks at the time of what it executes: one that no correct clock allows was accepted from a liar
-/// (§5.4).
+/// Checks the time of each execution: a time beyond every correct clock was accepted from a faulty primary (§5.4).
 /// </summary>
 /// <param name="latestNanos">Where the clock of a correct replica may be at most, with the skew that backups
 /// tolerate.</param>
-/// <param name="executed">Told the time of each execution.</param>
+/// <param name="executed">Receives the time of each execution.</param>
 internal sealed class TimedService(IService inner, Func<long> latestNanos, Action<long> executed) : IService
 {
     public void Open(StateRegion state) => inner.Open(state);

@@ -5,8 +5,8 @@ using BfsCore.Replication;
 namespace BfsSim.Storage;
 
 /// <summary>
-/// What a replica's files say if every unsynced change is lost. Each record is read once, so that checkers may ask at
-/// every step.
+/// The content of a replica's files if every unsynced change is lost. Each record is read once, so that checkers can
+/// query at every step.
 /// </summary>
 internal sealed class DurableContent(SimFileSystem disk)
 {
@@ -18,13 +18,13 @@ internal sealed class DurableContent(SimFileSystem disk)
     /// <summary>The checkpoint that the image holds; zero for none.</summary>
     public SeqNum Checkpoint => Refreshed()._checkpoint;
 
-    /// <summary>Whether the log says that the replica is blank, and not that it has voted since.</summary>
+    /// <summary>Whether the log marks the replica as blank, with no later vote.</summary>
     public bool IsBlank => Refreshed()._log.IsBlank;
 
     /// <summary>Whether the log has the batch with its requests.</summary>
     public bool HasBatch(SeqNum seq, Digest batch) => Refreshed()._log.Batches.Contains((seq, batch));
 
-    /// <summary>The batch that the log says committed at a number.</summary>
+    /// <summary>The batch that the log records as committed at a number.</summary>
     public Digest? Committed(SeqNum seq) =>
         Refreshed()._log.Committed.TryGetValue(seq, out Digest batch) ? batch : null;
 

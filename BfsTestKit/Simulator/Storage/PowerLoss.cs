@@ -6,7 +6,7 @@ internal enum PowerLoss
     /// <summary>By luck, everything that was written is there.</summary>
     None,
 
-    /// <summary>Any subset of what was not synced.</summary>
+    /// <summary>Any subset of the unsynced changes.</summary>
     Some,
 
     /// <summary>Everything that was not synced.</summary>

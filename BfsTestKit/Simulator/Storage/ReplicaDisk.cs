@@ -9,14 +9,14 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace BfsSim.Storage;
 
 /// <summary>
-/// A replica's disk, which outlives its processes: the files that the host's storage code writes, and what may happen
-/// to them. Whatever damages the files ends the process first.
+/// A replica's disk, which outlives its processes: the files of the host's storage code, and the faults that can hit
+/// them. Every fault that damages files stops the process first.
 /// </summary>
 internal sealed class ReplicaDisk
 {
     private const string Directory = "replica";
 
-    /// <summary>What the host leaves to others of the space that is free.</summary>
+    /// <summary>Free space that the host leaves to other programs.</summary>
     private const long MarginBytes = 4 << 20;
 
     private readonly ClusterConfig _config;
@@ -44,7 +44,7 @@ internal sealed class ReplicaDisk
     public IReadOnlyList<MemberChange> Members =>
         [.. _members.Where(kept => _files.Find(kept.Name) is not null).Select(kept => kept.Change)];
 
-    /// <summary>The view and the counters of keys, for somebody who changes them while no process runs.</summary>
+    /// <summary>The stored view and key counters, for modification while no process runs.</summary>
     public IStableStore Counters => OpenCounters(StartProcess());
 
     /// <summary>The checkpoint that the image holds after a power failure; zero for the blank state.</summary>
@@ -80,7 +80,9 @@ internal sealed class ReplicaDisk
         set => _files.Lies = value;
     }
 
-    /// <summary>Others have filled the disk. Half of the time they also take what the replica releases.</summary>
+    /// <summary>
+    /// Other programs have filled the disk. Half of the time they also take the space that the replica frees.
+    /// </summary>
     public bool IsFull
     {
         get => _files.FreeBytes is not null;
@@ -89,7 +91,7 @@ internal sealed class ReplicaDisk
 
     internal SimFileSystem Files => _files;
 
-    /// <summary>About so large the image may become, as far as the host can tell; null for any size.</summary>
+    /// <summary>The approximate size limit of the image, as the host sees it; null for none.</summary>
     internal long? SpaceBytes { get; set; }
 
     /// <summary>Whether anything but its replica and the power has changed the state's files.</summary>
@@ -151,7 +153,7 @@ internal sealed class ReplicaDisk
         }
     });
 
-    /// <summary>Somebody changes many pages of the image, and as often as not its digests to match.</summary>
+    /// <summary>Corrupts many pages of the image, and in half of the cases updates the digests to match.</summary>
     public void Corrupt(SimRandom random)
     {
         DamageImage(random, perMille: 500, (image, page) =>
@@ -165,7 +167,7 @@ internal sealed class ReplicaDisk
         }
     }
 
-    /// <summary>Holds what another disk holds.</summary>
+    /// <summary>Copies another disk.</summary>
     public void CopyFrom(ReplicaDisk other)
     {
         _process?.End();
@@ -185,7 +187,7 @@ internal sealed class ReplicaDisk
         }
     }
 
-    /// <summary>Ends the last process, and starts the next.</summary>
+    /// <summary>Stops the previous process and starts the next.</summary>
     /// <param name="isScheduled">False once the process has been stopped.</param>
     internal SimProcess StartProcess(Func<bool>? isScheduled = null)
     {
@@ -222,7 +224,7 @@ internal sealed class ReplicaDisk
     /// States are small here, so the host's usual threshold would never be reached. Runs that measure latency keep it:
     /// with a low one, checkpoints wait for saves.
     /// </summary>
-    private long SaveAfterBytes => (_options.MostMeanMicros > 0 ? 0 : _options.ImageSavesPerMille) switch
+    private long SaveAfterBytes => (_options.MaxMeanMicros > 0 ? 0 : _options.ImageSavesPerMille) switch
     {
         0 => StateFile.LargeBytes,
         < 1000 => 16 * PagedState.PageBytes,

@@ -95,7 +95,7 @@ internal sealed class SimFile(SimFileSystem disk)
         return done;
     }
 
-    /// <summary>As <see cref="Read"/>, but what is left if every unsynced change is lost.</summary>
+    /// <summary>Like <see cref="Read"/>, with every unsynced change lost.</summary>
     public int ReadDurable(long offset, Span<byte> bytes)
     {
         int read = Read(offset, bytes);
@@ -184,7 +184,7 @@ internal sealed class SimFile(SimFileSystem disk)
         }
     }
 
-    /// <summary>Only what differs is recorded: the vote log writes its last page again with each record.</summary>
+    /// <summary>Records only the differences, because the vote log rewrites its last page with each record.</summary>
     private void WriteInPage(long offset, ReadOnlySpan<byte> bytes)
     {
         (long page, long at) = Math.DivRem(offset, PageBytes);

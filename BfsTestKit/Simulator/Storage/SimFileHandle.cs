@@ -90,7 +90,7 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
             _replaced.Add(page);
         }
 
-        /// <summary>As with a real mapping, the process goes on with what the file has, be that right or not.</summary>
+        /// <summary>As with a real mapping, the process continues with the file's content, right or wrong.</summary>
         public IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
         {
             for (long page = saved.Next(0); page >= 0; page = saved.Next(page + 1))
@@ -130,7 +130,7 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
             Memory = memory.Start;
         }
 
-        /// <summary>A real mapping keeps its copies too until they are many.</summary>
+        /// <summary>A real mapping also retains its private copies until there are many.</summary>
         public override IEnumerable<int> ShowFile(PageSet saved, PageSet modified) => [];
 
         public override void Dispose() => _memory.Dispose();

@@ -1,9 +1,9 @@
 namespace BfsSim.Storage;
 
 /// <summary>
-/// One directory on a disk with a write cache. The end of a process loses nothing. A power failure keeps what was
-/// synced, and of the rest any subset: each sector, each file's length and each name goes back to a moment of its own,
-/// so that writes are torn and reordered. Syncing a file does not make its name durable.
+/// One directory on a disk with a write cache. A process crash loses nothing. A power failure preserves synced data and
+/// any subset of the rest: each sector, file length and name reverts to its own point in time, so writes are torn and
+/// reordered. Syncing a file does not make its name durable.
 /// </summary>
 internal sealed class SimFileSystem(SimRandom random)
 {
@@ -27,10 +27,10 @@ internal sealed class SimFileSystem(SimRandom random)
 
     public Guid BootId => new((int)_boots + 1, 0, 0, new byte[8]);
 
-    /// <summary>What may still be allocated; null for any amount.</summary>
+    /// <summary>Bytes that can still be allocated; null for unlimited.</summary>
     public long? FreeBytes { get; set; }
 
-    /// <summary>Whoever has filled the disk takes at once what is released.</summary>
+    /// <summary>Another program immediately takes any freed space.</summary>
     public bool StaysFull { get; set; }
 
     /// <summary>
@@ -127,7 +127,7 @@ internal sealed class SimFileSystem(SimRandom random)
         Losses++;
     }
 
-    /// <summary>Somebody removes files, for good.</summary>
+    /// <summary>Removes files durably.</summary>
     public void Remove(Func<string, bool> isRemoved)
     {
         _renames.RemoveAll(rename => isRemoved(rename.Name));
@@ -138,7 +138,7 @@ internal sealed class SimFileSystem(SimRandom random)
         Losses++;
     }
 
-    /// <summary>Holds what the processes of another machine see, under the same boot.</summary>
+    /// <summary>Copies another machine's files as its processes see them, with the same boot ID.</summary>
     public void CopyFrom(SimFileSystem other)
     {
         Remove(_ => true);

@@ -11,10 +11,10 @@ internal sealed class ProcessKilledException : Exception
 }
 
 /// <summary>
-/// The operating system as one process sees it. Background work runs on the simulation's only thread, later in virtual
-/// time; if the process ends before, the work gets as far as chance wants.
+/// The operating system as one process sees it. Background work runs later in virtual time, on the simulation's only
+/// thread; if the process dies first, the work stops at a random point.
 /// </summary>
-/// <param name="slowestSyncMicros">So long a worker's round may take; with 0 it runs at once.</param>
+/// <param name="slowestSyncMicros">The longest round of a worker; with 0 it runs at once.</param>
 internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRandom random, long slowestSyncMicros)
     : IStorageSystem
 {
@@ -26,7 +26,7 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
     /// <summary>A sync covers no later change than this one.</summary>
     private long _syncHorizon = long.MaxValue;
 
-    /// <summary>The process is killed at the next change to the disk after so many; null for never.</summary>
+    /// <summary>Disk changes left before the process is killed; null for no limit.</summary>
     public int? ChangesLeft { get; set; }
 
     /// <summary>False once the process has been stopped, though <see cref="End"/> was not called yet.</summary>
@@ -131,7 +131,7 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
         ChangesLeft = -1;
     }
 
-    /// <summary>Kills the process if an action makes more than so many changes to the disk.</summary>
+    /// <summary>Kills the process if an action exceeds a number of disk changes.</summary>
     /// <returns>Whether it was killed.</returns>
     public bool Interrupt(Action action, int changes)
     {

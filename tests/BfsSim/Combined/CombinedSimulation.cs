@@ -11,7 +11,7 @@ namespace BfsSim.Combined;
 /// </summary>
 internal sealed class CombinedSimulation : ISimulation
 {
-    private const long PatienceMicros = 60_000_000;
+    private const long TimeoutMicros = 60_000_000;
 
     /// <summary>How long an operator waits where no progress is promised.</summary>
     private const long OperatorMicros = 1_500_000;
@@ -124,7 +124,7 @@ internal sealed class CombinedSimulation : ISimulation
         };
     }
 
-    /// <summary>The cluster starts, and switches from version 0 to what its replicas speak.</summary>
+    /// <summary>Starts the cluster, which upgrades from version 0 to the version that its replicas support.</summary>
     private void Found()
     {
         foreach (Machine machine in _world.Machines)
@@ -208,7 +208,7 @@ internal sealed class CombinedSimulation : ISimulation
     /// <summary>A replica notices that it is behind, or has diverged, only while there is work.</summary>
     private void AwaitConvergence()
     {
-        long end = _world.Events.NowMicros + PatienceMicros;
+        long end = _world.Events.NowMicros + TimeoutMicros;
         for (long pause = 20_000; !_world.Run(pause, HaveConverged); pause += pause / 8)
         {
             NoProgressException.Require(_world.Events.NowMicros < end, $"the replicas did not converge: {Standing()}");
@@ -260,13 +260,13 @@ internal sealed class CombinedSimulation : ISimulation
         // Agreed time waits out a step back of some seconds.
         for (long pause = PauseMicros; after.ElapsedNanos - before.ElapsedNanos < PauseMicros * 500; pause *= 2)
         {
-            SimulationException.Require(pause < PatienceMicros / 2, "agreed elapsed time stands still");
+            SimulationException.Require(pause < TimeoutMicros / 2, "agreed elapsed time stands still");
             _world.Run(pause);
             after = Probe();
         }
         long skew = after.ClockNanos - SimNode.WallStartNanos - _nemesis.ClockOffsetNanos
             - (_world.Events.NowMicros * 1000);
-        SimulationException.Require(Math.Abs(skew) < PatienceMicros * 1000,
+        SimulationException.Require(Math.Abs(skew) < TimeoutMicros * 1000,
             $"agreed dates are {skew / 1_000_000_000} s ahead of the clocks");
     }
 
@@ -294,8 +294,8 @@ internal sealed class CombinedSimulation : ISimulation
         _world.Tally.Add("all disks but one lost");
     }
 
-    private void Await(Func<bool> done, string failure) => NoProgressException.Require(_world.Run(PatienceMicros, done),
-        $"{failure} within {PatienceMicros / 1_000_000} s: {Standing()}");
+    private void Await(Func<bool> done, string failure) => NoProgressException.Require(_world.Run(TimeoutMicros, done),
+        $"{failure} within {TimeoutMicros / 1_000_000} s: {Standing()}");
 
     private string Standing() => string.Join("; ", _world.Machines.Select(m => m.ToString())
         .Concat(_world.Clients.Where(c => c.IsMember && !c.IsIdle).Select(c => $"{c.Id} waits"))

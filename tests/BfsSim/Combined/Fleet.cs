@@ -24,7 +24,7 @@ internal sealed class Fleet(World world, SimRandom random)
     /// </summary>
     public bool MayNeedOperator { get; private set; }
 
-    /// <summary>No operator is needed after all: 2f+1 sound replicas say that they forgot their votes.</summary>
+    /// <summary>A cold restart needs no operator: 2f+1 sound replicas report that they lost their votes.</summary>
     public bool CanRestartCold => !Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring))
         && !(_someKeptVotes && Array.Exists(_machines, m => m.Has(Flaws.Gone)))
         && _machines.Count(m => m.Flaws == Flaws.None && m.IsUp && m.Replica.HasForgotten) >= world.Config.Quorum;

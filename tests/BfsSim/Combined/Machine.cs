@@ -50,7 +50,7 @@ internal sealed class Machine(ReplicaNode node)
     /// <summary>Counts its stops, so that a scheduled start can tell that it is out of date.</summary>
     public int Stops { get; set; }
 
-    /// <summary>Whether what it executes and says counts for the checkers.</summary>
+    /// <summary>Whether the checkers count its executions and messages.</summary>
     public bool IsTrusted => !Has(Flaws.Lies | Flaws.LyingDisk | Flaws.Tainted);
 
     /// <summary>Whether the others cannot count on its vote.</summary>

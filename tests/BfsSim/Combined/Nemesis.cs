@@ -61,8 +61,8 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
     }
 
     /// <summary>
-    /// Faults end: the network heals, clocks agree, disks have room, and machines run. Liars go on, and a machine that
-    /// is gone stays away.
+    /// Ends the faults: the network heals, clocks agree, disks have space, and machines run. Liars keep lying, and a
+    /// lost machine stays lost.
     /// </summary>
     public void End()
     {
@@ -448,7 +448,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         machine.Flaws &= ~Flaws.WrongClock;
     }
 
-    /// <summary>It hears nothing until faults end, idle or retrying; its process may be a new one then.</summary>
+    /// <summary>Disconnects a client, idle or retrying, until the faults end; it may return as a new process.</summary>
     private bool SendClientAway()
     {
         LedgerClient client = random.Choose(world.Clients.AsSpan(..^World.SpareClients));

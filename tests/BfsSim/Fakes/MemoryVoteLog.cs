@@ -11,7 +11,7 @@ internal sealed class MemoryVoteLog : IVoteLog
     private byte[] _reserved = [];
 
     /// <summary>
-    /// So many records are on the disk. What a generation begins with is there before it counts.
+    /// The number of synced records. A generation's initial records are synced before it becomes valid.
     /// </summary>
     private int _onDisk;
 

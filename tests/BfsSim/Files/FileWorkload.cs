@@ -36,8 +36,7 @@ internal sealed class FileWorkload(SimOptions options, SimRandom random, uint fi
             : random.Choose(FileOp.Create, FileOp.Create, FileOp.Mkdir, FileOp.Write, FileOp.Write, FileOp.SetAttr,
                 FileOp.Unlink,
                 FileOp.Rmdir, FileOp.Rename, FileOp.Link, FileOp.Symlink, FileOp.Fsync, FileOp.ReleaseOrphan);
-        // Decided without randomness: the seeds that are kept as scenarios mean what they meant before there were
-        // parts.
+        // No random draw, so that the seeds used as regression tests keep their meaning.
         op = op == FileOp.Write && _number % 2 == 1 ? FileOp.WriteParts : op;
         op = options.TellVersions && _number % 3 == 0 ? NewerThan(op) : op;
         var writer = new WireWriter(_buffer);
@@ -235,8 +234,8 @@ internal sealed class FileWorkload(SimOptions options, SimRandom random, uint fi
         random.PerMille(options.LargeValuesPerMille) ? random.Below(FileLimits.MaxTransferBytes) : random.Below(200);
 
     /// <summary>
-    /// Up to four, some over others, of which one takes what the rest leave. Now and then many that lie so far apart
-    /// that each takes five blocks: such a file is removed by and by.
+    /// Up to four parts, some overlapping, one of which takes the remaining bytes. Sometimes many, so far apart that
+    /// each takes five blocks: such a file is freed in the background.
     /// </summary>
     private void Parts(ref WireWriter writer)
     {

@@ -10,7 +10,7 @@ internal sealed class LateMount(AttackSite site, long sinceNanos, int names) : C
 {
     private const int EveryMillis = 5;
 
-    /// <summary>Operation, caller and what the changes rest on; what follows is the changes.</summary>
+    /// <summary>The size of operation, caller and precondition; the changes follow.</summary>
     private const int HeadBytes = 24;
 
     private ulong _timestamp;

@@ -98,7 +98,7 @@ internal sealed class FuzzCluster : IDisposable
     public Instant Now => new(_nowMicros, WallStartNanos + (_nowMicros * 1000));
 
     /// <summary>The most bytes of requests that any replica held.</summary>
-    public long MostRequestBytes { get; private set; }
+    public long PeakRequestBytes { get; private set; }
 
     private void Begin(int i)
     {
@@ -135,7 +135,7 @@ internal sealed class FuzzCluster : IDisposable
             Now.WallNanos, N);
     }
 
-    /// <summary>Some message that is under way, which then does not arrive; empty when there is none.</summary>
+    /// <summary>Some message that is in flight, which then does not arrive; empty when there is none.</summary>
     public bool TryIntercept(int from, out (int To, int From, byte[] Bytes) message)
     {
         int start = _wire.Count == 0 ? 0 : _random.Below(_wire.Count);
@@ -214,7 +214,7 @@ internal sealed class FuzzCluster : IDisposable
         foreach (Replica replica in Replicas)
         {
             replica.Tick(Now);
-            MostRequestBytes = Math.Max(MostRequestBytes, replica.RequestBytesHeld);
+            PeakRequestBytes = Math.Max(PeakRequestBytes, replica.RequestBytesHeld);
         }
         Array.ForEach(BftClients, c => c.Tick(Now));
     }

@@ -54,7 +54,7 @@ internal sealed class FuzzEpisode : IDisposable
     /// <summary>Inputs by target.</summary>
     public long[] Counts { get; } = new long[Enum.GetValues<FuzzTarget>().Length];
 
-    public long MostRequestBytes => _cluster.MostRequestBytes;
+    public long PeakRequestBytes => _cluster.PeakRequestBytes;
 
     public long Views => _cluster.Replicas.Max(r => r.View.Value);
 

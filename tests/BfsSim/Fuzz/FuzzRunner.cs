@@ -4,7 +4,7 @@ using Spectre.Console;
 
 namespace BfsSim.Fuzz;
 
-/// <summary>Runs episodes on several threads, watches time and memory, and says what was found.</summary>
+/// <summary>Runs episodes on several threads, monitors time and memory, and reports the findings.</summary>
 public sealed class FuzzRunner(long seed, int threads)
 {
     private const int ProgressMillis = 5_000;
@@ -29,7 +29,7 @@ public sealed class FuzzRunner(long seed, int threads)
     private long _transfers;
     private long _handled;
     private long _mostHeap;
-    private long _mostRequests;
+    private long _peakRequests;
 
     public long InputsDone => Interlocked.Read(ref _inputs);
 
@@ -143,7 +143,7 @@ public sealed class FuzzRunner(long seed, int threads)
         _views += episode.Views;
         _handled++;
         _mostHeap = Math.Max(_mostHeap, heap);
-        _mostRequests = Math.Max(_mostRequests, episode.MostRequestBytes);
+        _peakRequests = Math.Max(_peakRequests, episode.PeakRequestBytes);
     }
 
     private void Add(FuzzFailure failure)
@@ -167,7 +167,7 @@ public sealed class FuzzRunner(long seed, int threads)
         console.Write(table);
         console.WriteLine($"{_handled} episodes, {_views} views, {_transfers} state transfers; most memory "
             + $"{_mostHeap >> 20} MB managed, "
-            + $"{_mostRequests >> 10} KB of requests held by a replica");
+            + $"{_peakRequests >> 10} KB of requests held by a replica");
         console.WriteLine("sent by the cluster: " + string.Join(", ", Enum.GetValues<MessageTag>()
             .Where(t => _byTag[(int)t] > 0).Select(t => $"{t} {_byTag[(int)t]:N0}")));
         console.WriteLine("refused by replicas: " + string.Join(", ", Enumerable.Range(0, DropReasons)

@@ -186,7 +186,7 @@ internal sealed class FileTarget : IDisposable
     public void Dispose() => _pages.Dispose();
 }
 
-/// <summary>A cluster file with damage: only the exception that says what is wrong with it.</summary>
+/// <summary>A damaged cluster file may cause only the exception that describes the damage.</summary>
 internal sealed class ClusterFileTarget : IDisposable
 {
     private readonly string _path = Path.Combine(Path.GetTempPath(), $"bfs-fuzz-{Guid.NewGuid():N}.json");

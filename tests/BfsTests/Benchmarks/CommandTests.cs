@@ -42,6 +42,7 @@ public sealed class CommandTests : IDisposable
     [InlineData("--report: cannot write /proc/x.html", "checkpoint", "--report", "/proc/x.html")]
     [InlineData("Required argument 'FILE' missing", "report")]
     [InlineData("cannot read /nowhere/x.json", "report", "/nowhere/x.json")]
+    [InlineData("--clients takes numbers from 1 to 200", "micro", "--clients", "1,x")]
     [InlineData("has no figures: it must be what --json FILE wrote", "report", "/etc/passwd")]
     public void Wrong_usage_ends_with_2(string message, params string[] arguments)
     {

@@ -5,7 +5,7 @@ using BfsTests.Mounted;
 
 namespace BfsTests.Benchmarks;
 
-/// <summary>What is asked beside what was measured.</summary>
+/// <summary>Goals beside the measured figures.</summary>
 public sealed class GoalTests
 {
     private static RunFigures Run(string name, params (string Benchmark, string System, double Value)[] values)

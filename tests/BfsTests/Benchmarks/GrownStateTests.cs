@@ -10,7 +10,7 @@ using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Benchmarks;
 
-/// <summary>What benchmarks of growth begin with.</summary>
+/// <summary>The initial state of the growth benchmarks.</summary>
 public sealed class GrownStateTests
 {
     [Fact]

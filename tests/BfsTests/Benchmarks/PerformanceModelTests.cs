@@ -2,7 +2,7 @@ using BfsBench;
 
 namespace BfsTests.Benchmarks;
 
-/// <summary>With the parameters of the thesis the model says what the thesis says of it.</summary>
+/// <summary>With the thesis's parameters the model reproduces the thesis's predictions.</summary>
 public sealed class PerformanceModelTests
 {
     private static readonly PerformanceModel s_four = new(Surroundings.Thesis, 1);

@@ -4,7 +4,7 @@ using BfsBench;
 
 namespace BfsTests.Benchmarks;
 
-/// <summary>Pictures are well-formed, and what is drawn is where the values say.</summary>
+/// <summary>Plots are well-formed, and their marks match the values.</summary>
 public sealed class PlotTests
 {
     private static readonly XNamespace s_svg = "http://www.w3.org/2000/svg";

@@ -11,7 +11,7 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
 {
     private const int Replicas = 4;
 
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(2);
 
     private readonly Process?[] _replicas = new Process?[Replicas];
     private string _directory = "";
@@ -146,7 +146,7 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
                 MonitorClient.AskAllAsync(config, TimeSpan.FromSeconds(1)).GetAwaiter().GetResult();
             return answers.All(answer => answer is { ViewChanging: false })
                 && answers[replica]!.Value.LastExecuted == answers.Max(answer => answer!.Value.LastExecuted);
-        }, Patience), $"replica {replica} does not take part again");
+        }, Timeout), $"replica {replica} does not take part again");
     }
 
     private string Run(params string[] arguments) => End(Launch(arguments));
@@ -166,7 +166,7 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
         using (process)
         {
             Task<string> output = process.StandardOutput.ReadToEndAsync();
-            Assert.True(process.WaitForExit(Patience), "a client has no answer");
+            Assert.True(process.WaitForExit(Timeout), "a client has no answer");
             Assert.Equal(0, process.ExitCode);
             return output.Result.TrimEnd('\n');
         }

@@ -10,7 +10,7 @@ namespace BfsTests.Library;
 /// </summary>
 public sealed class PackagedLibrary : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(10);
 
     private readonly TempDirectory _directory = new();
     private readonly string _root = Project.Root;
@@ -34,7 +34,7 @@ public sealed class PackagedLibrary : IDisposable
 
     public string PackageFile(string id) => Path.Combine(_directory.File("packages"), $"{id}.{Version}.nupkg");
 
-    /// <summary>Copies an example, as somebody would who begins with it, and builds it.</summary>
+    /// <summary>Copies an example, as a new user would, and builds it.</summary>
     /// <param name="change">What is to become of each file's text.</param>
     /// <returns>Its directory and its program.</returns>
     public (string Directory, string Program) Build(string example, Func<string, string>? change = null)
@@ -69,7 +69,7 @@ public sealed class PackagedLibrary : IDisposable
         using Process process = Process.Start(start)!;
         Task<string> errors = process.StandardError.ReadToEndAsync();
         Task<string> output = process.StandardOutput.ReadToEndAsync();
-        Assert.True(process.WaitForExit(Patience), $"{program} takes too long");
+        Assert.True(process.WaitForExit(Timeout), $"{program} takes too long");
         Assert.True(process.ExitCode == 0, $"{program} {string.Join(' ', arguments)}: {output.Result}{errors.Result}");
     }
 }

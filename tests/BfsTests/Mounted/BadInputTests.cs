@@ -6,7 +6,7 @@ using BfsCore.Hosting;
 namespace BfsTests.Mounted;
 
 /// <summary>
-/// What is asked wrongly is refused with a message that says what to do, the right code, and nothing left running.
+/// Bad input is refused with a message that says what to do and the right exit code, and leaves nothing running.
 /// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Operating")]

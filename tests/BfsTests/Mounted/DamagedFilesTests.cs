@@ -82,8 +82,7 @@ public sealed class DamagedFilesTests : IDisposable
             > 11_000);
         (_, long checkedPages, long fetched) = StateOf(Victim);
         Assert.Equal(0, checkedPages);
-        // Most flips hit what lies behind all that is in use, where they are taken for what a save left that did not
-        // come to its end.
+        // Most flips hit unused pages, where they pass for remains of an interrupted save.
         Assert.InRange(fetched, 1, pages.Count / 4);
         string log = File.ReadAllText(FileOf("replica.log"));
         Assert.Contains("of the state is damaged, on disk or in memory; it is fetched", log, StringComparison.Ordinal);
@@ -105,7 +104,7 @@ public sealed class DamagedFilesTests : IDisposable
         string drive = Filled();
         _cluster.Bfs("replica", "start", $"{Victim}").Succeeded();
         int? before = _cluster.PidOf(Victim);
-        // Whoever touches what is mapped behind the end of a file gets the same signal.
+        // An access to a mapping beyond the end of its file raises the same signal.
         _cluster.Work(_cluster.Home, $"truncate -s 1M replica-{Victim}/state.image");
         ClusterFixture.WaitFor(() => _cluster.PidOf(Victim) is { } pid && pid != before);
         ClusterFixture.WaitFor(() => Replica(Victim).GetProperty("reachable").GetBoolean()

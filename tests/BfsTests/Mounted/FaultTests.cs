@@ -98,10 +98,7 @@ public sealed class FaultTests : IDisposable
         Assert.Equal(before, _cluster.Work(drive, "tar cf - tree | sha256sum"));
     }
 
-    /// <summary>
-    /// Enough is written that images are being saved all the time: the ends of processes fall into saves, and into the
-    /// times when the log is kept twice.
-    /// </summary>
+    /// <summary>The writes cause continuous image saves, so that kills hit saves and log rotations.</summary>
     [Fact]
     public void Replicas_that_are_killed_while_they_save_images_lose_nothing()
     {

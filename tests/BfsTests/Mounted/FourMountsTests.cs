@@ -124,7 +124,7 @@ public sealed class FourMountsTests : IDisposable
         {
             Client = mount,
             Operation = Encoding.Latin1.GetBytes($"{words[2]} {words[3]} {words[4]}"),
-            // What ended in the microsecond in which another call began need not have ended before it.
+            // A call that returned in the microsecond in which another began need not precede it.
             Invoked = 2 * long.Parse(words[0], CultureInfo.InvariantCulture),
             Returned = (2 * long.Parse(words[1], CultureInfo.InvariantCulture)) + 1,
             Result = Encoding.Latin1.GetBytes(words[5]),
@@ -141,7 +141,7 @@ public sealed class FourMountsTests : IDisposable
         public bool ChangedNothing(byte[] operation, byte[] result) =>
             Words(operation)[0] == "read" || Encoding.Latin1.GetString(result) == "no";
 
-        /// <summary>All calls have results here, so that nobody asks.</summary>
+        /// <summary>Never called: all calls have results here.</summary>
         public bool IsSeen(string state, byte[] operation, byte[] result) => true;
 
         public (string State, byte[] Result) Apply(string state, byte[] operation)

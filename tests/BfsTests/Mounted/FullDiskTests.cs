@@ -15,7 +15,7 @@ public sealed class FullDiskTests : IDisposable
     {
         foreach (string replica in Enumerable.Range(0, 4).Select(i => _cluster.Files.Replica(new ReplicaId(i))))
         {
-            // Else what is removed in the end is what the link leads to.
+            // Otherwise the cleanup would remove the link's target.
             _cluster.Bfs("replica", "stop", replica[^1..]);
             if (new DirectoryInfo(replica).LinkTarget is not null)
             {

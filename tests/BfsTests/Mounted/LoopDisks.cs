@@ -50,7 +50,7 @@ internal sealed partial class LoopDisks : IDisposable
         for size in 1M 1K; do dd if=/dev/zero bs=$size >> ballast; sync -f .; done
         """, directory);
 
-    /// <summary>What the disks hold from now on is what they held before; whoever uses them gets errors.</summary>
+    /// <summary>Freezes the disks' content; further accesses fail.</summary>
     public void LosePower()
     {
         _hasLostPower = true;
@@ -65,7 +65,7 @@ internal sealed partial class LoopDisks : IDisposable
         }
     }
 
-    /// <summary>Power is back. Nobody may use the disks meanwhile.</summary>
+    /// <summary>Restores power. The disks must not be in use.</summary>
     public void Restart()
     {
         Detach();

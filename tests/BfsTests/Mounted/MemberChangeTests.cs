@@ -21,7 +21,7 @@ public sealed class MemberChangeTests : IDisposable
         using Process writer = _cluster.Launch("bash", "-c", Scripts.WriteUntilEnough(drive));
         Replace(3);
         Replace(2);
-        // Whose monitor began before that, and asks the others.
+        // Replica 1's monitor started before the replacements, and must reach the new machines.
         _cluster.Bfs("recover", "1").Succeeded();
 
         string laptop = CopyOfCluster("laptop");
@@ -79,7 +79,7 @@ public sealed class MemberChangeTests : IDisposable
             + "stat -c %g of-user/grouped"));
     }
 
-    /// <summary>As when it hears that it was replaced just before it is told to stop.</summary>
+    /// <summary>As when the replica learns of its replacement just before it is told to stop.</summary>
     [Fact]
     public void A_replica_that_ends_without_saving_is_replaced_all_the_same()
     {

@@ -5,8 +5,7 @@ using BfsCore.Hosting;
 namespace BfsTests.Mounted;
 
 /// <summary>
-/// A system that was started anew since a replica last wrote its log: the end of the log may be missing (pitfalls 33
-/// and 34).
+/// The system rebooted after a replica last wrote its log, so the log's tail may be missing (pitfalls 33 and 34).
 /// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]

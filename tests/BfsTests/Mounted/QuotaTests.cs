@@ -8,7 +8,7 @@ namespace BfsTests.Mounted;
 [Collection("Mounted")]
 public sealed class QuotaTests : IDisposable
 {
-    /// <summary>Who is limited: whoever it is, nobody else uses the number.</summary>
+    /// <summary>The user with a quota: an otherwise unused ID.</summary>
     private const string User = "54321";
 
     private const string AsUser = $"setpriv --reuid={User} --regid={User} --clear-groups";

@@ -131,7 +131,7 @@ public sealed class RecoveryTests : IDisposable
     }
 
     /// <summary>
-    /// Damage that no checkpoint knows of cannot be named; executing the log anew repairs it all the same.
+    /// Damage that no checkpoint knows of cannot be named; replaying the log repairs it all the same.
     /// </summary>
     [Fact]
     public void Damaged_memory_above_the_last_checkpoint_is_repaired()
@@ -253,7 +253,7 @@ public sealed class RecoveryTests : IDisposable
         string monitor = _cluster.Files.MonitorSocket(new ReplicaId(2));
         var said = new ConcurrentQueue<string?>();
         Task<MonitorLine?>? start = null;
-        // The recovery is under way once it says its first phase.
+        // The recovery has started once it reports its first phase.
         Task<MonitorLine?> recovery =
             MonitorConnection.SendAsync(monitor, new MonitorCommand { Command = MonitorCommand.Recover, Force = true },
             _ => start ??= MonitorConnection.SendAsync(monitor, new MonitorCommand { Command = MonitorCommand.Start },
@@ -308,7 +308,7 @@ public sealed class RecoveryTests : IDisposable
     }
 
     /// <summary>
-    /// §4.3.3, pitfall 42: somebody keeps a recovery from ending. All are told, and it ends when it can.
+    /// §4.3.3, pitfall 42: a fault blocks a recovery. An alarm is raised, and the recovery completes once it can.
     /// </summary>
     [Fact]
     public void A_recovery_that_cannot_end_raises_an_alarm_is_given_up_and_ends_by_itself_later()

@@ -135,7 +135,7 @@ public sealed class RingTests : IDisposable
         return drive;
     }
 
-    /// <summary>A script that runs a program which can halt the relay. It goes on in the end, if it lives.</summary>
+    /// <summary>A script that runs a program which can suspend the relay, and resumes the relay at the end.</summary>
     private string Python(string program) => $$"""
         trap 'kill -CONT {{Relay}} 2> /dev/null || true' EXIT
         python3 -I - <<'END'

@@ -72,7 +72,7 @@ public sealed class ServiceTests : IDisposable
         Assert.Empty(_cluster.Processes());
     }
 
-    /// <summary>In directories that only this test sees, with a systemctl that writes down what it is told.</summary>
+    /// <summary>Runs in private directories, with a systemctl that records its arguments.</summary>
     [NetworkFact]
     public void Services_are_installed_changed_shown_and_removed()
     {

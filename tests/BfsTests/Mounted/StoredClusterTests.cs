@@ -94,7 +94,7 @@ public sealed class StoredClusterTests : IDisposable
     }
 
     /// <summary>
-    /// The last build before large files were freed by and by, and names were made on a full drive, was killed after it
+    /// The last build before large files were freed lazily, and names were made on a full drive, was killed after it
     /// had refused and removed such: its log is executed as it did that.
     /// </summary>
     [Fact]

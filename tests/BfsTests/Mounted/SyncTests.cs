@@ -71,7 +71,7 @@ public sealed class SyncTests : IDisposable
     }
 }
 
-/// <summary>A test that needs a kernel which can tell of sync(2), and the right to hear of it.</summary>
+/// <summary>A test that needs a kernel which reports sync(2), and the right to listen for it.</summary>
 internal sealed class HearsOfSyncFactAttribute : FactAttribute
 {
     public HearsOfSyncFactAttribute() =>

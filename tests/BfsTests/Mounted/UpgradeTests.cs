@@ -19,7 +19,7 @@ public sealed class UpgradeTests : IDisposable
     /// </summary>
     private const string Before = "8c01875";
 
-    /// <summary>What no build speaks yet.</summary>
+    /// <summary>A version that no build supports yet.</summary>
     private static readonly int Later = ProtocolVersion.Latest + 1;
 
     private readonly ClusterFixture _cluster = new();
@@ -116,7 +116,7 @@ public sealed class UpgradeTests : IDisposable
         END
         """), CultureInfo.InvariantCulture) > 1 << 20;
 
-    /// <summary>What the replicas use; null while too few say so.</summary>
+    /// <summary>The version in force; null while too few replicas report it.</summary>
     private int? Version() =>
         _cluster.Status().GetProperty("version") is { ValueKind: JsonValueKind.Number } version
             ? version.GetInt32() : null;

@@ -77,8 +77,8 @@ public sealed class CheckerTests
     }
 
     /// <summary>
-    /// After a power failure nobody knows of many operations whether they took place: those that no result tells of
-    /// need not be tried in every order.
+    /// A power failure leaves many operations with an unknown outcome: those that no result reflects need not be tried
+    /// in every order.
     /// </summary>
     [Fact]
     public void Many_operations_without_response_do_not_make_it_give_up()
@@ -129,7 +129,7 @@ public sealed class CheckerTests
 
     private static bool SomeOrderFits(HistoryEntry[] history)
     {
-        // Every subset of the pending operations, every order that keeps what was over before something else began.
+        // Every subset of the pending operations, in every order that respects real-time precedence.
         var done = new bool[history.Length];
         return Extend(history, done, "absent");
     }
@@ -257,7 +257,7 @@ public sealed class CheckerTests
         }
     }
 
-    /// <summary>Has a bit in its memory that nobody asked for.</summary>
+    /// <summary>Flips a bit in its state outside any operation.</summary>
     private sealed class CorruptedService : IService
     {
         private readonly KeyValueService _inner = new();

@@ -11,9 +11,9 @@ public sealed class KeyRefreshTests(ITestOutputHelper output)
     private const long LongestMicros = 100_000_000;
 
     /// <summary>
-    /// What is under way when a replica changes its keys is lost to it and comes again because its status asks,
-    /// authenticated with the new ones. So operations complete though many messages are under keys that are gone when
-    /// they arrive. That slows down whole seconds, so that a correct primary is replaced now and then, but seldom.
+    /// Messages in flight when a replica refreshes its keys are lost to it, and are retransmitted under the new keys on
+    /// its status message. So operations complete though many messages arrive under expired keys. The delays
+    /// occasionally, but rarely, cause a correct primary to be replaced.
     /// </summary>
     [Fact]
     public void Operations_complete_though_keys_change_every_second_and_a_round_trip_takes_400_ms()
@@ -32,7 +32,7 @@ public sealed class KeyRefreshTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// Nobody is to blame for a slow network: a primary is compared over times in which something can come about.
+    /// A slow network is not the primary's fault: its throughput is measured over windows long enough for progress.
     /// </summary>
     [Fact]
     public void Over_a_slow_network_a_primary_stays()

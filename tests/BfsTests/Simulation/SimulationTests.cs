@@ -75,8 +75,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void A_replica_with_a_fetched_state_speaks_again_once_its_host_saves_it() => Run(7700221, "restarts");
 
     /// <summary>
-    /// A replica started twice, and of what had prepared there before only its VIEW-CHANGE still told: it answered a
-    /// read without that.
+    /// After two restarts only a replica's VIEW-CHANGE recorded a batch that had prepared there, and it answered a read
+    /// without that batch.
     /// </summary>
     [Fact]
     public void Reads_see_what_had_prepared_before_two_starts() => Run(892690981904);
@@ -97,13 +97,13 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [Fact]
     public void What_committed_in_an_earlier_view_is_told_to_who_has_prepared_it() => Run(464006628948);
 
-    /// <summary>Two replicas had told a third what committed before their own commits had left them.</summary>
+    /// <summary>Two replicas reported a batch as committed to a third before they had sent their own commits.</summary>
     [Fact]
     public void What_others_say_committed_had_a_quorum() => Run(705681377387, SimProfiles.PowerName);
 
     /// <summary>
-    /// What each of these once lost or contradicted, or waited for, after the power had failed everywhere: what was
-    /// kept of before was taken for what others had, or for what they had no longer.
+    /// Each seed once lost data, diverged or hung after a total power failure: a replica mistook its retained batches
+    /// for ones that the others had, or had lost.
     /// </summary>
     [Theory]
     [InlineData(11)]

@@ -4,18 +4,17 @@ using BfsSim.Services;
 namespace BfsSim.Nodes;
 
 /// <summary>
-/// What one client has read of the key-value map, for as long as its lease says that nobody else changed it. Its own
-/// changes it knows itself: nothing of a key is kept while one is under way, nor a read that was under way together
-/// with one.
+/// A client's cache of the key-value map, valid while its lease lasts. The client tracks its own writes: it caches
+/// nothing of a key while a write to it is in flight, nor a read that overlapped one.
 /// </summary>
-internal sealed class KeptReads(BftClient client)
+internal sealed class ReadCache(BftClient client)
 {
     private readonly Dictionary<uint, Key> _keys = [];
 
-    /// <summary>Reads that were answered without asking anybody.</summary>
+    /// <summary>Cache hits.</summary>
     public long Used { get; private set; }
 
-    /// <summary>The result of a read, if it is known; to be asked before the operation is invoked otherwise.</summary>
+    /// <summary>The cached result of a read, or null. Call it before invoking the operation.</summary>
     public byte[]? Find(byte[] operation, long nowMicros)
     {
         client.Lease.Use(nowMicros);
@@ -69,7 +68,7 @@ internal sealed class KeptReads(BftClient client)
         public byte[]? Result { get; set; }
         public long Stamp { get; set; }
 
-        /// <summary>Own changes under way, and how often one began or ended.</summary>
+        /// <summary>Own writes in flight, and the number of their starts and completions.</summary>
         public int Changing { get; set; }
         public long Changes { get; private set; }
 
