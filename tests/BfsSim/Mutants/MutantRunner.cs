@@ -28,7 +28,7 @@ internal sealed class MutantRunner(MutantWorkspace workspace, MutantReport repor
         }
         string sources = MutantWorkspace.FindSources();
         using var workspace = new MutantWorkspace(sources);
-        var report = new MutantReport(Path.Combine(sources, "docs", "assurance.md"));
+        var report = new MutantReport(Path.Combine(sources, "tests", "BfsSim", "Mutants", "findings.md"));
         var runner = new MutantRunner(workspace, report, seeds, jobs, output);
         int unexpected = 0;
         foreach (Mutant mutant in chosen)
