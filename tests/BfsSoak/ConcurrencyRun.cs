@@ -16,7 +16,7 @@ internal static class ConcurrencyRun
         using var run = new Run(options);
         run.Say($"seed {options.Seed}; starting {Cluster.N} replicas, and 3 mounts with "
             + $"{RoundPlan.ProgramsPerMount} programs each");
-        using var cluster = new Cluster(run, hasDisks: false, hasClocks: false);
+        using var cluster = new Cluster(run, equipment: default);
         List<RoundKind> played = [];
         run.Guard(() =>
         {

@@ -35,24 +35,30 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         }
         Fault[] faults = PossibleFaults(run);
         run.Say($"seed {options.Seed}; starting {Cluster.N} replicas and 3 mounts");
-        using var cluster = new Cluster(run, hasDisks: faults.Any(f => f is Fault.Power or Fault.Full),
-            hasClocks: faults.Contains(Fault.Clock));
+        using var cluster = new Cluster(run, new Equipment(Disks: faults.Any(f => f is Fault.Power or Fault.Full),
+            Clocks: faults.Contains(Fault.Clock), IPv6: faults.Contains(Fault.Address),
+            Nat: faults.Contains(Fault.Nat)));
         return new Soak(run, cluster, faults).Execute();
     }
 
     private static Fault[] PossibleFaults(Run run)
     {
-        Fault[] wanted = run.Options.Faults;
-        Fault[] needDisks = [.. wanted.Intersect([Fault.Power, Fault.Full])];
-        (Fault[] leftOut, string need) = !run.Options.Isolated
-            ? ([.. needDisks, .. wanted.Intersect([Fault.Cut, Fault.Names])], "root, and namespaces with veth devices")
-            : (needDisks.Length == 0 || Disk.IsPossible(run) ? [] : needDisks, "loop devices and ext4");
-        if (leftOut.Length > 0)
+        Fault[] possible = run.Options.Faults;
+        void LeaveOut(Fault[] needy, string need, Func<bool> isThere)
         {
-            run.Say($"left out, as they need {need}: {string.Join(", ", leftOut.Select(f => f.Name()))}");
+            if (possible.Intersect(needy).ToArray() is [_, ..] leftOut && !isThere())
+            {
+                run.Say($"left out, as they need {need}: {string.Join(", ", leftOut.Select(f => f.Name()))}");
+                possible = [.. possible.Except(leftOut)];
+            }
         }
-        return wanted.Except(leftOut).ToArray() is [_, ..] possible ? possible
-            : throw new SoakFailure("none of the chosen faults is possible here");
+        LeaveOut([Fault.Cut, Fault.Slow, Fault.Mtu, Fault.Address, Fault.Nat, Fault.Power, Fault.Full, Fault.Names],
+            "root, and namespaces with veth devices", () => run.Options.Isolated);
+        LeaveOut([Fault.Power, Fault.Full], "loop devices and ext4", () => Disk.IsPossible(run));
+        LeaveOut([Fault.Slow], "tc and its tbf queue", () => Network.CanShape);
+        LeaveOut([Fault.Address], "IPv6", () => Network.CanUseIPv6);
+        LeaveOut([Fault.Nat], "nft", () => Network.CanTranslate);
+        return possible.Length > 0 ? possible : throw new SoakFailure("none of the chosen faults is possible here");
     }
 
     private int Execute()

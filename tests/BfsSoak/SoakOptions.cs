@@ -22,6 +22,7 @@ internal sealed record SoakOptions
           --faults LIST   only these, as in kill,power; or all but these, as in no-clock,no-full:
                           primary kill stop pause cut power full relay recover watchdog
                           replace add revoke config names restore wipe clock intruder
+                          slow mtu address nat
           --concurrency   no nemesis: only random programs that share files and locks, four on each of three mounts;
                           an episode is a round of theirs
           --rounds LIST   with it, only these kinds of round, or all but these (no-KIND):
@@ -36,7 +37,7 @@ internal sealed record SoakOptions
           --dry-run       print the first episodes of the seed (--episodes; default 20) and exit
           --help          this text
 
-        Link cuts, power failures, full disks and lost names need root.
+        Faults of the network and of disks need root.
         The exit code is 0 if nothing was found, 1 if something was, and 2 if the arguments are wrong.
         """;
 

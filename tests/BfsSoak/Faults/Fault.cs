@@ -26,11 +26,23 @@ internal enum Fault
     Wipe,
     Clock,
     Intruder,
+    Slow,
+    Mtu,
+    Address,
+
+    /// <summary>Part of the setup: it counts in an episode that hits a replica behind NAT.</summary>
+    Nat,
 }
 
 internal static class FaultRules
 {
     public static string Name(this Fault fault) => fault.ToString().ToLowerInvariant();
+
+    /// <summary>The others last for the whole run.</summary>
+    public static bool IsInjected(this Fault fault) => fault is not (Fault.Watchdog or Fault.Nat);
+
+    /// <summary>Its targets may stop taking part. The others must not keep any replica from working.</summary>
+    public static bool Impairs(this Fault fault) => fault is not (Fault.Mtu or Fault.Address);
 
     /// <summary>It leaves a replica without its votes, or with old ones, which makes that one faulty.</summary>
     public static bool ErasesVotes(this Fault fault) => fault is Fault.Replace or Fault.Restore or Fault.Wipe;

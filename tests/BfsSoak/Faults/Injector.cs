@@ -14,6 +14,8 @@ internal sealed record ActiveFault(string Description, Action? Repair = null, Ac
 /// <summary>How each fault is made, and how an operator repairs it.</summary>
 internal sealed class Injector(Run run, Cluster cluster, Clients clients)
 {
+    private readonly NetworkFaults _network = new(run, cluster, clients);
+
     /// <param name="impaired">The replicas that earlier faults of the episode have hit.</param>
     /// <returns>Null if it is not possible any more.</returns>
     public ActiveFault? Inject(Injection injection, IEnumerable<int> impaired)
@@ -25,7 +27,10 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             Fault.Kill => Kill(targets, withMonitors: variant % 2 == 0),
             Fault.Stop => Stop(targets),
             Fault.Pause => Pause(targets),
-            Fault.Cut => Cut(targets, variant),
+            Fault.Cut => _network.Cut(targets, variant),
+            Fault.Slow => _network.Slow(targets, variant),
+            Fault.Mtu => _network.ShrinkMtu(targets, variant),
+            Fault.Address => _network.SilenceAddress(targets, variant),
             Fault.Power => CutPower(targets, deferSyncs: variant % 4 != 0),
             Fault.Full => Fill(targets),
             Fault.Relay => KillRelay(variant),
@@ -43,9 +48,6 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             _ => throw new ArgumentOutOfRangeException(nameof(injection)),
         };
     }
-
-    private static string Names(Replica[] replicas) =>
-        $"replica{(replicas.Length > 1 ? "s" : "")} {string.Join(", ", replicas.Select(r => r.Id))}";
 
     /// <summary>Nobody starts these replicas until the fault is repaired.</summary>
     private static ActiveFault Blocking(Replica[] targets, string description, Action<Replica>? repair = null)
@@ -70,45 +72,20 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
                 replica.Crash();
             }
         }
-        return Blocking(targets, $"killed {Names(targets)}{(withMonitors ? " with monitor and key holder" : "")}");
+        return Blocking(targets,
+            $"killed {Replica.Names(targets)}{(withMonitors ? " with monitor and key holder" : "")}");
     }
 
     private static ActiveFault Stop(Replica[] targets)
     {
         Run.InParallel(targets, r => r.Stop());
-        return Blocking(targets, $"stopped {Names(targets)}");
+        return Blocking(targets, $"stopped {Replica.Names(targets)}");
     }
 
     private static ActiveFault Pause(Replica[] targets)
     {
         Array.ForEach(targets, r => r.Machine.Signal(Posix.Stop));
-        return Blocking(targets, $"paused {Names(targets)}", r => r.Machine.Signal(Posix.Continue));
-    }
-
-    private ActiveFault Cut(Replica[] targets, int variant)
-    {
-        Machine[] inside = [.. targets.Select(r => r.Machine)];
-        Machine[] replicas = [.. cluster.Replicas.Select(r => r.Machine).Except(inside)];
-        Machine[] mounts = [.. clients.All.Select(m => m.Client.Machine)];
-        (string whom, Machine[] outside) = (variant % 4) switch
-        {
-            0 when replicas.Length > 0 => ("the other replicas", replicas),
-            1 when replicas.Length > 0 => ("one other replica", replicas[..1]),
-            2 => ("one mount", mounts[..1]),
-            _ => ("everybody", [.. replicas, .. mounts]),
-        };
-        (Machine From, Machine To)[] outgoing = [.. inside.SelectMany(i => outside.Select(o => (i, o)))];
-        (Machine From, Machine To)[] incoming = [.. outgoing.Select(link => (link.To, link.From))];
-        (string how, (Machine From, Machine To)[] links) = (variant / 4 % 4) switch
-        {
-            0 => ("from {0} to {1}", outgoing),
-            1 => ("from {1} to {0}", incoming),
-            _ => ("between {0} and {1}", [.. outgoing, .. incoming]),
-        };
-        Array.ForEach([.. outside.Intersect(mounts)], m => run.History.Add("soak", Step.CutOff, m.Name));
-        Array.ForEach(links, link => cluster.Network!.Cut(link.From, link.To));
-        return new ActiveFault("cut the links " + how.Replace("{0}", Names(targets)).Replace("{1}", whom),
-            () => Array.ForEach(links, link => cluster.Network!.Mend(link.From, link.To)));
+        return Blocking(targets, $"paused {Replica.Names(targets)}", r => r.Machine.Signal(Posix.Continue));
     }
 
     private ActiveFault CutPower(Replica[] targets, bool deferSyncs)
@@ -132,14 +109,14 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             replica.CollectLog();
         });
         clients.DeferSyncs(false);
-        return Blocking(targets, $"cut the power of {Names(targets)}");
+        return Blocking(targets, $"cut the power of {Replica.Names(targets)}");
     }
 
     private ActiveFault Fill(Replica[] targets)
     {
         run.History.Add("soak", Step.Full);
         Run.InParallel(targets, r => r.Machine.Disk!.Fill());
-        return Blocking(targets, $"filled the disk of {Names(targets)}", r => r.Machine.Disk!.Free());
+        return Blocking(targets, $"filled the disk of {Replica.Names(targets)}", r => r.Machine.Disk!.Free());
     }
 
     private ActiveFault KillRelay(int variant)
@@ -188,7 +165,8 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             throw new SoakFailure($"cluster.json has no place for {mistake}");
         }
         Array.ForEach(targets, r => WriteConfig(r, bad));
-        return Blocking(targets, $"put {mistake} into cluster.json of {Names(targets)}", r => WriteConfig(r, good));
+        return Blocking(targets, $"put {mistake} into cluster.json of {Replica.Names(targets)}",
+            r => WriteConfig(r, good));
     }
 
     /// <summary>In place and with the same length, which works on a full disk too.</summary>
@@ -202,9 +180,8 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
 
     private ActiveFault LoseName(Replica target)
     {
-        cluster.Network!.SetResolves(target.Machine, resolves: false);
-        return Blocking([target], $"removed the host name of replica {target.Id}",
-            r => cluster.Network.SetResolves(r.Machine, resolves: true));
+        Action restore = cluster.Network!.Names.Remove(target.Machine);
+        return Blocking([target], $"removed the host name of replica {target.Id}", _ => restore());
     }
 
     /// <summary>The manual forbids this. The replica is faulty until it is set up as after a lost disk.</summary>
@@ -261,7 +238,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
         Machine[] machines = all ? [.. cluster.Machines] : [.. targets.Select(r => r.Machine)];
         run.History.Add("soak", Step.Skew);
         Array.ForEach(machines, m => m.SetClock(TimeSpan.FromHours(hours)));
-        return new ActiveFault($"set the clock of {(all ? "every machine" : Names(targets))} {hours} h ahead",
+        return new ActiveFault($"set the clock of {(all ? "every machine" : Replica.Names(targets))} {hours} h ahead",
             () => Array.ForEach(machines, m => m.SetClock(TimeSpan.Zero)));
     }
 }

@@ -33,10 +33,11 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
         List<(Injection Injection, ActiveFault Fault)> active = Inject(episode, impaired);
         run.Sleep(episode.HoldMillis);
         cluster.Inspect();
-        if (impaired.Count is > 0 and <= Cluster.F)
+        if (impaired.Count <= Cluster.F && active.Any(a => a.Injection.Targets.Length > 0))
         {
             clients.Remount();
-            clients.AwaitProgress($"while only replica {impaired.First()} is impaired");
+            clients.AwaitProgress(
+                $"while {(impaired.Count == 0 ? "no replica" : $"only replica {impaired.First()}")} is impaired");
         }
         foreach ((Injection injection, ActiveFault fault) in active.OrderBy(a => a.Injection.RepairRank))
         {
@@ -50,7 +51,10 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
         }
         active.ForEach(a => a.Fault.Finish?.Invoke());
         Settle(episode);
-        Coverage.Add([.. active.Select(a => a.Injection.Fault),
+        // A fault without targets concerns the mounts or all replicas, and so those behind NAT too.
+        bool metNat = active.Any(a => cluster.Replicas.Any(r => r.Machine.IsBehindNat
+            && (a.Injection.Targets.Length == 0 || a.Injection.Targets.Contains(r.Id))));
+        Coverage.Add([.. active.Select(a => a.Injection.Fault), .. metNat ? [Fault.Nat] : Array.Empty<Fault>(),
             .. cluster.ScheduledRecoveries > recoveries ? [Fault.Watchdog] : Array.Empty<Fault>()]);
         _episodes.Add((began, run.History.Seconds));
         run.Sleep(CalmMillis);
@@ -69,7 +73,7 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
             {
                 run.Say("  " + fault.Description);
                 active.Add((injection, fault));
-                impaired.UnionWith(injection.Targets);
+                impaired.UnionWith(injection.Impaired);
                 run.Sleep(injection.DelayMillis);
             }
         }

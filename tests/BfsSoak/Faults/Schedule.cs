@@ -6,7 +6,10 @@ namespace BfsSoak.Faults;
 /// <param name="Variant">Chooses among the forms of the fault.</param>
 /// <param name="DelayMillis">The pause after its injection, and after its repair.</param>
 /// <param name="RepairRank">Faults are repaired in this order.</param>
-internal sealed record Injection(Fault Fault, int[] Targets, int Variant, int DelayMillis, int RepairRank);
+internal sealed record Injection(Fault Fault, int[] Targets, int Variant, int DelayMillis, int RepairRank)
+{
+    public int[] Impaired => Fault.Impairs() ? Targets : [];
+}
 
 /// <summary>Faults that are injected one after another, held together, and then repaired.</summary>
 internal sealed record Episode(Injection[] Injections, int HoldMillis)
@@ -27,7 +30,7 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
     private const int MaxFaults = 4;
 
     private readonly Random _random = new(seed);
-    private readonly Fault[] _faults = [.. faults.Where(f => f != Fault.Watchdog).Order()];
+    private readonly Fault[] _faults = [.. faults.Where(f => f.IsInjected()).Order()];
     private readonly Coverage _planned = new();
 
     public Episode Next()
@@ -76,11 +79,10 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
         List<Injection> before = order[..step.Index];
         Fault fault = step.Item.Fault;
         // The primary is restarted at once, and nobody knows beforehand which replica it is.
-        return fault == Fault.Primary ? before.All(b => b.Fault is Fault.Add or Fault.Revoke or Fault.Relay)
-            : fault == Fault.Restore ? before.All(b => b.Targets.Length == 0)
+        return fault is Fault.Primary or Fault.Restore ? before.All(b => b.Impaired.Length == 0)
             // A replica that is being replaced may end before it has confirmed that, so it counts among the f.
             : (!fault.NeedsQuorum()
-                || before.Append(step.Item).SelectMany(b => b.Targets).Distinct().Count() <= Cluster.F)
+                || before.Append(step.Item).SelectMany(b => b.Impaired).Distinct().Count() <= Cluster.F)
                 // A replica's first start needs its name, and the right time for its signing counter.
                 && !(fault == Fault.Wipe && before.Any(b => b.Fault == Fault.Names))
                 && !(fault.ErasesVotes() && before.Any(b => b.Fault == Fault.Clock))
@@ -94,7 +96,7 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
         {
             Fault.Primary or Fault.Relay or Fault.Add or Fault.Revoke => 0,
             Fault.Recover or Fault.Names or Fault.Replace or Fault.Restore or Fault.Wipe or Fault.Intruder => 1,
-            _ when victim is not null => 1,
+            _ when victim is not null && fault.Impairs() => 1,
             Fault.Clock => Cluster.N,
             _ => Math.Min(_random.Next(1, Cluster.N + 3), Cluster.N),
         };

@@ -6,6 +6,10 @@ using System.Text.RegularExpressions;
 
 namespace BfsSoak.Machines;
 
+/// <summary>What the chosen faults need of the machines.</summary>
+/// <param name="Nat">Every second replica's machine is behind a NAT router.</param>
+internal readonly record struct Equipment(bool Disks, bool Clocks, bool IPv6, bool Nat);
+
 /// <summary>Four replicas on machines of their own and an administrator's machine, set up as the manual says.</summary>
 internal sealed partial class Cluster : IDisposable
 {
@@ -16,17 +20,17 @@ internal sealed partial class Cluster : IDisposable
     private const int WatchdogSeconds = 120;
 
     private readonly Run _run;
-    private readonly bool _hasDisks;
+    private readonly Equipment _equipment;
     private readonly string? _clockLibrary;
     private readonly List<Machine> _machines = [];
     private readonly List<Replica> _everyReplica = [];
     private StatusWatcher? _watcher;
 
-    public Cluster(Run run, bool hasDisks, bool hasClocks)
+    public Cluster(Run run, Equipment equipment)
     {
-        (_run, _hasDisks) = (run, hasDisks);
-        Network = run.Options.Isolated ? new Network(run) : null;
-        _clockLibrary = hasClocks ? FakeClock.Build(run) : null;
+        (_run, _equipment) = (run, equipment);
+        Network = run.Options.Isolated ? new Network(run, equipment.IPv6) : null;
+        _clockLibrary = equipment.Clocks ? FakeClock.Build(run) : null;
         Admin = AddMachine("admin", withDisk: false);
         Absent = AddMachine("fresh", withDisk: false);
         Replicas = [.. Enumerable.Range(0, N).Select(AddReplica)];
@@ -59,7 +63,7 @@ internal sealed partial class Cluster : IDisposable
     public void Start(bool scheduledRecoveries)
     {
         string[] hosts = Network is null
-            ? [] : ["--port", "7000", "--host", string.Join(',', Replicas.Select(r => Network.HostOf(r.Machine.Name)))];
+            ? [] : ["--port", "7000", "--host", string.Join(',', Replicas.Select(r => HostNames.Of(r.Machine)))];
         if (Admin.Bfs("cluster init", ["--size", _run.Options.Size, .. hosts]) is { Failed: true } failed)
         {
             throw new SoakFailure(failed.Output);
@@ -74,20 +78,25 @@ internal sealed partial class Cluster : IDisposable
         {
             Admin.Give(replica.Machine, "cluster.json", replica.Key, replica.Directory);
             Directory.Delete(Admin.PathOf(replica.Directory), recursive: true);
+            replica.SetListenAddress();
             replica.Start();
         });
         Watch();
     }
 
-    public Machine AddMachine(string name, bool withDisk)
+    public Machine AddMachine(string name, bool withDisk, bool behindNat = false)
     {
-        var machine = new Machine(_run, name, Network, withDisk, _clockLibrary);
+        var machine = new Machine(_run, name, Network, withDisk, behindNat, _clockLibrary);
         _machines.Add(machine);
         return machine;
     }
 
     /// <summary>What the manual says for a lost disk or a new machine.</summary>
-    public void Provision(Replica replica) => Admin.Give(replica.Machine, "cluster.json", "members", replica.Key);
+    public void Provision(Replica replica)
+    {
+        Admin.Give(replica.Machine, "cluster.json", "members", replica.Key);
+        replica.SetListenAddress();
+    }
 
     /// <summary>Puts a new machine in a replica's place and starts it. The old one is left as it is.</summary>
     public Replica Replace(int id)
@@ -95,7 +104,7 @@ internal sealed partial class Cluster : IDisposable
         Admin.Give(Absent, "cluster.json", "members");
         Replica successor = AddReplica(id);
         string[] place = Network is null
-            ? ["--host", "127.0.0.1", "--port", $"{FreePort()}"] : ["--host", Network.HostOf(successor.Machine.Name)];
+            ? ["--host", "127.0.0.1", "--port", $"{FreePort()}"] : ["--host", HostNames.Of(successor.Machine)];
         Admin.Insist("replica replace", [$"{id}", .. place]);
         Replicas[id] = successor;
         Provision(successor);
@@ -160,7 +169,9 @@ internal sealed partial class Cluster : IDisposable
 
     private Replica AddReplica(int id)
     {
-        var replica = new Replica(_run, id, AddMachine($"m{_everyReplica.Count}", _hasDisks));
+        int number = _everyReplica.Count;
+        var replica = new Replica(_run, id,
+            AddMachine($"m{number}", _equipment.Disks, behindNat: _equipment.Nat && number % 2 == 1));
         _everyReplica.Add(replica);
         return replica;
     }

@@ -12,9 +12,9 @@ internal sealed class Machine
     private readonly string[] _variables;
 
     /// <param name="clockLibrary">Null: it has the true time.</param>
-    public Machine(Run run, string name, Network? network, bool withDisk, string? clockLibrary)
+    public Machine(Run run, string name, Network? network, bool withDisk, bool behindNat, string? clockLibrary)
     {
-        (_run, Name, _isolated) = (run, name, network is not null);
+        (_run, Name, _isolated, IsBehindNat) = (run, name, network is not null, behindNat);
         Directory = run.PathOf(Path.Combine("machines", name));
         System.IO.Directory.CreateDirectory(Home);
         _variables = clockLibrary is null ? [] : FakeClock.Variables(clockLibrary, ClockFile);
@@ -33,6 +33,8 @@ internal sealed class Machine
     public string Home => Path.Combine(Directory, "cluster");
 
     public Disk? Disk { get; }
+
+    public bool IsBehindNat { get; }
 
     public int[] Processes => Command.ProcessesWith(Marker);
 

@@ -1,87 +1,169 @@
-using System.Text;
-
 namespace BfsSoak.Machines;
 
 /// <summary>
-/// A bridge with a network namespace for each machine, and their names. It exists in the sandbox only.
+/// A bridge with a network namespace for each machine, and the faults of its links. It exists in the sandbox only.
 /// </summary>
 internal sealed class Network
 {
-    /// <summary>Reserved for tests (RFC 2544).</summary>
-    private const string Prefix = "198.18";
+    /// <summary>The address of each machine that is behind a NAT router.</summary>
+    public const string PrivateAddress = "10.0.0.2";
 
-    private const string Domain = ".soak.test";
+    private const int EthernetMtu = 1500;
+    private const int SmallMtu = 1280;
 
     private readonly Lock _lock = new();
-    private readonly string _hostsFile;
-    private readonly List<Machine> _machines = [];
-    private readonly HashSet<Machine> _nameless = [];
+    private readonly bool _hasIPv6;
+    private readonly List<Attachment> _attachments = [];
 
-    public Network(Run run)
+    /// <summary>Faults overlap, so a route has one entry for each fault that drops its packets.</summary>
+    private readonly List<(Machine From, string To)> _dropped = [];
+
+    /// <param name="hasIPv6">Machines that are not behind NAT get an address of each IP version.</param>
+    public Network(Run run, bool hasIPv6)
     {
-        _hostsFile = run.PathOf("hosts");
-        WriteHosts();
-        File.WriteAllText(run.PathOf("nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n");
-        Command.Must("sh", "-ec", $"""
-            mount --bind "$0" /etc/hosts
-            [ ! -e /etc/nsswitch.conf ] || mount --bind "$1" /etc/nsswitch.conf
-            ip link set lo up
-            ip link add name switch type bridge
-            ip link set switch up
-            """, _hostsFile, run.PathOf("nsswitch.conf"));
+        _hasIPv6 = hasIPv6;
+        Names = new HostNames(run);
+        Command.Must("sh", "-ec", "ip link set lo up; ip link add name switch type bridge; ip link set switch up");
     }
 
-    public static string HostOf(string machine) => machine + Domain;
+    public HostNames Names { get; }
+
+    public static bool CanShape => Works("tc qdisc add dev lo root tbf rate 1mbit burst 16kb latency 100ms");
+
+    public static bool CanTranslate =>
+        Works("nft 'table ip nat { chain out { type nat hook postrouting priority srcnat; masquerade; }; }'");
+
+    public static bool CanUseIPv6 => Works("ip address add 2001:db8::1/64 dev lo");
 
     public static string NamespaceOf(Machine machine) => Path.Combine(machine.Directory, "net");
 
     public void Connect(Machine machine)
     {
+        Attachment attachment;
         lock (_lock)
         {
-            _machines.Add(machine);
-            WriteHosts();
+            attachment = new Attachment(machine, _attachments.Count, _hasIPv6 && !machine.IsBehindNat);
+            _attachments.Add(attachment);
         }
+        Names.Add(attachment);
         Command.Must("sh", "-ec", """
             touch "$0"
-            unshare --net="$0" true
+            unshare --net="$0" ip link set lo up
             ip link add name "$1" master switch up type veth peer name eth0 netns "$0"
-            nsenter --net="$0" sh -ec "ip link set lo up; ip address add $2/16 dev eth0; ip link set eth0 up"
-            """, NamespaceOf(machine), $"to-{machine.Name}", AddressOf(machine));
-    }
-
-    /// <summary>
-    /// Packets in this direction vanish without an error, as they go to a hardware address that nobody has.
-    /// </summary>
-    public void Cut(Machine from, Machine to) => Command.Must("nsenter", $"--net={NamespaceOf(from)}", "ip",
-        "neighbour", "replace", AddressOf(to), "lladdr", "02:00:00:00:00:01", "nud", "permanent", "dev", "eth0");
-
-    public void Mend(Machine from, Machine to) => Command.Must("nsenter", $"--net={NamespaceOf(from)}", "ip",
-        "neighbour", "flush", "to", AddressOf(to), "nud", "permanent", "dev", "eth0");
-
-    public void SetResolves(Machine machine, bool resolves)
-    {
-        lock (_lock)
+            """, attachment.Edge, attachment.Port);
+        AtEdge(machine, $"ip address add {attachment.IPv4}/16 dev eth0; ip link set eth0 up"
+            + (attachment.IPv6 is { } address ? $"; ip address add {address}/64 dev eth0 nodad" : ""));
+        if (machine.IsBehindNat)
         {
-            _ = resolves ? _nameless.Remove(machine) : _nameless.Add(machine);
-            WriteHosts();
+            ConnectToRouter(attachment);
         }
     }
 
-    private string AddressOf(Machine machine)
+    public bool IsDualStack(Machine machine) => Of(machine).IPv6 is not null;
+
+    /// <summary>Packets in this direction vanish without an error.</summary>
+    /// <param name="onlyIPv4">IPv6 still works.</param>
+    /// <returns>The repair.</returns>
+    public Action Cut(Machine from, Machine to, bool onlyIPv4 = false)
     {
-        lock (_lock)
+        string[] addresses = !onlyIPv4 && IsDualStack(from) && Of(to).IPv6 is { } second
+            ? [Of(to).IPv4, second] : [Of(to).IPv4];
+        foreach (string address in addresses)
         {
-            int index = _machines.IndexOf(machine);
-            return $"{Prefix}.{index / 250}.{(index % 250) + 1}";
+            _dropped.Add((from, address));
+            // Nobody has this hardware address.
+            AtEdge(from, $"ip neighbour replace {address} lladdr 02:00:00:00:00:01 nud permanent dev eth0");
+        }
+        return () => Array.ForEach(addresses, address =>
+        {
+            _dropped.Remove((from, address));
+            if (!_dropped.Contains((from, address)))
+            {
+                AtEdge(from, $"ip neighbour flush to {address} nud permanent dev eth0");
+            }
+        });
+    }
+
+    /// <summary>Limits the rate of a machine's link in one direction or both.</summary>
+    /// <returns>The repair.</returns>
+    public Action Throttle(Machine machine, bool up, bool down, int megabits, int bufferMillis)
+    {
+        void Shape(string verb, string queue)
+        {
+            if (up)
+            {
+                AtEdge(machine, $"tc qdisc {verb} dev eth0 root {queue}");
+            }
+            if (down)
+            {
+                Command.Must("sh", "-ec", $"tc qdisc {verb} dev {Of(machine).Port} root {queue}");
+            }
+        }
+        Shape("add", $"tbf rate {megabits}mbit burst 16kb latency {bufferMillis}ms");
+        return () => Shape("del", "");
+    }
+
+    /// <summary>The links of these machines carry no packet above IPv6's minimum MTU.</summary>
+    /// <param name="blackHole">Only the switch knows; otherwise the machine's interface has that MTU too.</param>
+    /// <returns>The repair.</returns>
+    public Action ShrinkMtu(Machine[] machines, bool blackHole)
+    {
+        void Set(int mtu, int segments)
+        {
+            foreach (Attachment attachment in Attachments)
+            {
+                // A virtual link passes a run of segments whatever their size.
+                AtEdge(attachment.Machine, $"ip link set eth0 gso_max_segs {segments}");
+            }
+            foreach (Machine machine in machines)
+            {
+                Command.Must("ip", "link", "set", Of(machine).Port, "mtu", $"{mtu}");
+                AtEdge(machine, $"ip link set eth0 mtu {(blackHole ? EthernetMtu : mtu)}");
+            }
+        }
+        Set(SmallMtu, segments: 1);
+        return () => Set(EthernetMtu, segments: ushort.MaxValue);
+    }
+
+    private Attachment[] Attachments
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return [.. _attachments];
+            }
         }
     }
 
-    /// <summary>In place, and no line moves: a lookup at the same moment finds all other names.</summary>
-    private void WriteHosts()
+    private static bool Works(string script) => !Command.Run("unshare", "--net", "sh", "-ec", script).Failed;
+
+    /// <summary>The router forwards the replicas' ports, maps others at random, and has no NAT loopback.</summary>
+    private void ConnectToRouter(Attachment attachment)
     {
-        using FileStream file = new(_hostsFile, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
-        file.Write(Encoding.ASCII.GetBytes("127.0.0.1 localhost\n" + string.Concat(_machines.Select(m =>
-            $"{(_nameless.Contains(m) ? '#' : ' ')}{AddressOf(m)} {HostOf(m.Name)}\n"))));
+        string inside = NamespaceOf(attachment.Machine);
+        Command.Must("sh", "-ec", $"""
+            touch "$0"
+            unshare --net="$0" ip link set lo up
+            ip link add name inside netns "$1" type veth peer name eth0 netns "$0"
+            nsenter --net="$0" sh -ec "ip address add {PrivateAddress}/24 dev eth0; ip link set eth0 up
+                ip route add default via 10.0.0.1"
+            """, inside, attachment.Edge);
+        AtEdge(attachment.Machine, $$"""
+            ip address add 10.0.0.1/24 dev inside
+            ip link set inside up
+            echo 1 >/proc/sys/net/ipv4/ip_forward
+            nft 'table ip nat {
+              chain in {
+                type nat hook prerouting priority dstnat; iifname eth0 udp dport 7000-7099 dnat to {{PrivateAddress}}
+              }
+              chain out { type nat hook postrouting priority srcnat; oifname eth0 masquerade random; }
+            }'
+            """);
     }
+
+    private Attachment Of(Machine machine) => Attachments.First(a => a.Machine == machine);
+
+    private void AtEdge(Machine machine, string script) =>
+        Command.Must("nsenter", $"--net={Of(machine).Edge}", "sh", "-ec", script);
 }

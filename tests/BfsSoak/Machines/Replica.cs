@@ -28,6 +28,18 @@ internal sealed class Replica(Run run, int id, Machine machine)
     /// <summary>Its log as far as it was collected, including what its disk has lost since.</summary>
     public string Log => _log.ToString();
 
+    public static string Names(Replica[] replicas) =>
+        $"replica{(replicas.Length > 1 ? "s" : "")} {string.Join(", ", replicas.Select(r => r.Id))}";
+
+    /// <summary>What the manual says for a machine behind NAT, before the first start.</summary>
+    public void SetListenAddress()
+    {
+        if (machine.IsBehindNat)
+        {
+            machine.Insist("replica listen", $"{id}", id < Cluster.N / 2 ? Network.PrivateAddress : "0.0.0.0");
+        }
+    }
+
     public void Start(params string[] options)
     {
         // Its monitor may have started it on schedule.

@@ -7,7 +7,7 @@ namespace BfsTests.Soak;
 /// <summary>Which faults a soak plays.</summary>
 public sealed class ScheduleTests
 {
-    private static readonly Fault[] s_injected = [.. Enum.GetValues<Fault>().Where(f => f != Fault.Watchdog)];
+    private static readonly Fault[] s_injected = [.. Enum.GetValues<Fault>().Where(f => f.IsInjected())];
 
     [Fact]
     public void The_seed_alone_decides()
@@ -20,10 +20,10 @@ public sealed class ScheduleTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_hundred_episodes_have_every_possible_pair(int seed)
+    public void Two_hundred_episodes_have_every_possible_pair(int seed)
     {
         var coverage = new Coverage();
-        Array.ForEach(Episodes(seed, 100), e => coverage.Add([.. e.Injections.Select(i => i.Fault)]));
+        Array.ForEach(Episodes(seed, 200), e => coverage.Add([.. e.Injections.Select(i => i.Fault)]));
         Assert.Empty(coverage.Missing(s_injected));
     }
 
@@ -33,7 +33,7 @@ public sealed class ScheduleTests
         {
             Assert.InRange(episode.Injections.Where(i => i.Fault.ErasesVotes()).Sum(i => i.Targets.Length), 0, 1);
             Assert.All(episode.Injections.Index().Where(i => i.Item.Fault.NeedsQuorum()), i =>
-                Assert.InRange(episode.Injections[..i.Index].SelectMany(b => b.Targets).Distinct().Count(), 0, 1));
+                Assert.InRange(episode.Injections[..i.Index].SelectMany(b => b.Impaired).Distinct().Count(), 0, 1));
         });
 
     [Theory]

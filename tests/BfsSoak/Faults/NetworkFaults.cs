@@ -1,0 +1,92 @@
+using BfsSoak.Checking;
+using BfsSoak.Machines;
+using BfsSoak.Workload;
+
+namespace BfsSoak.Faults;
+
+/// <summary>The faults of links and addresses.</summary>
+internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
+{
+    /// <summary>A mount may have 16 MB to write in four copies, which must not outlast the run's timeout.</summary>
+    private const int MinMountMegabits = 5;
+
+    private Network Network => cluster.Network!;
+
+    private Machine[] Mounts => [.. clients.All.Select(m => m.Client.Machine)];
+
+    public ActiveFault Cut(Replica[] targets, int variant)
+    {
+        Machine[] inside = MachinesOf(targets), mounts = Mounts;
+        Machine[] replicas = [.. MachinesOf(cluster.Replicas).Except(inside)];
+        (string whom, Machine[] outside) = (variant % 4) switch
+        {
+            0 when replicas.Length > 0 => ("the other replicas", replicas),
+            1 when replicas.Length > 0 => ("one other replica", replicas[..1]),
+            2 => ("one mount", mounts[..1]),
+            _ => ("everybody", [.. replicas, .. mounts]),
+        };
+        (Machine From, Machine To)[] outgoing = [.. inside.SelectMany(i => outside.Select(o => (i, o)))];
+        (Machine From, Machine To)[] incoming = [.. outgoing.Select(link => (link.To, link.From))];
+        (string how, (Machine From, Machine To)[] links) = (variant / 4 % 4) switch
+        {
+            0 => ("from {0} to {1}", outgoing),
+            1 => ("from {1} to {0}", incoming),
+            _ => ("between {0} and {1}", [.. outgoing, .. incoming]),
+        };
+        Array.ForEach([.. outside.Intersect(mounts)], m => run.History.Add("soak", Step.CutOff, m.Name));
+        return Of("cut the links " + how.Replace("{0}", Replica.Names(targets)).Replace("{1}", whom),
+            links.Select(link => Network.Cut(link.From, link.To)));
+    }
+
+    /// <summary>A slow mount is not cut off: it must keep its locks and its writes.</summary>
+    public ActiveFault Slow(Replica[] targets, int variant)
+    {
+        int megabits = (variant % 3) switch { 0 => 1, 1 => 5, _ => 50 };
+        (string which, bool up, bool down) = (variant / 3 % 4) switch
+        {
+            0 => ("uplink", true, false),
+            1 => ("downlink", false, true),
+            _ => ("link", true, true),
+        };
+        int bufferMillis = variant / 12 % 4 == 0 ? 1000 : 100;
+        Machine[] mounts = megabits >= MinMountMegabits && variant / 48 % 2 == 0 ? Mounts[..1] : [];
+        return Of($"limited the {which} of {Names(targets, mounts)} to {megabits} Mbit/s, {bufferMillis} ms of buffer",
+            MachinesOf(targets).Concat(mounts).Select(m => Network.Throttle(m, up, down, megabits, bufferMillis)));
+    }
+
+    public ActiveFault ShrinkMtu(Replica[] targets, int variant)
+    {
+        bool blackHole = variant % 2 == 0;
+        Machine[] mounts = variant / 2 % 2 == 0 ? Mounts[..1] : [];
+        return new ActiveFault($"gave {Names(targets, mounts)} {(blackHole ? "an MTU black hole" : "a small MTU")}",
+            Network.ShrinkMtu([.. MachinesOf(targets), .. mounts], blackHole));
+    }
+
+    /// <summary>Every two machines keep an address that works.</summary>
+    public ActiveFault SilenceAddress(Replica[] targets, int variant)
+    {
+        Replica[] dualStack = [.. targets.Where(r => variant % 2 == 0 && Network.IsDualStack(r.Machine))];
+        if (dualStack.Length == 0)
+        {
+            return Of($"listed a silent address first for {Replica.Names(targets)}",
+                MachinesOf(targets).Select(Network.Names.AddSilentAddress));
+        }
+        return Of($"silenced the IPv4 address of {Replica.Names(dualStack)}",
+            from target in MachinesOf(dualStack)
+            from other in cluster.Machines
+            where other != target && Network.IsDualStack(other)
+            select Network.Cut(other, target, onlyIPv4: true));
+    }
+
+    private static Machine[] MachinesOf(Replica[] replicas) => [.. replicas.Select(r => r.Machine)];
+
+    private static string Names(Replica[] replicas, Machine[] mounts) =>
+        Replica.Names(replicas) + string.Concat(mounts.Select(m => $" and mount {m.Name}"));
+
+    /// <param name="injections">Enumerating them injects the fault.</param>
+    private static ActiveFault Of(string description, IEnumerable<Action> injections)
+    {
+        Action[] repairs = [.. injections];
+        return new ActiveFault(description, () => Array.ForEach(repairs, repair => repair()));
+    }
+}

@@ -1,0 +1,22 @@
+namespace BfsSoak.Machines;
+
+/// <summary>Where a machine is on the <see cref="Network"/>. All addresses are reserved for tests or examples.</summary>
+/// <param name="Number">In the order of connection.</param>
+internal sealed record Attachment(Machine Machine, int Number, bool HasIPv6)
+{
+    public string IPv4 => AddressAt(1);
+
+    /// <summary>Nobody has it. It differs from <see cref="IPv4"/> in the last bit, so resolvers prefer neither.</summary>
+    public string SilentAddress => AddressAt(0);
+
+    public string? IPv6 => HasIPv6 ? $"2001:db8::{Number + 1:x}" : null;
+
+    /// <summary>Its port of the bridge.</summary>
+    public string Port => $"to-{Machine.Name}";
+
+    /// <summary>The network namespace that has its public addresses: its own, or its router's.</summary>
+    public string Edge =>
+        Machine.IsBehindNat ? Path.Combine(Machine.Directory, "router") : Network.NamespaceOf(Machine);
+
+    private string AddressAt(int lastBit) => $"198.18.{Number / 120}.{(2 * ((Number % 120) + 1)) + lastBit}";
+}
