@@ -6,7 +6,7 @@ export LC_ALL=C
 BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
 . "$BFS_ROOT/scripts/common.sh"
 
-all_cases=(mtu black-hole mount-up mount-down replicas primary-up backup catch-up)
+all_cases=(mtu black-hole mount-up mount-down replicas primary-up backup catch-up locks)
 rates=(1 5 50)
 seconds=15
 queue=100
@@ -17,7 +17,7 @@ usage() {
 Usage: scripts/network-trial.sh [--rate MBITS] [--seconds N] [--queue MILLIS] [CASE...]
 
 Puts four replicas and a mount into network namespaces of their own, restricts their links with tc, and prints a table
-of goodputs. Needs root and iproute2. Everything is removed at the end. All cases take about twelve minutes.
+of goodputs. Needs root and iproute2. Everything is removed at the end. All cases take about thirteen minutes.
 
   mtu          every link has an MTU of 1280
   black-hole   the switch starts to drop larger packets than that, without ICMP
@@ -27,6 +27,7 @@ of goodputs. Needs root and iproute2. Everything is removed at the end. All case
   primary-up   a file is written and read while the primary has a slow uplink
   backup       the same while one backup has a slow link
   catch-up     a backup with a slow link fetches the state that it missed
+  locks        for a minute a mount holds a lock that another wants, while 16 files wait for its slow uplink
 
   --rate MBITS     of the slow links; default: ${rates[*]}, in turn
   --seconds N      a file has the size that the link carries in this time; default $seconds
@@ -34,7 +35,7 @@ of goodputs. Needs root and iproute2. Everything is removed at the end. All case
   --help           this text
 
 "share" is the goodput times the copies, divided by the link's rate. The exit code is 0 only if all files are whole, no
-view changed, and every share is at least 0.7.
+view changed, no lock was lost, and every share is at least 0.7.
 CUT
 }
 
@@ -131,6 +132,28 @@ write_file() { dd if="$scratch/data" of="$drive/file" bs=1M conv=fsync status=no
 read_file() { cmp -s "$scratch/data" "$drive/file"; }
 catch_up() { run_bfs status --wait $((4 * seconds + 30)) >/dev/null; }
 
+# Renewals of a lock must not wait behind minutes of uploads.
+keep_lock() {
+  local other=$scratch/other file jobs rival
+  mkdir -p "$other"
+  run_bfs mount "$other" >/dev/null
+  flock "$drive/lock" sleep 65 &
+  jobs=($!)
+  while flock --nonblock "$other/lock" true; do sleep 0.2; done
+  flock --wait 60 "$other/lock" true &
+  rival=$!
+  slow_up $mount_host
+  for file in $(seq 16); do
+    dd if="$scratch/data" of="$drive/file$file" bs=1M status=none &
+    jobs+=($!)
+  done
+  if wait $rival; then row locks "$rate" - - - - "LOCK LOST"; failed=1; else row locks "$rate" - - - - ok; fi
+  restore_links
+  wait "${jobs[@]}" || failed=1
+  run_bfs unmount "$other" >/dev/null
+  mv "$drive/file1" "$drive/file"
+}
+
 # measure LABEL COPIES COMMAND: prints a row. COPIES is 0 where no link limits the goodput.
 measure() {
   local before begin micros share=- percent verdict=ok changes job
@@ -209,6 +232,10 @@ run_case() {
       on $backup dotnet "$BFS_DLL" replica start $backup >/dev/null
       measure "$1" 1 catch_up
       ;;
+    locks)
+      make_data 1000000
+      keep_lock
+      ;;
   esac
   restore_links
   remount
@@ -230,6 +257,7 @@ row case Mbit/s kB kbit/s share "view changes" ""
 for name in "${cases[@]}"; do
   case "$name" in
     mtu | black-hole) rate=-; run_case "$name" ;;
+    locks) rate=1; run_case "$name" ;;
     *) for rate in "${rates[@]}"; do run_case "$name"; done ;;
   esac
 done

@@ -15,6 +15,12 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
     private const long MaxLagMicros = 4_000_000;
 
     /// <summary>
+    /// The least timeout of a large request behind full links. Every vote waits in their queues, the replier may be the
+    /// last to get its copy, and a retransmission would delay all that follows.
+    /// </summary>
+    private const long BulkTimeoutMicros = 1_000_000;
+
+    /// <summary>
     /// A result may take this many times as long as those of f+1 replicas did: these may have had the link alone.
     /// </summary>
     private const int ResultTransfers = 8;
@@ -52,11 +58,12 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
         {
             return PollMicros;
         }
+        long since = links.MicrosSinceQuorumDelivery(index);
+        long minTimeout = slot.OperationBytes > RequestGate.BulkBytes && links.AreQueueing ? BulkTimeoutMicros : 0;
         if (slot.ReplyCount >= config.Quorum)
         {
-            return 0;
+            return minTimeout - since;
         }
-        long since = links.MicrosSinceQuorumDelivery(index);
         if (since == 0)
         {
             slot.ProgressMicros = nowMicros;
@@ -68,7 +75,7 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
                 since = Math.Min(since, links.MicrosSinceDelivery(BitOperations.TrailingZeroCount(rest), index));
             }
         }
-        return timeoutMicros - since;
+        return Math.Max(timeoutMicros, minTimeout) - since;
     }
 
     private bool IsResultInTransit(ClientSlot slot, long nowMicros)

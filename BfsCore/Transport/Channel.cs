@@ -33,7 +33,8 @@ internal enum Opened
 /// </summary>
 /// <param name="spare">Packets to use again, of all channels.</param>
 /// <param name="readable">Whether others can read what is sent.</param>
-internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool readable) : IDisposable
+internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkActivity bulk, bool readable)
+    : IDisposable
 {
     /// <summary>A receipt waits so long for a packet to travel with, unless many wait for it.</summary>
     public const long ReceiptDelayMicros = 4_000;
@@ -101,7 +102,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
     public LinkReport Report =>
         new(_sent, _sender.SentAgain, _sender.RoundTripMicros) { LeastRoundTripMicros = _sender.LeastRoundTripMicros };
 
-    public LinkState StateAt(long nowMicros) => _sender.StateAt(nowMicros) with
+    public LinkState StateAt(long nowMicros) => _sender.StateAt(nowMicros, bulk.IsActive(nowMicros)) with
     {
         IsReceiving = _arrivals.IsReceiving(nowMicros),
         TransferMicros = _arrivals.TransferMicros(nowMicros),
@@ -222,6 +223,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         if (Fragment.Is(contents))
         {
             _arrivals.Add(contents, nowMicros);
+            bulk.Note(nowMicros);
         }
         return Opened.Current;
     }
@@ -257,7 +259,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         {
             return false;
         }
-        if (nowMicros >= _sender.TimerMicros && _sender.OnTimer(nowMicros))
+        if ((nowMicros >= _sender.TimerMicros && _sender.OnTimer(nowMicros)) || WantsSample(nowMicros))
         {
             Ask(socket, ownRoom, nowMicros);
         }
@@ -273,6 +275,10 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         }
         return count == AtATime;
     }
+
+    /// <summary>A backup must know that its link is full before it misses a request that is queued there.</summary>
+    private bool WantsSample(long nowMicros) => bulk.IsActive(nowMicros) && self < Limits.FirstClientId
+        && peer < Limits.FirstClientId && !Silent && _sender.NeedsSample(nowMicros);
 
     /// <summary>Asks for a sign of life.</summary>
     public void Ask(IPacketSink socket, int ownRoom, long nowMicros)
@@ -298,6 +304,10 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, bool 
         bool atOnce = body.Kind == PacketKind.Ping || _sender.IsBlockedBelow(2 * ReceiptAtOnce);
         Span<byte> contents = AddReceipt(body.Bytes.AsSpan(0, body.End),
             atOnce ? ReceiptWish.AtOnce : ReceiptWish.Soon, ownRoom, nowMicros);
+        if (body.Kind == PacketKind.Fragment)
+        {
+            bulk.Note(nowMicros);
+        }
         if (body.Kind == PacketKind.MtuProbe)
         {
             WriteProbe(socket, number, contents);

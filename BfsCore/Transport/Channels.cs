@@ -33,6 +33,7 @@ internal sealed class Channels : IDisposable
     private readonly UdpSocket _socket;
     private readonly Peer?[] _peers;
     private readonly Stack<PacketBody> _spare = new();
+    private readonly BulkActivity _bulk = new();
     private readonly byte[] _contents = new byte[UdpSocket.MaxDatagramBytes];
     private readonly byte[] _query = new byte[MonitorProtocol.QueryBytes];
     private readonly int _ownRoom;
@@ -92,7 +93,8 @@ internal sealed class Channels : IDisposable
         ref Peer? peer = ref _peers[PlaceOf(principal)];
         if (peer is null || IsClient(principal))
         {
-            peer ??= new Peer(new Channel(self, principal, _spare, readable: _config.Encryption == Encryption.Never));
+            peer ??= new Peer(
+                new Channel(self, principal, _spare, _bulk, readable: _config.Encryption == Encryption.Never));
             peer.Place(address, source);
         }
         (peer.Asks, peer.AskMicros) = (0, WaitSet.ClockMicros);

@@ -115,7 +115,7 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
     /// From the fields that tell messages of a kind apart, a digest of the rest among them. A request sent again
     /// differs from the first in its flags and replier only.
     /// </summary>
-    private static ulong NameOfLarge(ReadOnlySpan<byte> message, MessageTag tag) => tag switch
+    public static ulong NameOfLarge(ReadOnlySpan<byte> message, MessageTag tag) => tag switch
     {
         MessageTag.StatusActive or MessageTag.StatusPending => 0,
         MessageTag.Request => Hash((ulong)tag, message[16..80]),

@@ -1,3 +1,5 @@
+using BfsCore.Messages;
+
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
@@ -16,6 +18,9 @@ internal sealed class PacketSender
     /// <summary>Urgent messages may exceed the delay window by this much.</summary>
     private const long UrgentBytes = 8 * PathMtu.MaxBytes;
 
+    /// <summary>How many congestion windows of repairs may wait for a full link.</summary>
+    private const int MaxRepairWindows = 8;
+
     /// <summary>Without an acknowledgment for so long, the peer is unresponsive rather than slow.</summary>
     private const long StalledMicros = 1_000_000;
 
@@ -28,6 +33,8 @@ internal sealed class PacketSender
     private readonly PacketBody?[] _inFlight = new PacketBody?[MaxInFlight];
     private readonly Pace _pace = new(PathMtu.MaxBytes);
     private readonly DelayWindow _window = new();
+    private readonly StandingQueue _standing = new();
+    private readonly RepairFilter _repairs = new();
     private readonly PathMtu _mtu = new();
     private long _oldest;
     private long _latestArrived = -1;
@@ -70,10 +77,15 @@ internal sealed class PacketSender
     public bool IsBlockedBelow(int packets) =>
         _inFlightBytes >= _window.BytesAt(_polledMicros) && _inFlightBytes < (long)packets * PathMtu.MaxBytes;
 
-    public LinkState StateAt(long nowMicros) => new(
+    /// <inheritdoc cref="StandingQueue.NeedsSample"/>
+    public bool NeedsSample(long nowMicros) => IsIdle && _standing.NeedsSample(nowMicros);
+
+    /// <param name="isBulkActive">See <see cref="BulkActivity"/>.</param>
+    public LinkState StateAt(long nowMicros, bool isBulkActive) => new(
         BacklogBytes: Math.Max(0, _waiting.BulkBytes - (2 * _window.Bytes)),
         HasRequests: _requests is { Any: true } && !IsStalled(nowMicros),
-        _window.IsQueueing(nowMicros), IsReceiving: false, TransferMicros: 0);
+        IsQueueing: _window.IsQueueing(nowMicros) || (isBulkActive && _standing.Exists(nowMicros)),
+        IsReceiving: false, TransferMicros: 0);
 
     /// <summary>See <see cref="ILinkMonitor.MicrosSinceDelivery"/>.</summary>
     public long MicrosSinceDelivery(int slot, long nowMicros) =>
@@ -81,7 +93,20 @@ internal sealed class PacketSender
 
     private bool IsStalled(long nowMicros) => _inFlightBytes > 0 && nowMicros - _pace.DeliveredMicros > StalledMicros;
 
-    public void Add(ReadOnlySpan<byte> message, long nowMicros) => _waiting.Add(message, _window.IsQueueing(nowMicros));
+    public void Add(ReadOnlySpan<byte> message, long nowMicros)
+    {
+        if (message.Length <= Bundle.MaxMessageBytes || _requests is not null || !IsHeldBack(message, nowMicros))
+        {
+            _waiting.Add(message, _window.IsQueueing(nowMicros));
+        }
+    }
+
+    /// <summary>See <see cref="RepairFilter"/>. Nor do repairs pile up: they would be stale when they arrive.</summary>
+    private bool IsHeldBack(ReadOnlySpan<byte> message, long nowMicros) =>
+        _standing.DelayMicros(nowMicros) is > 0 and var delay && MessageHeader.TryReadTag(message, out MessageTag tag)
+        && tag is MessageTag.Request or MessageTag.Batch or MessageTag.Relay
+        && (!_repairs.Admits(OutgoingPackets.NameOfLarge(message, tag), delay, nowMicros)
+            || _waiting.BulkBytes > MaxRepairWindows * _window.Bytes);
 
     public void DropBulk(long nowMicros) => _waiting.DropBulk(nowMicros);
 
@@ -163,6 +188,7 @@ internal sealed class PacketSender
             _pace.Measured(roundTrip, then, thenMicros, wasAlone, nowMicros);
             _window.Measured(_pace.DeliveredBytes - before, _pace.DeliveredBytes - then, roundTrip,
                 _pace.LeastRoundTripMicros, _pace.WindowBytes, nowMicros);
+            _standing.Measured(roundTrip, _pace.RoundTripMicros, nowMicros);
         }
         SetTimer();
     }

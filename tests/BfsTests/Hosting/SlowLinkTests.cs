@@ -109,6 +109,7 @@ public sealed class SlowLinkTests : INetwork, ILinkMonitor, IDisposable
 
     /// <summary>At 1 Mbit/s the keys change twice meanwhile.</summary>
     [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(1, 200_000, 20)]
     [InlineData(1, 5_000_000, 20)]
     [InlineData(5, 30_000, 30)]

@@ -43,18 +43,23 @@ internal sealed class VirtualLink(Func<long> nowMicros)
 /// <summary>One end of a channel whose packets cross a <see cref="VirtualLink"/>.</summary>
 internal sealed class VirtualEnd : IPacketSink, IDisposable
 {
-    private readonly VirtualLink _link;
+    private readonly Action<int, Action> _path;
     private readonly Func<long> _nowMicros;
     private readonly byte[] _contents = new byte[PathMtu.MaxBytes];
     private VirtualEnd _other = null!;
 
-    private VirtualEnd(int self, int peer, VirtualLink link, Func<long> nowMicros)
+    /// <param name="path">As <see cref="VirtualLink.Send"/>.</param>
+    public VirtualEnd(int self, int peer, BulkActivity bulk, Func<long> nowMicros, Action<int, Action> path)
     {
-        (_link, _nowMicros) = (link, nowMicros);
-        Channel = new Channel(self, peer, new Stack<PacketBody>(), readable: false)
+        (_path, _nowMicros) = (path, nowMicros);
+        Channel = new Channel(self, peer, new Stack<PacketBody>(), bulk, readable: false)
         {
             Address = new IPEndPoint(IPAddress.Loopback, 1).Serialize(),
         };
+        if (self < Limits.FirstClientId && peer < Limits.FirstClientId)
+        {
+            Channel.UseSecret(chosenHere: true, counter: 1, new byte[16], nowMicros());
+        }
         Channel.UseSecret(chosenHere: false, counter: 1, new byte[16], nowMicros());
     }
 
@@ -71,11 +76,13 @@ internal sealed class VirtualEnd : IPacketSink, IDisposable
     public static (VirtualEnd Client, VirtualEnd Replica) Connect(int replica, VirtualLink up, VirtualLink down,
         Func<long> nowMicros)
     {
-        var near = new VirtualEnd(Limits.FirstClientId, replica, up, nowMicros);
-        var far = new VirtualEnd(replica, Limits.FirstClientId, down, nowMicros);
-        (near._other, far._other) = (far, near);
+        var near = new VirtualEnd(Limits.FirstClientId, replica, new BulkActivity(), nowMicros, up.Send);
+        var far = new VirtualEnd(replica, Limits.FirstClientId, new BulkActivity(), nowMicros, down.Send);
+        Join(near, far);
         return (near, far);
     }
+
+    public static void Join(VirtualEnd one, VirtualEnd other) => (one._other, other._other) = (other, one);
 
     public void Send(ReadOnlySpan<byte> message) => Channel.Send(message, _nowMicros());
 
@@ -93,7 +100,7 @@ internal sealed class VirtualEnd : IPacketSink, IDisposable
     {
         if (!IsMute)
         {
-            _link.Send(packet.Length, () => _other.Receive(packet));
+            _path(packet.Length, () => _other.Receive(packet));
         }
         return packet;
     }
