@@ -4,7 +4,7 @@ using System.Net;
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
-/// Several messages in one datagram: what one wake-up sends to one receiver costs one system call's share and one
+/// Several messages in one datagram: all that one wake-up sends to a receiver costs one datagram, and one
 /// wake-up there. A bundle starts with a tag that no message has (u16 0x7ffe, zero u16), then the messages, each of
 /// which says its own size; a bundle of one goes without the prefix.
 /// </summary>
@@ -41,21 +41,21 @@ internal static class Bundle
     }
 }
 
-/// <summary>What waits to go to one receiver, or to all replicas, at the end of the wake-up.</summary>
-internal sealed class Outbox
+/// <summary>The bundle for one receiver, or for all replicas, until the end of the wake-up.</summary>
+internal sealed class BundleBuffer
 {
     private readonly byte[] _bytes = new byte[Bundle.PrefixBytes + Bundle.MaxBytes];
     private int _used = Bundle.PrefixBytes;
     private int _count;
 
-    public Outbox() => BinaryPrimitives.WriteUInt16LittleEndian(_bytes, Bundle.Tag);
+    public BundleBuffer() => BinaryPrimitives.WriteUInt16LittleEndian(_bytes, Bundle.Tag);
 
     /// <summary>Where it goes; null for all other replicas.</summary>
     public SocketAddress? To { get; set; }
 
-    public bool Empty => _count == 0;
+    public bool IsEmpty => _count == 0;
 
-    public bool HasRoomFor(int bytes, int datagramBytes) => _used + bytes <= Math.Min(_bytes.Length, datagramBytes);
+    public bool Fits(int bytes, int datagramBytes) => _used + bytes <= Math.Min(_bytes.Length, datagramBytes);
 
     public void Add(ReadOnlySpan<byte> message)
     {
@@ -65,7 +65,7 @@ internal sealed class Outbox
     }
 
     /// <summary>
-    /// The datagram to send; the box is empty afterwards, and the bytes valid until the next <see cref="Add"/>.
+    /// The datagram to send; the buffer is empty afterwards, and the bytes valid until the next <see cref="Add"/>.
     /// </summary>
     public ReadOnlySpan<byte> Take()
     {

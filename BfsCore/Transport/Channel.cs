@@ -2,13 +2,13 @@ using System.Net;
 
 namespace BfsCore.Hosting.Net;
 
-/// <summary>What a party does with the packets of its peer, and what it knows of the way there.</summary>
+/// <summary>Statistics of the link to one peer.</summary>
 /// <param name="Sent">Packets.</param>
-/// <param name="SentAgain">Those among them whose contents had been lost, as far as one could tell.</param>
+/// <param name="SentAgain">The retransmissions among them.</param>
 /// <param name="RoundTripMicros">Smoothed; zero if nothing is known.</param>
 public readonly record struct LinkReport(long Sent, long SentAgain, long RoundTripMicros)
 {
-    /// <summary>What the way takes when nobody is busy: the shortest of late.</summary>
+    /// <summary>The shortest recent round trip: that of the path without queues.</summary>
     public long LeastRoundTripMicros { get; init; }
 }
 
@@ -28,38 +28,36 @@ internal enum Opened
 }
 
 /// <summary>
-/// Sealed packets between this process and one other. What gets lost is sent again until the peer is silent for long.
-/// Messages may arrive in another order, and seldom twice: the protocol above expects no more, it only meets less loss.
+/// Sealed packets between this process and one other. Lost ones are retransmitted until the peer is unresponsive.
+/// Messages may be reordered and, rarely, duplicated: the protocol above needs no more, and only sees less loss.
 /// </summary>
-/// <param name="spare">Packets to use again, of all channels.</param>
+/// <param name="spare">The pool of packets, shared by all channels.</param>
 /// <param name="readable">Whether others can read what is sent.</param>
 internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkActivity bulk, bool readable)
     : IDisposable
 {
-    /// <summary>A receipt waits so long for a packet to travel with, unless many wait for it.</summary>
-    public const long ReceiptDelayMicros = 4_000;
-    private const int ReceiptAtOnce = 8;
+    /// <summary>How long an acknowledgment waits to be piggybacked, unless it covers many packets.</summary>
+    public const long MaxAckDelayMicros = 4_000;
+    private const int AckThreshold = 8;
 
-    /// <summary>
-    /// Packets in turn with other peers: replicas that get the same large request get it at about the same time.
-    /// </summary>
-    private const int AtATime = 16;
+    /// <summary>Channels take turns, so all replicas get a large request at about the same time.</summary>
+    private const int PacketsPerTurn = 16;
 
-    /// <summary>A peer that has said nothing for so long gets nothing any more until it does.</summary>
+    /// <summary>After this silence a peer gets only pings, until it answers.</summary>
     private const long SilenceMicros = 3_000_000;
 
-    private const int KeysKept = 3;
-    private const int UnfinishedMessages = 32;
+    private const int RetainedKeys = 3;
+    private const int MaxUnfinishedMessages = 32;
 
     private readonly PacketSender _sender = new(spare, isClient: self >= Limits.FirstClientId);
     private readonly FragmentArrivals _arrivals = new();
     private readonly ulong _life = PacketNumber.First().Life;
     private readonly List<PacketKey> _opening = [];
-    private readonly Reassembler _reassembler = new(UnfinishedMessages);
+    private readonly Reassembler _reassembler = new(MaxUnfinishedMessages);
     private ReplayWindows _windows = new();
     private ReplayWindows _formerWindows = new();
 
-    /// <summary>The window of the peer's last packet: receipts are about this one.</summary>
+    /// <summary>The window of the peer's last packet: acknowledgments describe this one.</summary>
     private ReceivedNumbers _received = new(life: 0);
 
     /// <summary>The place in <see cref="_opening"/> of the newest key that the peer has used, or -1.</summary>
@@ -71,36 +69,37 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
     private uint _ownKey;
     private bool _ownKeyKnown = true;
     private long _heardMicros;
-    private long _latestCameMicros;
-    private long _receiptDueMicros = long.MaxValue;
-    private int _receiptsOwed;
+    private long _latestArrivalMicros;
+    private long _ackDueMicros = long.MaxValue;
+    private int _unacknowledged;
     private long _sent;
 
     /// <summary>A replica's index or a client's identifier.</summary>
     public int Peer => peer;
 
-    /// <summary>Where its packets go.</summary>
+    /// <summary>The destination of its packets.</summary>
     public SocketAddress? Address { get; set; }
 
-    /// <summary>What the engine knows it by.</summary>
+    /// <summary>The peer's address as the engine knows it.</summary>
     public SourceAddress Source { get; set; }
 
-    /// <summary>Whether it has sent a sealed packet since this process began.</summary>
-    public bool Speaks { get; private set; }
+    /// <summary>Whether the peer has sent a sealed packet since this process started.</summary>
+    public bool IsEstablished { get; private set; }
 
-    /// <summary>It has not been heard for long, though it was spoken to.</summary>
-    public bool Silent { get; private set; }
+    /// <summary>The peer has not answered for <see cref="SilenceMicros"/>.</summary>
+    public bool IsUnresponsive { get; private set; }
 
     /// <summary>
-    /// Whether the peer has the last key for packets from it, as far as one can tell: it has used it, and says what it
-    /// receives.
+    /// Whether the peer seems to have the latest key for its packets: it has used the key, and acknowledges.
     /// </summary>
     public bool KnowsOwnKey => _ownKeyKnown && _sender.Timeouts < 2;
 
     public bool CanSeal => _sealing is not null;
 
-    public LinkReport Report =>
-        new(_sent, _sender.SentAgain, _sender.RoundTripMicros) { LeastRoundTripMicros = _sender.LeastRoundTripMicros };
+    public LinkReport Report => new(_sent, _sender.Retransmitted, _sender.RoundTripMicros)
+    {
+        LeastRoundTripMicros = _sender.LeastRoundTripMicros,
+    };
 
     public LinkState StateAt(long nowMicros) => _sender.StateAt(nowMicros, bulk.IsActive(nowMicros)) with
     {
@@ -115,7 +114,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
     public void UseSecret(bool chosenHere, ulong counter, ReadOnlySpan<byte> secret, long nowMicros)
     {
         _heardMicros = _heardMicros == 0 ? nowMicros : _heardMicros;
-        // Between replicas a key is for messages to who chose it; of a client there is one secret for both directions.
+        // A replica's key is for messages to that replica; a client's secret serves both directions.
         bool both = self >= Limits.FirstClientId || peer >= Limits.FirstClientId;
         if (both)
         {
@@ -126,7 +125,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
         if (chosenHere || both)
         {
             _opening.Add(new PacketKey(secret, counter, peer, self));
-            if (_opening.Count > KeysKept)
+            if (_opening.Count > RetainedKeys)
             {
                 _opening[0].Dispose();
                 _opening.RemoveAt(0);
@@ -150,36 +149,36 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
             }
             _sealing?.Dispose();
             _sealing = key;
-            // It is there.
-            (Silent, _heardMicros) = (false, nowMicros);
+            // Its NEW-KEY is a sign of life.
+            (IsUnresponsive, _heardMicros) = (false, nowMicros);
         }
     }
 
     public void Send(ReadOnlySpan<byte> message, long nowMicros)
     {
-        if (Silent)
+        if (IsUnresponsive)
         {
             return;
         }
         if (_sender.IsIdle && nowMicros - _heardMicros > SilenceMicros / 2)
         {
-            // It had no reason to say anything.
+            // The silence of a peer that was sent nothing does not count.
             _heardMicros = nowMicros;
         }
         _sender.Add(message, nowMicros);
     }
 
     /// <summary>Opens a packet; the contents are messages as in a <see cref="Bundle"/>, or a fragment.</summary>
-    /// <param name="room">Where the contents go.</param>
-    public Opened Open(ReadOnlySpan<byte> packet, Span<byte> room, long nowMicros, out ReadOnlySpan<byte> contents)
+    /// <param name="buffer">Receives the contents.</param>
+    public Opened Open(ReadOnlySpan<byte> packet, Span<byte> buffer, long nowMicros, out ReadOnlySpan<byte> contents)
     {
-        contents = room = room[..(packet.Length - SealedPacket.OverheadBytes)];
+        contents = buffer = buffer[..(packet.Length - SealedPacket.OverheadBytes)];
         uint id = SealedPacket.Key(packet);
         PacketNumber number = SealedPacket.Number(packet);
         int key = FindKey(id);
         if (key < 0 || (key <= _usedKey && !(key < _usedKey ? _formerWindows : _windows).IsNew(number))
-            || !_opening[key].Knows(packet) || !_opening[key].TryOpen(packet, room)
-            || !PacketReceipt.TryTake(ref contents, out PacketReceipt receipt))
+            || !_opening[key].Knows(packet) || !_opening[key].TryOpen(packet, buffer)
+            || !PacketAck.TryTake(ref contents, out PacketAck ack))
         {
             return Opened.Refused;
         }
@@ -193,10 +192,10 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
             (_usedKey, _formerWindows, _windows) = (key, _windows, _windows.ForNextKey(number));
         }
         _received = _windows.Add(number);
-        (Speaks, Silent, _heardMicros) = (true, false, nowMicros);
+        (IsEstablished, IsUnresponsive, _heardMicros) = (true, false, nowMicros);
         if (_received.Latest == number.Value)
         {
-            _latestCameMicros = nowMicros;
+            _latestArrivalMicros = nowMicros;
         }
         if (id == _ownKey && !_ownKeyKnown)
         {
@@ -207,18 +206,18 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
                 (_sealing, _sealingLater) = (_sealingLater, null);
             }
         }
-        if (receipt.IsWanted && _receiptsOwed++ == 0)
+        if (ack.IsWanted && _unacknowledged++ == 0)
         {
-            _receiptDueMicros = nowMicros + ReceiptDelayMicros;
+            _ackDueMicros = nowMicros + MaxAckDelayMicros;
         }
-        if (receipt.IsWantedAtOnce)
+        if (ack.IsWantedAtOnce)
         {
-            _receiptDueMicros = nowMicros;
+            _ackDueMicros = nowMicros;
         }
-        _sender.PeerHasRoom(receipt.Room);
-        if (receipt.IsGiven && receipt.Life == (uint)_life && receipt.Latest < _sender.Next)
+        _sender.OnReceiveWindow(ack.ReceiveWindow);
+        if (ack.HasRanges && ack.Incarnation == (uint)_life && ack.Latest < _sender.Next)
         {
-            _sender.OnReceipt(receipt, nowMicros);
+            _sender.OnAck(ack, nowMicros);
         }
         if (Fragment.Is(contents))
         {
@@ -245,15 +244,15 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
 
     /// <summary>When <see cref="Pump"/> is wanted at the latest.</summary>
     public long NextDeadlineMicros => !CanSeal ? _sender.TimerMicros
-        : Math.Min(Math.Min(_sender.TimerMicros, _receiptDueMicros), _sender.NextSendMicros);
+        : Math.Min(Math.Min(_sender.TimerMicros, _ackDueMicros), _sender.NextSendMicros);
 
-    /// <summary>Sends some of what may go now; returns whether there is more.</summary>
-    /// <param name="ownRoom">Packets that this process' socket has place for.</param>
-    public bool Pump(IPacketSink socket, int ownRoom, long nowMicros)
+    /// <summary>Sends one turn's packets; returns whether more may be sent now.</summary>
+    /// <param name="receiveWindow">How many packets this process' socket can buffer.</param>
+    public bool Pump(IPacketSink socket, int receiveWindow, long nowMicros)
     {
         if (nowMicros >= _sender.TimerMicros || !CanSeal)
         {
-            GiveUpIfSilent(nowMicros);
+            GiveUpIfUnresponsive(nowMicros);
         }
         if (!CanSeal)
         {
@@ -261,49 +260,49 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
         }
         if ((nowMicros >= _sender.TimerMicros && _sender.OnTimer(nowMicros)) || WantsSample(nowMicros))
         {
-            Ask(socket, ownRoom, nowMicros);
+            Ping(socket, receiveWindow, nowMicros);
         }
         int count = 0;
-        for (; count < AtATime && _sender.TryTake(nowMicros, out PacketBody body); count++)
+        for (; count < PacketsPerTurn && _sender.TryTake(nowMicros, out PacketBody body); count++)
         {
-            Send(socket, body, ownRoom, nowMicros);
+            Send(socket, body, receiveWindow, nowMicros);
         }
-        if (_receiptsOwed >= ReceiptAtOnce || nowMicros >= _receiptDueMicros)
+        if (_unacknowledged >= AckThreshold || nowMicros >= _ackDueMicros)
         {
-            Span<byte> room = stackalloc byte[PacketBody.Start];
-            Write(socket, _sender.SendUntracked(), AddReceipt(room, ReceiptWish.None, ownRoom, nowMicros));
+            Span<byte> buffer = stackalloc byte[PacketBody.Start];
+            Write(socket, _sender.SendUntracked(), AddAck(buffer, AckRequest.None, receiveWindow, nowMicros));
         }
-        return count == AtATime;
+        return count == PacketsPerTurn;
     }
 
     /// <summary>A backup must know that its link is full before it misses a request that is queued there.</summary>
     private bool WantsSample(long nowMicros) => bulk.IsActive(nowMicros) && self < Limits.FirstClientId
-        && peer < Limits.FirstClientId && !Silent && _sender.NeedsSample(nowMicros);
+        && peer < Limits.FirstClientId && !IsUnresponsive && _sender.NeedsSample(nowMicros);
 
-    /// <summary>Asks for a sign of life.</summary>
-    public void Ask(IPacketSink socket, int ownRoom, long nowMicros)
+    /// <summary>Asks for an immediate acknowledgment.</summary>
+    public void Ping(IPacketSink socket, int receiveWindow, long nowMicros)
     {
         if (CanSeal && _sender.HasFreeNumber)
         {
-            Send(socket, PacketBody.Take(spare, PacketKind.Ping), ownRoom, nowMicros);
+            Send(socket, PacketBody.Take(spare, PacketKind.Ping), receiveWindow, nowMicros);
         }
     }
 
-    private void GiveUpIfSilent(long nowMicros)
+    private void GiveUpIfUnresponsive(long nowMicros)
     {
-        if (Silent || nowMicros - _heardMicros > SilenceMicros)
+        if (IsUnresponsive || nowMicros - _heardMicros > SilenceMicros)
         {
-            Silent = true;
+            IsUnresponsive = true;
             _sender.Clear();
         }
     }
 
-    private void Send(IPacketSink socket, PacketBody body, int ownRoom, long nowMicros)
+    private void Send(IPacketSink socket, PacketBody body, int receiveWindow, long nowMicros)
     {
         long number = _sender.Send(body, nowMicros);
-        bool atOnce = body.Kind == PacketKind.Ping || _sender.IsBlockedBelow(2 * ReceiptAtOnce);
-        Span<byte> contents = AddReceipt(body.Bytes.AsSpan(0, body.End),
-            atOnce ? ReceiptWish.AtOnce : ReceiptWish.Soon, ownRoom, nowMicros);
+        bool atOnce = body.Kind == PacketKind.Ping || _sender.IsBlockedBelow(2 * AckThreshold);
+        Span<byte> contents = AddAck(body.Bytes.AsSpan(0, body.End),
+            atOnce ? AckRequest.AtOnce : AckRequest.Soon, receiveWindow, nowMicros);
         if (body.Kind == PacketKind.Fragment)
         {
             bulk.Note(nowMicros);
@@ -318,14 +317,14 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
         }
     }
 
-    /// <param name="body">Begins with room for a receipt.</param>
+    /// <param name="body">Begins with space for an acknowledgment.</param>
     /// <returns>The contents of the packet.</returns>
-    private Span<byte> AddReceipt(Span<byte> body, ReceiptWish wish, int ownRoom, long nowMicros)
+    private Span<byte> AddAck(Span<byte> body, AckRequest request, int receiveWindow, long nowMicros)
     {
-        int words = _receiptsOwed == 0 ? 0 : Math.Min(PacketReceipt.MostWords, 1 + (_receiptsOwed / 16));
-        Span<byte> contents = body[(PacketBody.Start - PacketReceipt.SizeFor(words))..];
-        PacketReceipt.Write(contents, wish, ownRoom, words, _received, nowMicros - _latestCameMicros);
-        (_receiptsOwed, _receiptDueMicros) = (0, long.MaxValue);
+        int words = _unacknowledged == 0 ? 0 : Math.Min(PacketAck.MaxWords, 1 + (_unacknowledged / 16));
+        Span<byte> contents = body[(PacketBody.Start - PacketAck.SizeFor(words))..];
+        PacketAck.Write(contents, request, receiveWindow, words, _received, nowMicros - _latestArrivalMicros);
+        (_unacknowledged, _ackDueMicros) = (0, long.MaxValue);
         return contents;
     }
 
@@ -338,13 +337,13 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
     }
 
     /// <summary>Zeros are no message, so every version ignores the padding.</summary>
-    private void WriteProbe(IPacketSink socket, long number, ReadOnlySpan<byte> receipt)
+    private void WriteProbe(IPacketSink socket, long number, ReadOnlySpan<byte> ack)
     {
         if (Address is { } to)
         {
             byte[] padded = new byte[PathMtu.MaxBytes - SealedPacket.OverheadBytes];
             byte[] packet = new byte[PathMtu.MaxBytes];
-            receipt.CopyTo(padded);
+            ack.CopyTo(padded);
             Seal(packet, number, padded);
             socket.SendUnfragmented(to, packet);
         }

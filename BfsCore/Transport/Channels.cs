@@ -6,13 +6,13 @@ using BfsCore.Replication;
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
-/// The channels of one process, to replicas and clients, and with whom there is none: parties of a version that does
-/// not know sealed packets are spoken to as before, once they have been heard to speak so.
+/// The channels of one process, to replicas and clients. A legacy peer, whose version knows no sealed packets, gets
+/// plain datagrams once it has sent some.
 /// </summary>
 internal sealed class Channels : IDisposable
 {
-    private const long FirstAskMicros = 30_000;
-    private const int MostDoublings = 5;
+    private const long FirstProbeMicros = 30_000;
+    private const int MaxDoublings = 5;
 
     /// <summary>How long a replica is silent before its next address is tried: at first, and later.</summary>
     private const long FirstFailoverMicros = 400_000, FailoverMicros = 1_800_000;
@@ -21,13 +21,11 @@ internal sealed class Channels : IDisposable
     private const int PlainQueries = 32;
     private const long PlainQueryMicros = 100_000;
 
-    /// <summary>After so many questions without an answer a client that has gone is left alone.</summary>
-    private const int AsksOfClients = 6;
+    /// <summary>After so many unanswered probes a client counts as gone.</summary>
+    private const int MaxClientProbes = 6;
 
-    /// <summary>
-    /// A replica that answers so many questions of monitors, and no sealed packet, is of an earlier version.
-    /// </summary>
-    private const int AnswersOfOld = 3;
+    /// <summary>A replica that answers so many status queries, and no sealed packet, is a legacy peer.</summary>
+    private const int LegacyAnswers = 3;
 
     private readonly ClusterConfig _config;
     private readonly UdpSocket _socket;
@@ -36,7 +34,7 @@ internal sealed class Channels : IDisposable
     private readonly BulkActivity _bulk = new();
     private readonly byte[] _contents = new byte[UdpSocket.MaxDatagramBytes];
     private readonly byte[] _query = new byte[MonitorProtocol.QueryBytes];
-    private readonly int _ownRoom;
+    private readonly int _receiveWindow;
     private readonly MemberEnvelope? _envelope;
     private readonly AnswerBudget _plainQueries = new(1, PlainQueries, PlainQueries, PlainQueryMicros);
     private byte[] _newKey = [];
@@ -44,9 +42,9 @@ internal sealed class Channels : IDisposable
     /// <summary>How the message came that is being handled: its answer goes the same way.</summary>
     private (Peer? Through, bool InEnvelope) _handling;
 
-    public Channels(ClusterConfig config, UdpSocket socket, int ownRoom)
+    public Channels(ClusterConfig config, UdpSocket socket, int receiveWindow)
     {
-        (_config, _socket, _ownRoom) = (config, socket, ownRoom);
+        (_config, _socket, _receiveWindow) = (config, socket, receiveWindow);
         _peers = new Peer?[config.N + config.Clients.Count];
         MonitorProtocol.WriteQuery(_query, nonce: 0);
         _envelope = MemberEnvelope.IsWanted(config) ? new MemberEnvelope(config.Administrator.Span) : null;
@@ -65,29 +63,29 @@ internal sealed class Channels : IDisposable
     {
         public readonly Channel Channel = channel;
 
-        /// <summary>It speaks as before.</summary>
-        public bool IsOld;
+        /// <summary>Its version knows no sealed packets.</summary>
+        public bool IsLegacy;
 
-        /// <summary>Where its last packet came from.</summary>
-        public SourceAddress CameFrom;
+        public SourceAddress LastSource;
 
         /// <summary>The address that a replica's <see cref="Channel.Source"/> stands for.</summary>
         public SocketAddress? Listed;
         public int Answers;
-        public int Asks;
-        public long AskMicros;
+        public int Probes;
+        public long ProbeMicros;
 
-        /// <summary>When its next address is tried; zero unless it has been asked in vain.</summary>
+        /// <summary>When its next address is tried; zero unless a probe is unanswered.</summary>
         public long FailoverMicros;
 
-        public bool MustAsk => !IsOld && (!Channel.Speaks || Channel.Silent || !Channel.KnowsOwnKey);
+        public bool NeedsProbe =>
+            !IsLegacy && (!Channel.IsEstablished || Channel.IsUnresponsive || !Channel.KnowsOwnKey);
 
         public void Place(SocketAddress? address, SourceAddress source) =>
-            (Channel.Address, Listed, Channel.Source, CameFrom) = (address, address, source, source);
+            (Channel.Address, Listed, Channel.Source, LastSource) = (address, address, source, source);
     }
 
-    /// <summary>Where a replica or client is; it is asked for a sign of life soon.</summary>
-    /// <param name="self">Who has these channels.</param>
+    /// <summary>Sets the address of a replica or client, which is probed soon.</summary>
+    /// <param name="self">The owner of these channels.</param>
     public void Bind(int self, int principal, SocketAddress? address, SourceAddress source)
     {
         ref Peer? peer = ref _peers[PlaceOf(principal)];
@@ -97,16 +95,16 @@ internal sealed class Channels : IDisposable
                 new Channel(self, principal, _spare, _bulk, readable: _config.Encryption == Encryption.Never));
             peer.Place(address, source);
         }
-        (peer.Asks, peer.AskMicros) = (0, WaitSet.ClockMicros);
+        (peer.Probes, peer.ProbeMicros) = (0, WaitSet.ClockMicros);
     }
 
-    /// <summary>A replica is to be asked at another address, or has none.</summary>
+    /// <summary>A replica is to be probed at another address, or has none.</summary>
     public void Reach(int replica, SocketAddress? address, SourceAddress source)
     {
         if (_peers[replica] is { } peer)
         {
             // Trying one address after the other does not restart the backoff.
-            (peer.Asks, peer.AskMicros) = (peer.Channel.Address is null ? 0 : peer.Asks, WaitSet.ClockMicros);
+            (peer.Probes, peer.ProbeMicros) = (peer.Channel.Address is null ? 0 : peer.Probes, WaitSet.ClockMicros);
             peer.Place(address, source);
         }
     }
@@ -125,7 +123,7 @@ internal sealed class Channels : IDisposable
     public void UseSecret(int principal, bool chosenHere, ulong counter, ReadOnlySpan<byte> secret) =>
         _peers[PlaceOf(principal)]!.Channel.UseSecret(chosenHere, counter, secret, WaitSet.ClockMicros);
 
-    /// <summary>A message for all replicas: if it is a NEW-KEY, it is repeated to those who may not have it.</summary>
+    /// <summary>Notes a message for all replicas: a NEW-KEY is retransmitted to those that may lack it.</summary>
     public void Announce(ReadOnlySpan<byte> message)
     {
         if (TagOf(message) == MessageTag.NewKey)
@@ -145,12 +143,12 @@ internal sealed class Channels : IDisposable
             SendMembership(_peers[PlaceOf(principal)], message);
             return true;
         }
-        if (_peers[PlaceOf(principal)] is { IsOld: true })
+        if (_peers[PlaceOf(principal)] is { IsLegacy: true })
         {
             return false;
         }
         bool brings = BringsKeys(TagOf(message));
-        if (_peers[PlaceOf(principal)] is { } peer && (!brings || peer.Channel.Speaks))
+        if (_peers[PlaceOf(principal)] is { } peer && (!brings || peer.Channel.IsEstablished))
         {
             peer.Channel.Send(message, WaitSet.ClockMicros);
         }
@@ -160,7 +158,7 @@ internal sealed class Channels : IDisposable
     /// <summary>In an envelope, as there may be no keys yet, and through the channel, for earlier releases.</summary>
     private void SendMembership(Peer? peer, ReadOnlySpan<byte> message)
     {
-        if (peer is { IsOld: false, Channel.Address: { } address })
+        if (peer is { IsLegacy: false, Channel.Address: { } address })
         {
             _envelope!.Seal(_socket.Reserve(address, MemberEnvelope.SizeBytes), message);
             peer.Channel.Send(message, WaitSet.ClockMicros);
@@ -185,7 +183,7 @@ internal sealed class Channels : IDisposable
             return true;
         }
         // A plain query: from a member of an earlier release, which can read its channel, or from a stranger.
-        if (Array.Find(_peers, p => p is { IsOld: false } && p.CameFrom == source) is not { } peer)
+        if (Array.Find(_peers, p => p is { IsLegacy: false } && p.LastSource == source) is not { } peer)
         {
             return AnswersInPlain?.Invoke() != true;
         }
@@ -199,7 +197,7 @@ internal sealed class Channels : IDisposable
     private static MessageTag TagOf(ReadOnlySpan<byte> message) =>
         (MessageTag)BinaryPrimitives.ReadUInt16LittleEndian(message);
 
-    /// <summary>What is signed and has to arrive before there are keys.</summary>
+    /// <summary>The messages that must arrive before there are keys.</summary>
     private static bool BringsKeys(MessageTag tag) => tag is MessageTag.NewKey or MessageTag.KeyRequest
         or MessageTag.Member or MessageTag.MemberQuery;
 
@@ -210,11 +208,11 @@ internal sealed class Channels : IDisposable
     {
         if (_config.Encryption == Encryption.Always || !MessageHeader.TryReadTag(message, out MessageTag tag)
             || BringsKeys(tag)
-            || Array.Find(_peers, p => p?.Channel.Source == source) is not { Channel.Speaks: false } peer)
+            || Array.Find(_peers, p => p?.Channel.Source == source) is not { Channel.IsEstablished: false } peer)
         {
             return;
         }
-        peer.IsOld |= !MonitorProtocol.IsMonitor(message) || ++peer.Answers == AnswersOfOld;
+        peer.IsLegacy |= !MonitorProtocol.IsMonitor(message) || ++peer.Answers == LegacyAnswers;
     }
 
     /// <summary>Opens a sealed packet and hands on the messages that it completes.</summary>
@@ -265,11 +263,11 @@ internal sealed class Channels : IDisposable
 
     private void OnHeard(Peer peer, SourceAddress source, AddressBook addresses)
     {
-        (peer.IsOld, peer.Asks, peer.FailoverMicros) = (false, 0, 0);
-        if (peer.CameFrom != source && peer.Channel.Address is not null)
+        (peer.IsLegacy, peer.Probes, peer.FailoverMicros) = (false, 0, 0);
+        if (peer.LastSource != source && peer.Channel.Address is not null)
         {
             // It has moved to another network.
-            (peer.CameFrom, peer.Channel.Address) = (source, addresses.Decode(source));
+            (peer.LastSource, peer.Channel.Address) = (source, addresses.Decode(source));
             // The engine knows replicas by the addresses of the cluster file, and answers clients where they are.
             peer.Channel.Source = IsClient(peer.Channel.Peer) ? source : peer.Channel.Source;
             if (!IsClient(peer.Channel.Peer) && peer.Channel.Address is { } address)
@@ -284,15 +282,15 @@ internal sealed class Channels : IDisposable
         }
     }
 
-    /// <summary>Sends what may go, and asks those who have not been heard.</summary>
+    /// <summary>Sends what the windows allow, and probes the peers that have not answered.</summary>
     public void Flush()
     {
         long now = WaitSet.ClockMicros;
         foreach (Peer? peer in _peers)
         {
-            if (peer is not null && now >= peer.AskMicros && peer.MustAsk)
+            if (peer is not null && now >= peer.ProbeMicros && peer.NeedsProbe)
             {
-                Ask(peer, now);
+                Probe(peer, now);
             }
         }
         for (bool more = true; more;)
@@ -300,38 +298,38 @@ internal sealed class Channels : IDisposable
             more = false;
             foreach (Peer? peer in _peers)
             {
-                more |= peer is not null && peer.Channel.Pump(_socket, _ownRoom, now);
+                more |= peer is not null && peer.Channel.Pump(_socket, _receiveWindow, now);
             }
         }
     }
 
-    private void Ask(Peer peer, long now)
+    private void Probe(Peer peer, long now)
     {
         bool isReplica = !IsClient(peer.Channel.Peer);
-        if (peer.Asks >= AsksOfClients && !isReplica)
+        if (peer.Probes >= MaxClientProbes && !isReplica)
         {
-            peer.AskMicros = long.MaxValue;
+            peer.ProbeMicros = long.MaxValue;
             return;
         }
         if (isReplica && FailsOver(peer, now))
         {
-            // The next flush has the address, and asks there.
+            // The next flush has the address, and probes there.
             NotHeard(peer.Channel.Peer);
             return;
         }
-        peer.AskMicros = now + (FirstAskMicros << Math.Min(peer.Asks, MostDoublings));
-        if (peer.Asks++ > 0 && isReplica && peer.Channel.Address is { } address)
+        peer.ProbeMicros = now + (FirstProbeMicros << Math.Min(peer.Probes, MaxDoublings));
+        if (peer.Probes++ > 0 && isReplica && peer.Channel.Address is { } address)
         {
             if (!peer.Channel.KnowsOwnKey && _newKey.Length > 0)
             {
                 _socket.Queue(address, default, _newKey);
             }
-            if (!peer.Channel.Speaks && peer.Asks > AnswersOfOld)
+            if (!peer.Channel.IsEstablished && peer.Probes > LegacyAnswers)
             {
                 _socket.Queue(address, default, _query);
             }
         }
-        peer.Channel.Ask(_socket, _ownRoom, now);
+        peer.Channel.Ping(_socket, _receiveWindow, now);
     }
 
     private static bool FailsOver(Peer peer, long now)
@@ -355,7 +353,7 @@ internal sealed class Channels : IDisposable
                 if (peer is not null)
                 {
                     next = Math.Min(next, peer.Channel.NextDeadlineMicros);
-                    next = peer.MustAsk ? Math.Min(next, peer.AskMicros) : next;
+                    next = peer.NeedsProbe ? Math.Min(next, peer.ProbeMicros) : next;
                 }
             }
             return next;

@@ -1,34 +1,34 @@
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
-/// How fast one peer is sent to. Under way may be what arrived within a round trip lately, a quarter more, so that a
-/// faster path is noticed, and what the receiver's socket holds. So loss at random changes nothing: only what arrives
-/// counts (the idea is BBR's: Cardwell and others, <i>BBR: Congestion-Based Congestion Control</i>, 2016). Where a good
-/// part gets lost, a buffer on the way is too small, and less is sent beyond what arrives.
+/// The rate-based congestion window and the pacing of one channel. The window is the bandwidth-delay product, plus a
+/// quarter to discover a faster path, plus the receive window. Random loss changes nothing, as only the delivery rate
+/// counts (Cardwell and others, <i>BBR: Congestion-Based Congestion Control</i>, 2016). Heavy loss means that a buffer
+/// on the path is too small, and shrinks the window.
 /// </summary>
-internal sealed class Pace
+internal sealed class CongestionControl
 {
     public const long FirstRoundTripMicros = 50_000;
 
-    /// <summary>Packets that may be sent at once to any peer.</summary>
-    public const int LeastRoom = 8;
+    /// <summary>In packets: a burst that any peer takes.</summary>
+    public const int MinReceiveWindow = 8;
 
-    /// <summary>More than this at once keeps what is urgent waiting in the network.</summary>
-    public const int MostRoom = 128;
+    /// <summary>A larger burst would delay urgent messages in the network.</summary>
+    public const int MaxReceiveWindow = 128;
 
     private const long EpochRoundTrips = 8;
     private const long ShortestEpochMicros = 200_000;
-    private const long LeastLastsMicros = 10_000_000;
+    private const long MinRoundTripLifetimeMicros = 10_000_000;
 
     /// <summary>
-    /// When packets that were alone under way all take longer by this, and for so long, the way has become longer: it
-    /// is not full, nor the peer busy.
+    /// When packets that were alone in flight all take longer by this, and for so long, the path has become longer: it
+    /// is not congested, nor the peer busy.
     /// </summary>
     private const long LongerMicros = 5_000;
     private const long LongerLastsMicros = 500_000;
     private const int LongerSample = 4;
 
-    /// <summary>Loss is looked at for so many packets together; more than an eighth is not by chance.</summary>
+    /// <summary>The loss rate is taken over so many packets; more than an eighth is not random.</summary>
     private const int LossSample = 128;
 
     private readonly int _packetBytes;
@@ -44,14 +44,14 @@ internal sealed class Pace
     private long _epochEndMicros;
     private long _creditBytes;
     private long _creditMicros;
-    private int _peerRoom = LeastRoom;
-    private int _room = LeastRoom;
+    private int _receiveWindow = MinReceiveWindow;
+    private int _burstPackets = MinReceiveWindow;
     private int _sampleSent;
     private int _sampleLost;
 
-    public Pace(int packetBytes) => _packetBytes = packetBytes;
+    public CongestionControl(int packetBytes) => _packetBytes = packetBytes;
 
-    /// <summary>Bytes that have arrived.</summary>
+    /// <summary>Bytes that were acknowledged.</summary>
     public long DeliveredBytes { get; private set; }
 
     /// <summary>When <see cref="DeliveredBytes"/> changed last.</summary>
@@ -60,74 +60,74 @@ internal sealed class Pace
     /// <summary>Smoothed; zero while nothing is known.</summary>
     public long RoundTripMicros { get; private set; }
 
-    /// <summary>After this the receipt of a packet is late.</summary>
-    /// <param name="receiptDelayMicros">How long the peer may keep a receipt back.</param>
-    public long PatienceMicros(long receiptDelayMicros) => RoundTripMicros == 0 ? FirstRoundTripMicros
-        : RoundTripMicros + Math.Max(4 * _deviation, 1_000) + receiptDelayMicros;
+    /// <summary>After this a packet's acknowledgment is overdue.</summary>
+    /// <param name="maxAckDelayMicros">How long the peer may delay an acknowledgment.</param>
+    public long ProbeTimeoutMicros(long maxAckDelayMicros) => RoundTripMicros == 0 ? FirstRoundTripMicros
+        : RoundTripMicros + Math.Max(4 * _deviation, 1_000) + maxAckDelayMicros;
 
-    /// <summary>Of late; zero while nothing is known.</summary>
+    /// <summary>The recent minimum; zero while nothing is known.</summary>
     public long LeastRoundTripMicros => RoundTripMicros == 0 ? 0 : Least;
 
     private long Least => Math.Min(_least, _leastBefore);
 
-    /// <summary>Most bytes under way.</summary>
-    public long WindowBytes => ((long)_room * _packetBytes)
+    /// <summary>The most bytes in flight.</summary>
+    public long WindowBytes => ((long)_burstPackets * _packetBytes)
         + (RoundTripMicros == 0 ? 0 : Math.Max(_rate, _rateBefore) * 5 / 4 * Least / 1_000_000);
 
-    /// <summary>What the peer says of its socket.</summary>
-    public void PeerHasRoom(int packets)
+    /// <summary>How many packets the peer's socket can buffer.</summary>
+    public void OnReceiveWindow(int packets)
     {
-        int room = Math.Clamp(packets, LeastRoom, MostRoom);
-        if (room != _peerRoom)
+        int window = Math.Clamp(packets, MinReceiveWindow, MaxReceiveWindow);
+        if (window != _receiveWindow)
         {
-            _room = _peerRoom = room;
+            _burstPackets = _receiveWindow = window;
         }
     }
 
-    /// <summary>Whether a packet may go now, with so many bytes under way.</summary>
-    public bool MaySend(long underWayBytes, long nowMicros)
+    /// <summary>Whether the window and the pacing allow a packet now.</summary>
+    public bool MaySend(long inFlightBytes, long nowMicros)
     {
         long window = WindowBytes;
         if (nowMicros > _creditMicros)
         {
             long earned = Math.Min(nowMicros - _creditMicros, 1_000_000) * 2 * window / Math.Max(RoundTripMicros, 100);
-            _creditBytes = Math.Min((long)_room * _packetBytes, _creditBytes + earned);
+            _creditBytes = Math.Min((long)_burstPackets * _packetBytes, _creditBytes + earned);
             _creditMicros = nowMicros;
         }
-        return underWayBytes < window && _creditBytes > 0;
+        return inFlightBytes < window && _creditBytes > 0;
     }
 
-    /// <summary>When there will be credit for a good part of what may go at once.</summary>
+    /// <summary>When the pacing has earned credit for part of a burst.</summary>
     public long NextCreditMicros => _creditMicros + 1_000;
 
-    public void Sent(int bytes, long nowMicros)
+    public void OnSent(int bytes, long nowMicros)
     {
         _creditBytes -= bytes;
         DeliveredMicros = DeliveredMicros == 0 ? nowMicros : DeliveredMicros;
         if (++_sampleSent == LossSample)
         {
-            _room = _sampleLost > LossSample / 8 ? Math.Max(LeastRoom, _room * 3 / 4) : Math.Min(_peerRoom, _room + 4);
+            _burstPackets = _sampleLost > LossSample / 8 ? Math.Max(MinReceiveWindow, _burstPackets * 3 / 4)
+                : Math.Min(_receiveWindow, _burstPackets + 4);
             _rate = _sampleLost > LossSample / 8 ? _rate * 3 / 4 : _rate;
             (_sampleSent, _sampleLost) = (0, 0);
         }
     }
 
-    /// <summary>Nothing was under way: the time until now says nothing about the path.</summary>
-    public void Rested(long nowMicros) => DeliveredMicros = nowMicros;
+    /// <summary>Nothing was in flight: the time until now says nothing about the path.</summary>
+    public void OnIdle(long nowMicros) => DeliveredMicros = nowMicros;
 
-    public void Lost() => _sampleLost++;
+    public void OnLost() => _sampleLost++;
 
-    /// <summary>A packet has arrived.</summary>
-    public void Arrived(int bytes, long nowMicros)
+    public void OnAcked(int bytes, long nowMicros)
     {
         DeliveredBytes += bytes;
         DeliveredMicros = nowMicros;
     }
 
-    /// <summary>The latest of those that arrived.</summary>
-    /// <param name="roundTripMicros">Since it was sent, without what the peer kept the receipt back.</param>
+    /// <summary>A sample from the largest acknowledged packet.</summary>
+    /// <param name="roundTripMicros">Without the peer's acknowledgment delay.</param>
     /// <param name="deliveredThen"><see cref="DeliveredBytes"/> when it was sent, and when that was.</param>
-    /// <param name="wasAlone">Nothing else was under way when it was sent.</param>
+    /// <param name="wasAlone">Nothing else was in flight when it was sent.</param>
     public void Measured(long roundTripMicros, long deliveredThen, long deliveredThenMicros, bool wasAlone,
         long nowMicros)
     {
@@ -136,14 +136,14 @@ internal sealed class Pace
             : _deviation + ((Math.Abs(roundTripMicros - RoundTripMicros) - _deviation) / 4);
         RoundTripMicros = RoundTripMicros == 0 ? roundTripMicros
             : Math.Max(1, RoundTripMicros + ((roundTripMicros - RoundTripMicros) / 8));
-        if (nowMicros - _leastSinceMicros > LeastLastsMicros)
+        if (nowMicros - _leastSinceMicros > MinRoundTripLifetimeMicros)
         {
             (_leastBefore, _least, _leastSinceMicros) = (_least, long.MaxValue, nowMicros);
         }
         _least = Math.Min(_least, roundTripMicros);
         if (wasAlone)
         {
-            FollowLongerWay(roundTripMicros, nowMicros);
+            FollowLongerPath(roundTripMicros, nowMicros);
         }
         long rate = (DeliveredBytes - deliveredThen) * 1_000_000
             / Math.Max(nowMicros - deliveredThenMicros, roundTripMicros);
@@ -155,7 +155,7 @@ internal sealed class Pace
         _rate = Math.Max(_rate, rate);
     }
 
-    private void FollowLongerWay(long roundTripMicros, long nowMicros)
+    private void FollowLongerPath(long roundTripMicros, long nowMicros)
     {
         if (roundTripMicros <= (2 * Least) + LongerMicros)
         {

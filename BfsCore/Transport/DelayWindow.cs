@@ -1,10 +1,10 @@
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
-/// A delay-based congestion window. <see cref="Pace"/> alone allows what the peer's socket holds, which is seconds of a
-/// slow link; this keeps the queue at the bottleneck near <see cref="TargetMicros"/>. The window moves towards the
-/// delivery rate times (least round trip + target), plus a constant that gives channels behind one bottleneck equal
-/// shares.
+/// A delay-based congestion window. <see cref="CongestionControl"/> alone allows what the peer's socket holds, which
+/// is seconds of a slow link; this keeps the queue at the bottleneck near <see cref="TargetMicros"/>. The window moves
+/// towards the delivery rate times (least round trip + target), plus a constant that gives channels behind one
+/// bottleneck equal shares.
 /// </summary>
 internal sealed class DelayWindow
 {
@@ -35,7 +35,7 @@ internal sealed class DelayWindow
     /// <summary>An acknowledgment with a round-trip sample.</summary>
     /// <param name="ackedBytes">What it acknowledges for the first time.</param>
     /// <param name="roundBytes">What was acknowledged during this round trip.</param>
-    /// <param name="maxBytes">What <see cref="Pace"/> allows.</param>
+    /// <param name="maxBytes">What <see cref="CongestionControl"/> allows.</param>
     public void Measured(long ackedBytes, long roundBytes, long roundTripMicros, long leastMicros, long maxBytes,
         long nowMicros)
     {

@@ -13,9 +13,9 @@ internal static class Fragment
     public const int HeaderBytes = 16;
 
     /// <summary>
-    /// Of a message in each of its fragments but the last: from smaller ones a message would take long to put together.
+    /// The least payload of all fragments but the last: smaller ones would make reassembly expensive.
     /// </summary>
-    public const int LeastBytes = 512 - HeaderBytes;
+    public const int MinBytes = 512 - HeaderBytes;
 
     public static bool Is(ReadOnlySpan<byte> datagram) =>
         datagram.Length > HeaderBytes && BinaryPrimitives.ReadUInt16LittleEndian(datagram) == Tag;
@@ -36,13 +36,13 @@ internal static class Fragment
         (totalBytes, offset) = ((int)total, (int)at);
         int bytes = datagram.Length - HeaderBytes;
         return total <= Limits.MaxMessageBytes && at < total && bytes <= total - at
-            && (bytes >= LeastBytes || bytes == total - at);
+            && (bytes >= MinBytes || bytes == total - at);
     }
 }
 
 /// <summary>
-/// Puts fragments together, for a bounded number of messages at a time. When there are too many, the sender with the
-/// most loses the one that it began first: who never finishes pushes out its own (pitfall 2).
+/// Reassembles a bounded number of messages at a time. Beyond that, the oldest message of the sender with the most is
+/// evicted, so a sender that never finishes harms only itself (pitfall 2).
 /// </summary>
 internal sealed class Reassembler(int maxUnfinished = 16)
 {
@@ -86,7 +86,7 @@ internal sealed class Reassembler(int maxUnfinished = 16)
         return message.ReceivedBytes == totalBytes ? message.Bytes.AsSpan(0, totalBytes) : default;
     }
 
-    private int FirstOfTheMostDemanding()
+    private int ChooseVictim()
     {
         int victim = 0, most = 0;
         for (int i = 0; i < _unfinished.Count; i++)
@@ -115,7 +115,7 @@ internal sealed class Reassembler(int maxUnfinished = 16)
         }
         if (_unfinished.Count == maxUnfinished)
         {
-            int victim = FirstOfTheMostDemanding();
+            int victim = ChooseVictim();
             _spare.Push(_unfinished[victim]);
             _unfinished.RemoveAt(victim);
         }

@@ -6,8 +6,8 @@ namespace BfsCore.Hosting.Net;
 
 /// <summary>
 /// IP multicast between replicas (§6.1), used as far as it is seen to work: each replica probes the group every second,
-/// and who hears a probe says so by unicast. A peer that has not answered lately gets unicast copies instead, so
-/// nothing depends on the network's goodwill; what a peer misses nevertheless it asks for by status messages (§5.2).
+/// and each receiver confirms by unicast. A peer that has not answered lately gets unicast copies instead, and
+/// a peer asks by status messages for what it still misses (§5.2).
 ///
 /// Probe and answer: 0 tag 0x7ffc u16, kind u16 (1 probe, 2 heard)   4 replica u32
 /// </summary>
@@ -18,7 +18,7 @@ internal sealed class MulticastPath : IDisposable
     private const ushort Probe = 1;
     private const ushort Heard = 2;
     private const long ProbeIntervalMillis = 1_000;
-    private const long BelievedMillis = 3_500;
+    private const long ReachableMillis = 3_500;
 
     private readonly UdpSocket _receiving;
     private readonly int _self;
@@ -40,7 +40,7 @@ internal sealed class MulticastPath : IDisposable
 
     /// <summary>
     /// Joins the group on the interface of the replica's address, and lets its socket send there; null where the
-    /// network does not let it, for example because it has no multicast.
+    /// network has no multicast.
     /// </summary>
     public static MulticastPath? TryJoin(string group, IPEndPoint local, Socket sending, int self, int n)
     {
@@ -67,7 +67,7 @@ internal sealed class MulticastPath : IDisposable
     }
 
     /// <summary>Whether the replica heard a probe lately.</summary>
-    public bool Reaches(int replica, long nowMillis) => nowMillis - _heardMillis[replica] < BelievedMillis;
+    public bool Reaches(int replica, long nowMillis) => nowMillis - _heardMillis[replica] < ReachableMillis;
 
     /// <summary>The probe, when it is time for one; else empty.</summary>
     public ReadOnlySpan<byte> NextProbe(long nowMillis)

@@ -5,66 +5,64 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
-/// What waits to go to one peer: small messages together, large ones in fragments. What was lost goes first, then votes
-/// and the like, then requests and large messages in their order.
+/// The send queue of one peer: small messages are coalesced, large ones fragmented. Retransmissions go first, then
+/// urgent messages such as votes, then requests and large messages in their order.
 /// </summary>
 /// <param name="requests">Where a client's requests are tracked; null at a replica.</param>
 internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, RequestsInTransit? requests)
 {
     /// <summary>
-    /// What else a peer is to get is dropped: the protocol does without, or asks for it. Twice what a client's slots
-    /// can have under way.
+    /// Messages beyond this are dropped, and the protocol recovers. Twice what a client's slots can have in flight.
     /// </summary>
-    private const int MostWaiting = 8 << 20;
+    private const int MaxBulkBytes = 8 << 20;
 
-    /// <summary>Not of large messages.</summary>
-    private const int MostUrgent = 1 << 20;
+    private const int MaxUrgentBytes = 1 << 20;
 
     private const int MaxWholeBytes = PathMtu.BaseBytes - SealedPacket.OverheadBytes - PacketBody.Start;
 
-    private readonly Queue<PacketBody> _again = new();
+    private readonly Queue<PacketBody> _retransmissions = new();
     private readonly Queue<PacketBody> _urgent = new();
-    private readonly Queue<PacketBody> _others = new();
+    private readonly Queue<PacketBody> _bulk = new();
 
     /// <summary>For each named message in transit, the number of its packets that have not arrived.</summary>
     private readonly Dictionary<ulong, int> _named = [];
     private PacketBody? _lastUrgent;
-    private PacketBody? _lastOther;
+    private PacketBody? _lastBulk;
 
-    /// <summary>Whatever an earlier process left unfinished at the peer has other numbers.</summary>
+    /// <summary>Random, so it differs from the messages that an earlier process left unfinished.</summary>
     private uint _messageNumber = (uint)Random.Shared.Next();
 
-    public bool Any => _again.Count + _urgent.Count + _others.Count > 0;
+    public bool Any => _retransmissions.Count + _urgent.Count + _bulk.Count > 0;
 
     public bool AnyUrgent => _urgent.Count > 0;
 
     /// <summary>Roughly, of requests and large messages.</summary>
-    public long BulkBytes => (long)_others.Count * mtu.PacketBytes;
+    public long BulkBytes => (long)_bulk.Count * mtu.PacketBytes;
 
-    public bool IsFragmentNext => _others.TryPeek(out PacketBody? next) && next.Kind == PacketKind.Fragment;
+    public bool IsFragmentNext => _bulk.TryPeek(out PacketBody? next) && next.Kind == PacketKind.Fragment;
 
-    /// <summary>A large message that is in transit is not queued again, however impatient its sender is.</summary>
+    /// <summary>A large message that is in transit is not queued again, whatever the sender's timers say.</summary>
     /// <param name="congested">Nor is a small one. On a fast path it is not worth the search.</param>
     public void Add(ReadOnlySpan<byte> message, bool congested)
     {
         var tag = (MessageTag)BinaryPrimitives.ReadUInt16LittleEndian(message);
         bool urgent = tag != MessageTag.Request && message.Length <= Bundle.MaxMessageBytes;
-        Queue<PacketBody> queue = urgent ? _urgent : _others;
+        Queue<PacketBody> queue = urgent ? _urgent : _bulk;
         ulong name = message.Length > MaxWholeBytes ? NameOfLarge(message, tag) : congested ? Hash(0, message) : 0;
-        if (queue.Count * (long)PathMtu.BaseBytes > (urgent ? MostUrgent : MostWaiting)
+        if (queue.Count * (long)PathMtu.BaseBytes > (urgent ? MaxUrgentBytes : MaxBulkBytes)
             || (name != 0 && _named.ContainsKey(name)))
         {
             return;
         }
         int slot = requests is not null && tag == MessageTag.Request ? Request.SlotOf(message) : -1;
-        ref PacketBody? last = ref urgent ? ref _lastUrgent : ref _lastOther;
+        ref PacketBody? last = ref urgent ? ref _lastUrgent : ref _lastBulk;
         if (message.Length > MaxWholeBytes)
         {
             last = null;
             AddFragments(queue, message, name, slot);
             return;
         }
-        if (last is null || last.RoomBytes(PathMtu.BaseBytes) < message.Length)
+        if (last is null || last.FreeBytes(PathMtu.BaseBytes) < message.Length)
         {
             last = PacketBody.Take(spare, PacketKind.Messages);
             queue.Enqueue(last);
@@ -112,8 +110,8 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
     }
 
     /// <summary>
-    /// From the fields that tell messages of a kind apart, a digest of the rest among them. A request sent again
-    /// differs from the first in its flags and replier only.
+    /// From the fields that tell messages of a kind apart, a digest of the rest among them. A retransmitted
+    /// request differs from the first in its flags and replier only.
     /// </summary>
     public static ulong NameOfLarge(ReadOnlySpan<byte> message, MessageTag tag) => tag switch
     {
@@ -142,14 +140,14 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
     /// <summary>The next one to send, if there is any.</summary>
     public bool TryTake(bool urgentOnly, out PacketBody body)
     {
-        if (!((!urgentOnly && _again.TryDequeue(out body!)) || _urgent.TryDequeue(out body!)
-            || (!urgentOnly && _others.TryDequeue(out body!))))
+        if (!((!urgentOnly && _retransmissions.TryDequeue(out body!)) || _urgent.TryDequeue(out body!)
+            || (!urgentOnly && _bulk.TryDequeue(out body!))))
         {
             return false;
         }
         _lastUrgent = body == _lastUrgent ? null : _lastUrgent;
-        _lastOther = body == _lastOther ? null : _lastOther;
-        if (body.RoomBytes(mtu.PacketBytes) < 0)
+        _lastBulk = body == _lastBulk ? null : _lastBulk;
+        if (body.FreeBytes(mtu.PacketBytes) < 0)
         {
             Split(body);
         }
@@ -157,7 +155,7 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
     }
 
     /// <summary>
-    /// Halves a fragment that was cut before the path MTU fell. Both halves exceed <see cref="Fragment.LeastBytes"/>.
+    /// Halves a fragment that was cut before the path MTU fell. Both halves exceed <see cref="Fragment.MinBytes"/>.
     /// </summary>
     private void Split(PacketBody body)
     {
@@ -167,17 +165,16 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
         PacketBody rest = NewFragment(number, totalBytes, offset + kept, fragment[(Fragment.HeaderBytes + kept)..]);
         body.End = PacketBody.Start + Fragment.HeaderBytes + kept;
         Track(rest, body.Names.Count > 0 ? body.Names[0] : 0, body.Slots.Count > 0 ? body.Slots[0] : -1);
-        _again.Enqueue(rest);
+        _retransmissions.Enqueue(rest);
     }
 
-    /// <summary>It got lost.</summary>
-    public void SendAgain(PacketBody body)
+    public void Retransmit(PacketBody body)
     {
         body.WasLost = true;
-        _again.Enqueue(body);
+        _retransmissions.Enqueue(body);
     }
 
-    /// <summary>It has arrived.</summary>
+    /// <summary>The packet was acknowledged, or is dropped.</summary>
     public void Done(PacketBody body, long nowMicros)
     {
         foreach (ulong name in body.Names)
@@ -197,8 +194,8 @@ internal sealed class OutgoingPackets(Stack<PacketBody> spare, PathMtu mtu, Requ
     /// <summary>Drops the packets of requests and large messages that have not been sent yet.</summary>
     public void DropBulk(long nowMicros)
     {
-        _lastOther = null;
-        while (_others.TryDequeue(out PacketBody? body))
+        _lastBulk = null;
+        while (_bulk.TryDequeue(out PacketBody? body))
         {
             Done(body, nowMicros);
         }

@@ -2,8 +2,8 @@ using System.Buffers.Binary;
 
 namespace BfsCore.Hosting.Net;
 
-/// <summary>When the sender of a packet wants a receipt. The numbers are on the wire.</summary>
-internal enum ReceiptWish : byte
+/// <summary>When the sender of a packet wants an acknowledgment. The numbers are on the wire.</summary>
+internal enum AckRequest : byte
 {
     None = 0,
     Soon = 1,
@@ -13,31 +13,30 @@ internal enum ReceiptWish : byte
 }
 
 /// <summary>
-/// The beginning of what a packet contains: what its sender has received, and whether it wants to hear the same.
+/// The start of a packet's contents: a selective acknowledgment, and the request for one.
 ///
-///      0 words u8: 0 for no receipt   1 <see cref="ReceiptWish"/> u8   2 room u16: packets that the sender's socket
-///        has place for
-///      4 life u32 of the packets received, low half   8 latest u64, the highest number received
-///     16 since u32: microseconds since that came      20 words of u64: bit k of the first stands for latest-1-k, ...
+///      0 words u8: 0 for no ranges   1 <see cref="AckRequest"/> u8   2 receive window u16, in packets
+///      4 incarnation u32 of the packets received, low half   8 latest u64, the highest number received
+///     16 delay u32: microseconds since that came      20 words of u64: bit k of the first stands for latest-1-k, ...
 /// </summary>
-internal readonly ref struct PacketReceipt
+internal readonly ref struct PacketAck
 {
-    public const int LeastBytes = 4;
-    public const int MostWords = 4;
-    public const int MostBytes = HeadBytes + (MostWords * sizeof(ulong));
+    public const int MinBytes = 4;
+    public const int MaxWords = 4;
+    public const int MaxBytes = HeadBytes + (MaxWords * sizeof(ulong));
     private const int HeadBytes = 20;
 
     private readonly ReadOnlySpan<byte> _bytes;
 
-    private PacketReceipt(ReadOnlySpan<byte> bytes) => _bytes = bytes;
+    private PacketAck(ReadOnlySpan<byte> bytes) => _bytes = bytes;
 
-    public bool IsGiven => _bytes[0] > 0;
-    public bool IsWanted => (_bytes[1] & (byte)ReceiptWish.Soon) != 0;
-    public bool IsWantedAtOnce => _bytes[1] == (byte)ReceiptWish.AtOnce;
-    public int Room => BinaryPrimitives.ReadUInt16LittleEndian(_bytes[2..]);
-    public uint Life => BinaryPrimitives.ReadUInt32LittleEndian(_bytes[4..]);
+    public bool HasRanges => _bytes[0] > 0;
+    public bool IsWanted => (_bytes[1] & (byte)AckRequest.Soon) != 0;
+    public bool IsWantedAtOnce => _bytes[1] == (byte)AckRequest.AtOnce;
+    public int ReceiveWindow => BinaryPrimitives.ReadUInt16LittleEndian(_bytes[2..]);
+    public uint Incarnation => BinaryPrimitives.ReadUInt32LittleEndian(_bytes[4..]);
     public long Latest => BinaryPrimitives.ReadInt64LittleEndian(_bytes[8..]);
-    public long SinceMicros => BinaryPrimitives.ReadUInt32LittleEndian(_bytes[16..]);
+    public long DelayMicros => BinaryPrimitives.ReadUInt32LittleEndian(_bytes[16..]);
 
     /// <summary>Whether a number up to the latest was received, as far back as this goes.</summary>
     public bool Has(long number)
@@ -49,33 +48,33 @@ internal readonly ref struct PacketReceipt
     }
 
     /// <summary>Takes it off the contents of a packet.</summary>
-    public static bool TryTake(ref ReadOnlySpan<byte> contents, out PacketReceipt receipt)
+    public static bool TryTake(ref ReadOnlySpan<byte> contents, out PacketAck ack)
     {
-        receipt = default;
-        int bytes = contents.Length < LeastBytes ? int.MaxValue : SizeFor(contents[0]);
-        if (bytes > contents.Length || contents[0] > MostWords)
+        ack = default;
+        int bytes = contents.Length < MinBytes ? int.MaxValue : SizeFor(contents[0]);
+        if (bytes > contents.Length || contents[0] > MaxWords)
         {
             return false;
         }
-        receipt = new PacketReceipt(contents[..bytes]);
+        ack = new PacketAck(contents[..bytes]);
         contents = contents[bytes..];
         return true;
     }
 
-    public static int SizeFor(int words) => words == 0 ? LeastBytes : HeadBytes + (words * sizeof(ulong));
+    public static int SizeFor(int words) => words == 0 ? MinBytes : HeadBytes + (words * sizeof(ulong));
 
-    /// <summary>Writes a receipt of <see cref="SizeFor"/> bytes.</summary>
-    public static void Write(Span<byte> bytes, ReceiptWish wish, int room, int words, ReceivedNumbers received,
-        long sinceMicros)
+    /// <summary>Writes an acknowledgment of <see cref="SizeFor"/> bytes.</summary>
+    public static void Write(Span<byte> bytes, AckRequest request, int window, int words, ReceivedNumbers received,
+        long delayMicros)
     {
         bytes[0] = (byte)words;
-        bytes[1] = (byte)wish;
-        BinaryPrimitives.WriteUInt16LittleEndian(bytes[2..], (ushort)room);
+        bytes[1] = (byte)request;
+        BinaryPrimitives.WriteUInt16LittleEndian(bytes[2..], (ushort)window);
         if (words > 0)
         {
             BinaryPrimitives.WriteUInt32LittleEndian(bytes[4..], (uint)received.Life);
             BinaryPrimitives.WriteInt64LittleEndian(bytes[8..], received.Latest);
-            BinaryPrimitives.WriteUInt32LittleEndian(bytes[16..], (uint)Math.Min(sinceMicros, uint.MaxValue));
+            BinaryPrimitives.WriteUInt32LittleEndian(bytes[16..], (uint)Math.Min(delayMicros, uint.MaxValue));
             for (int i = 0; i < words; i++)
             {
                 BinaryPrimitives.WriteUInt64LittleEndian(bytes[(HeadBytes + (i * 8))..], received.Before(i));

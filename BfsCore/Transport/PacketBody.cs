@@ -6,25 +6,25 @@ internal enum PacketKind
     Messages,
     Fragment,
 
-    /// <summary>Only asks for a receipt.</summary>
+    /// <summary>Only asks for an acknowledgment.</summary>
     Ping,
 
     /// <summary>A ping that is padded to <see cref="PathMtu.MaxBytes"/>.</summary>
     MtuProbe,
 }
 
-/// <summary>What a packet carries, kept until it has arrived: it may have to go again, in another packet.</summary>
+/// <summary>The payload of a packet, retained until it is acknowledged: a retransmission is a new packet.</summary>
 internal sealed class PacketBody
 {
-    /// <summary>Before the messages there is room for a <see cref="PacketReceipt"/>.</summary>
-    public const int Start = PacketReceipt.MostBytes;
+    /// <summary>Before the messages there is space for a <see cref="PacketAck"/>.</summary>
+    public const int Start = PacketAck.MaxBytes;
 
     public readonly byte[] Bytes = new byte[PathMtu.MaxBytes - SealedPacket.OverheadBytes];
 
-    /// <summary>Of the messages in it that are not queued a second time while they are in transit.</summary>
+    /// <summary>Identify those of its messages that are deduplicated while in transit.</summary>
     public readonly List<ulong> Names = [];
 
-    /// <summary>Of a client's requests in it.</summary>
+    /// <summary>The slots of the client's requests in it.</summary>
     public readonly List<int> Slots = [];
     public PacketKind Kind;
     public int End;
@@ -38,7 +38,7 @@ internal sealed class PacketBody
 
     public int SizeBytes => End - Start + SealedPacket.OverheadBytes;
 
-    public bool IsAboveBase => RoomBytes(PathMtu.BaseBytes) < 0;
+    public bool IsAboveBase => FreeBytes(PathMtu.BaseBytes) < 0;
 
     public static PacketBody Take(Stack<PacketBody> spare, PacketKind kind)
     {
@@ -49,8 +49,8 @@ internal sealed class PacketBody
         return body;
     }
 
-    /// <summary>What can be added if the packet may have this size.</summary>
-    public int RoomBytes(int packetBytes) => packetBytes - SealedPacket.OverheadBytes - End;
+    /// <summary>The space that is left in a packet of this size.</summary>
+    public int FreeBytes(int packetBytes) => packetBytes - SealedPacket.OverheadBytes - End;
 
     public void Append(ReadOnlySpan<byte> bytes)
     {

@@ -10,7 +10,7 @@ namespace BfsCore.Hosting.Net;
 internal sealed class PacketSender
 {
     /// <summary>A packet is lost when so many later ones have arrived.</summary>
-    private const int OvertakenBy = 3;
+    private const int ReorderThreshold = 3;
 
     private const int MaxInFlight = 4096;
     private const int MaxTimeouts = 6;
@@ -31,19 +31,19 @@ internal sealed class PacketSender
     private readonly OutgoingPackets _waiting;
     private readonly RequestsInTransit? _requests;
     private readonly PacketBody?[] _inFlight = new PacketBody?[MaxInFlight];
-    private readonly Pace _pace = new(PathMtu.MaxBytes);
+    private readonly CongestionControl _congestion = new(PathMtu.MaxBytes);
     private readonly DelayWindow _window = new();
     private readonly StandingQueue _standing = new();
     private readonly RepairFilter _repairs = new();
     private readonly PathMtu _mtu = new();
     private long _oldest;
-    private long _latestArrived = -1;
+    private long _largestAcked = -1;
     private long _inFlightBytes;
     private long _timedOutMicros;
     private long _polledMicros;
-    private long _restedMicros;
+    private long _idleMicros;
 
-    /// <param name="spare">Packets to use again, of all channels.</param>
+    /// <param name="spare">The pool of packets, shared by all channels.</param>
     public PacketSender(Stack<PacketBody> spare, bool isClient)
     {
         (_spare, _requests) = (spare, isClient ? new RequestsInTransit() : null);
@@ -58,20 +58,20 @@ internal sealed class PacketSender
 
     public long TimerMicros { get; private set; } = long.MaxValue;
 
-    public long SentAgain { get; private set; }
+    public long Retransmitted { get; private set; }
 
-    public long RoundTripMicros => _pace.RoundTripMicros;
+    public long RoundTripMicros => _congestion.RoundTripMicros;
 
-    public long LeastRoundTripMicros => _pace.LeastRoundTripMicros;
+    public long LeastRoundTripMicros => _congestion.LeastRoundTripMicros;
 
     public bool IsIdle => !_waiting.Any && _inFlightBytes == 0;
 
     public bool HasFreeNumber => Next - _oldest < MaxInFlight;
 
     /// <summary>When pacing lets waiting packets go, unless they wait for an acknowledgment.</summary>
-    public long NextSendMicros => _inFlightBytes < _pace.WindowBytes && HasFreeNumber
+    public long NextSendMicros => _inFlightBytes < _congestion.WindowBytes && HasFreeNumber
         && (_waiting.AnyUrgent ? UrgentBytes : 0) + _window.BytesAt(_polledMicros) > _inFlightBytes && _waiting.Any
-        ? _pace.NextCreditMicros : long.MaxValue;
+        ? _congestion.NextCreditMicros : long.MaxValue;
 
     /// <summary>Whether the window is full with fewer packets than make the peer acknowledge at once.</summary>
     public bool IsBlockedBelow(int packets) =>
@@ -91,7 +91,8 @@ internal sealed class PacketSender
     public long MicrosSinceDelivery(int slot, long nowMicros) =>
         _requests is null || IsStalled(nowMicros) ? long.MaxValue : _requests.MicrosSinceDelivery(slot, nowMicros);
 
-    private bool IsStalled(long nowMicros) => _inFlightBytes > 0 && nowMicros - _pace.DeliveredMicros > StalledMicros;
+    private bool IsStalled(long nowMicros) =>
+        _inFlightBytes > 0 && nowMicros - _congestion.DeliveredMicros > StalledMicros;
 
     public void Add(ReadOnlySpan<byte> message, long nowMicros)
     {
@@ -115,7 +116,7 @@ internal sealed class PacketSender
     {
         (body, _polledMicros) = (null!, nowMicros);
         long excess = _inFlightBytes - _window.BytesAt(nowMicros);
-        if (!_waiting.Any || !HasFreeNumber || !_pace.MaySend(_inFlightBytes, nowMicros) || excess >= UrgentBytes)
+        if (!_waiting.Any || !HasFreeNumber || !_congestion.MaySend(_inFlightBytes, nowMicros) || excess >= UrgentBytes)
         {
             return false;
         }
@@ -127,19 +128,19 @@ internal sealed class PacketSender
         return _waiting.TryTake(urgentOnly: excess >= 0, out body);
     }
 
-    /// <summary>Gives a packet its number, and keeps it until it has arrived.</summary>
+    /// <summary>Gives a packet its number, and retains it until it is acknowledged.</summary>
     public long Send(PacketBody body, long nowMicros)
     {
         if (_inFlightBytes == 0)
         {
-            _pace.Rested(_restedMicros = nowMicros);
+            _congestion.OnIdle(_idleMicros = nowMicros);
         }
-        body.WasAlone = _restedMicros == nowMicros;
+        body.WasAlone = _idleMicros == nowMicros;
         (body.SentMicros, body.DeliveredThen, body.DeliveredThenMicros) =
-            (nowMicros, _pace.DeliveredBytes, _pace.DeliveredMicros);
+            (nowMicros, _congestion.DeliveredBytes, _congestion.DeliveredMicros);
         _inFlight[Next % MaxInFlight] = body;
         _inFlightBytes += body.SizeBytes;
-        _pace.Sent(body.SizeBytes, nowMicros);
+        _congestion.OnSent(body.SizeBytes, nowMicros);
         if (_oldest == Next++)
         {
             SetTimer();
@@ -147,48 +148,48 @@ internal sealed class PacketSender
         return Next - 1;
     }
 
-    /// <summary>The number for a packet that is not acknowledged: a receipt alone.</summary>
+    /// <summary>The number for a packet that is not acknowledged: a bare acknowledgment.</summary>
     public long SendUntracked()
     {
         _oldest += _oldest == Next ? 1 : 0;
         return Next++;
     }
 
-    public void PeerHasRoom(int packets) => _pace.PeerHasRoom(packets);
+    public void OnReceiveWindow(int packets) => _congestion.OnReceiveWindow(packets);
 
-    public void OnReceipt(in PacketReceipt receipt, long nowMicros)
+    public void OnAck(in PacketAck ack, long nowMicros)
     {
-        PacketBody? latest = receipt.Latest >= _oldest ? _inFlight[receipt.Latest % MaxInFlight] : null;
+        PacketBody? latest = ack.Latest >= _oldest ? _inFlight[ack.Latest % MaxInFlight] : null;
         (long then, long thenMicros, long sentMicros, bool wasAlone) = latest is null
             ? default : (latest.DeliveredThen, latest.DeliveredThenMicros, latest.SentMicros, latest.WasAlone);
-        long before = _pace.DeliveredBytes;
-        _latestArrived = Math.Max(_latestArrived, receipt.Latest);
-        for (long number = _oldest; number <= receipt.Latest; number++)
+        long before = _congestion.DeliveredBytes;
+        _largestAcked = Math.Max(_largestAcked, ack.Latest);
+        for (long number = _oldest; number <= ack.Latest; number++)
         {
             if (_inFlight[number % MaxInFlight] is not { } body)
             {
                 continue;
             }
-            if (receipt.Has(number))
+            if (ack.Has(number))
             {
                 Remove(number, body);
-                _pace.Arrived(body.SizeBytes, nowMicros);
+                _congestion.OnAcked(body.SizeBytes, nowMicros);
                 _mtu.Arrived(body, nowMicros);
                 _waiting.Done(body, nowMicros);
                 Timeouts = 0;
             }
-            else if (receipt.Latest - number >= OvertakenBy)
+            else if (ack.Latest - number >= ReorderThreshold)
             {
                 OnLost(number, body, nowMicros);
             }
         }
         if (latest is not null)
         {
-            long roundTrip = Math.Clamp(nowMicros - sentMicros - receipt.SinceMicros, 1, MaxRoundTripMicros);
-            _pace.Measured(roundTrip, then, thenMicros, wasAlone, nowMicros);
-            _window.Measured(_pace.DeliveredBytes - before, _pace.DeliveredBytes - then, roundTrip,
-                _pace.LeastRoundTripMicros, _pace.WindowBytes, nowMicros);
-            _standing.Measured(roundTrip, _pace.RoundTripMicros, nowMicros);
+            long roundTrip = Math.Clamp(nowMicros - sentMicros - ack.DelayMicros, 1, MaxRoundTripMicros);
+            _congestion.Measured(roundTrip, then, thenMicros, wasAlone, nowMicros);
+            _window.Measured(_congestion.DeliveredBytes - before, _congestion.DeliveredBytes - then, roundTrip,
+                _congestion.LeastRoundTripMicros, _congestion.WindowBytes, nowMicros);
+            _standing.Measured(roundTrip, _congestion.RoundTripMicros, nowMicros);
         }
         SetTimer();
     }
@@ -197,7 +198,7 @@ internal sealed class PacketSender
     /// <returns>Whether to send a ping.</returns>
     public bool OnTimer(long nowMicros)
     {
-        if (_latestArrived > _oldest)
+        if (_largestAcked > _oldest)
         {
             OnLost(_oldest, _inFlight[_oldest % MaxInFlight]!, nowMicros);
             SetTimer();
@@ -247,9 +248,9 @@ internal sealed class PacketSender
             _spare.Push(body);
             return;
         }
-        _pace.Lost();
-        SentAgain++;
-        _waiting.SendAgain(body);
+        _congestion.OnLost();
+        Retransmitted++;
+        _waiting.Retransmit(body);
     }
 
     /// <summary>For the oldest packet in flight. While earlier ones are acknowledged, it only waits its turn.</summary>
@@ -261,8 +262,8 @@ internal sealed class PacketSender
             return;
         }
         long sentMicros = _inFlight[_oldest % MaxInFlight]!.SentMicros;
-        TimerMicros = _latestArrived > _oldest ? sentMicros + (_pace.RoundTripMicros * 5 / 4) + 1_000
-            : Math.Max(sentMicros, Math.Max(_timedOutMicros, _pace.DeliveredMicros))
-                + (_pace.PatienceMicros(Channel.ReceiptDelayMicros) << Timeouts);
+        TimerMicros = _largestAcked > _oldest ? sentMicros + (_congestion.RoundTripMicros * 5 / 4) + 1_000
+            : Math.Max(sentMicros, Math.Max(_timedOutMicros, _congestion.DeliveredMicros))
+                + (_congestion.ProbeTimeoutMicros(Channel.MaxAckDelayMicros) << Timeouts);
     }
 }

@@ -30,8 +30,8 @@ internal sealed class ReplayWindows
     }
 
     /// <summary>
-    /// The windows for the key under which this packet is the first. Its incarnation keeps its history, for receipts,
-    /// unless that runs ahead of the packet: then somebody else has used the old key.
+    /// The windows for the key under which this packet is the first. Its incarnation keeps its history, for
+    /// acknowledgments, unless that runs ahead of the packet: then another process has used the old key.
     /// </summary>
     public ReplayWindows ForNextKey(PacketNumber first)
     {

@@ -7,8 +7,8 @@ namespace BfsCore.Hosting.Net;
 /// <summary>
 /// A second socket on a replica's port, which gets what comes from the addresses of the other replicas (pitfall 2): a
 /// flood from anywhere else fills the first socket's buffer in the kernel and leaves this one alone. The kernel chooses
-/// by a classic BPF program over source address and port; nobody has to configure or open another port. Who can forge a
-/// replica's source address gets into this lane; that is for the network's filters to prevent.
+/// by a classic BPF program over source address and port; nobody has to configure or open another port. A datagram with
+/// a forged source address gets into this lane; the network's filters have to prevent that.
 /// </summary>
 [System.Runtime.Versioning.UnsupportedOSPlatform("windows")]
 internal static unsafe class ReplicaLane

@@ -5,13 +5,13 @@ using BfsCore.Crypto;
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
-/// What goes between machines: a datagram that only the receiver can read, and that it knows to come from the sender.
+/// The datagram between machines: encrypted and authenticated.
 ///
 ///      0 tag 0x7ffb u16, zero u16   4 sender u32 (a replica's index or a client's identifier)
 ///      8 key u32: the low half of the counter of the NEW-KEY that brought it
-///     12 nonce (12): life of the sending process u32 and u16, number of the packet u48
-///     24 tag of all before by SipHash, so that a forgery costs no more than a look
-///     32 sealed by AES-128-GCM, which covers the first 24 bytes too: <see cref="PacketReceipt"/>, then whole messages
+///     12 nonce (12): incarnation of the sender u32 and u16, number of the packet u48
+///     24 SipHash of all before, so that a forgery is cheap to reject
+///     32 sealed by AES-128-GCM, which covers the first 24 bytes too: <see cref="PacketAck"/>, then whole messages
 ///        one after the other or one <see cref="Fragment"/>; the seal (16). Under tag 0x7ffa the seal hides nothing and
 ///        covers all before it.
 /// </summary>
@@ -42,8 +42,8 @@ internal static class SealedPacket
 }
 
 /// <summary>
-/// The number of a packet, and the life of the process that sent it: drawn at random, since a process that starts again
-/// may get the same keys, under which no nonce may come twice.
+/// The number of a packet, and the incarnation of the process that sent it. That is random, since a restarted process
+/// may get the same keys, under which no nonce may repeat.
 /// </summary>
 internal readonly record struct PacketNumber(ulong Life, long Value)
 {
@@ -51,7 +51,7 @@ internal readonly record struct PacketNumber(ulong Life, long Value)
     private const int ValueBits = 48;
     private const long MaxValue = (1L << ValueBits) - 1;
 
-    /// <summary>A number to count on from.</summary>
+    /// <summary>The first number of a new incarnation.</summary>
     public static PacketNumber First()
     {
         Span<byte> random = stackalloc byte[sizeof(ulong)];
@@ -73,7 +73,7 @@ internal readonly record struct PacketNumber(ulong Life, long Value)
     }
 }
 
-/// <summary>What seals the packets of one direction between two parties, made of a session key.</summary>
+/// <summary>The key of one direction between two parties, derived from a session key.</summary>
 internal sealed class PacketKey : IDisposable
 {
     private readonly AesGcm _cipher;
@@ -117,7 +117,7 @@ internal sealed class PacketKey : IDisposable
             packet.Slice(SealedPacket.HeaderBytes, contents.Length), packet[^SealedPacket.SealBytes..], named);
     }
 
-    /// <summary>Whether the sender has written the header: asked before anything else is done with a packet.</summary>
+    /// <summary>Whether the sender has written the header: checked before anything else.</summary>
     public bool Knows(ReadOnlySpan<byte> packet) => _headers.Verify(packet[..SealedPacket.NamedBytes],
         packet[SealedPacket.NamedBytes..SealedPacket.HeaderBytes]);
 

@@ -5,7 +5,7 @@ using System.Numerics;
 
 namespace BfsCore.Hosting.Net;
 
-/// <summary>What whole messages are handed to.</summary>
+/// <summary>The receiver of whole messages.</summary>
 public interface IMessageHandler
 {
     void Receive(ReadOnlySpan<byte> message, SourceAddress source);
@@ -22,40 +22,39 @@ public sealed class TransportException : Exception
 /// <summary>
 /// Messages over UDP (§6.1) for a replica or a client. Best effort: never blocks on a peer.
 ///
-/// On one machine they go as they are: batches in both directions, fragments above one datagram. Between machines each
-/// pair has a <see cref="Channel"/>, for whose timers the transport is a client of the event loop, after what uses it.
+/// On one machine they go in plain datagrams (<see cref="PlainSender"/>). Between machines each pair of parties has a
+/// <see cref="Channel"/>; for its timers the transport joins the event loop, after the engine that uses it.
 /// </summary>
-public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
+public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposable
 {
     /// <summary>Most batches of datagrams handled in one wake-up, so that timers are never starved.</summary>
     private const int MaxBatchesPerWake = 4;
 
-    /// <summary>The same for messages of replicas that a client's must wait for.</summary>
+    /// <summary>The same for replicas' messages that must be handled before a client's large request.</summary>
     private const int MaxBatchesBefore = 64;
 
-    /// <summary>What a packet takes of a socket's buffer, by the kernel's count and with the dearest drivers.</summary>
+    /// <summary>What a packet takes of a socket's buffer, by the kernel's count, with the worst drivers.</summary>
     private const int BufferBytesOfPacket = 4_608;
 
     private readonly UdpSocket _socket;
     private readonly UdpSocket? _fromReplicas;
     private readonly SocketAddress?[] _replicas;
-    private readonly Outbox _toAll = new();
-    private readonly Outbox?[] _toReplica;
-    private readonly Outbox?[] _toClient;
-    private readonly List<Outbox> _waiting = [];
+    private readonly BundleBuffer?[] _toReplica;
+    private readonly BundleBuffer?[] _toClient;
+    private readonly PlainSender _plain;
     private readonly ClusterConfig _config;
     private readonly AddressBook _addresses = new();
     private readonly Reassembler _reassembler = new();
     private readonly Reassembler _replicaReassembler = new();
-    private readonly byte[] _fragmentHeader = new byte[Fragment.HeaderBytes];
     private readonly MulticastPath? _multicast;
     private readonly Channels? _channels;
     private readonly ReplicaEndPoints _endPoints;
     private readonly SourceAddress[] _replicaSources;
     private readonly int _self;
     private LinkFaults? _faults;
-    private uint _messageNumber;
-    private bool _lastWentToAll;
+
+    /// <summary>The offset of the loop's clock from the one that channels read.</summary>
+    private long _loopClockMicros;
 
     private UdpTransport(ClusterConfig config, ReplicaEndPoints endPoints, IPEndPoint local, int self,
         bool betweenMachines)
@@ -77,8 +76,8 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
             throw new TransportException($"cannot listen on {local}: {e.Message}", e);
         }
         _replicas = new SocketAddress?[config.N];
-        _toReplica = new Outbox?[config.N];
-        _toClient = new Outbox?[config.Clients.Count];
+        _toReplica = new BundleBuffer?[config.N];
+        _toClient = new BundleBuffer?[config.Clients.Count];
         _replicaSources = new SourceAddress[config.N];
         for (int i = 0; i < config.N; i++)
         {
@@ -103,6 +102,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
         {
             _multicast = MulticastPath.TryJoin(group, local, _socket.Socket, self, config.N);
         }
+        _plain = new PlainSender(_socket, _replicas, _multicast, config.DatagramBytes, isClient: self < 0);
     }
 
     private SourceAddress Source(SocketAddress address) => _addresses.Encode(address.Buffer.Span[..address.Size]);
@@ -181,24 +181,24 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     /// </summary>
     public bool ReceiveFromReplicas(IMessageHandler handler) => ReceiveFromReplicas(handler, MaxBatchesPerWake);
 
-    private bool ReceiveFromReplicas(IMessageHandler handler, int mostBatches) =>
-        (_fromReplicas is not null && Receive(_fromReplicas, handler, mostBatches))
-        | (_multicast is not null && Receive(_multicast.Receiving, handler, mostBatches));
+    private bool ReceiveFromReplicas(IMessageHandler handler, int maxBatches) =>
+        (_fromReplicas is not null && Receive(_fromReplicas, handler, maxBatches))
+        | (_multicast is not null && Receive(_multicast.Receiving, handler, maxBatches));
 
     /// <summary>As <see cref="Receive(IMessageHandler)"/>, for <see cref="Descriptor"/>.</summary>
     public bool ReceiveFromAnybody(IMessageHandler handler) => Receive(_socket, handler, MaxBatchesPerWake)
         | (_socket.OtherFamily is { } other && Receive(other, handler, MaxBatchesPerWake));
 
-    private bool Receive(UdpSocket socket, IMessageHandler handler, int mostBatches)
+    private bool Receive(UdpSocket socket, IMessageHandler handler, int maxBatches)
     {
         bool received = false;
-        for (int batch = 0; batch < mostBatches; batch++)
+        for (int batch = 0; batch < maxBatches; batch++)
         {
             int count = socket.Receive();
             if (socket == _socket && HasLarge(count))
             {
-                // A large request takes the place of the client's last one, which the others may have executed already:
-                // the batch that names that one has come before, to the other socket.
+                // A large request replaces the slot's previous one. The pre-prepare that names the previous one may
+                // still wait in the other socket.
                 _ = ReceiveFromReplicas(handler, MaxBatchesBefore);
             }
             for (int i = 0; i < count; i++)
@@ -219,7 +219,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
                 }
                 else if (_multicast is null || source != _replicaSources[_self])
                 {
-                    // What this replica multicast itself comes back to it.
+                    // This replica's own multicasts are looped back.
                     Unpack(datagram, source, handler,
                         socket == _socket || socket == _socket.OtherFamily ? _reassembler : _replicaReassembler);
                 }
@@ -279,14 +279,14 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
         }
     }
 
-    /// <summary>Sends what has been gathered.</summary>
+    /// <summary>Sends what has been queued.</summary>
     public void Flush()
     {
         for (ulong changed = _endPoints.Poll(); changed != 0; changed &= changed - 1)
         {
             OnNewAddress(BitOperations.TrailingZeroCount(changed));
         }
-        SendWaiting();
+        _plain.Flush();
         _channels?.Flush();
         if (_multicast is not null)
         {
@@ -301,9 +301,9 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
 
     public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message)
     {
-        if (_toReplica[to.Value] is { } box && _channels?.Send(to.Value, message) != true)
+        if (_toReplica[to.Value] is { } bundle && _channels?.Send(to.Value, message) != true)
         {
-            Post(box, message);
+            _plain.Post(bundle, message);
         }
     }
 
@@ -311,7 +311,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     {
         if (_channels is null)
         {
-            Post(_toAll, message);
+            _plain.PostToReplicas(message);
             return;
         }
         _channels.Announce(message);
@@ -324,9 +324,9 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
     public void SendToClient(ClientId to, ReadOnlySpan<byte> message)
     {
         int client = _config.ClientIndex(to);
-        if (client >= 0 && _toClient[client] is { } box && _channels?.Send(to.Value, message) != true)
+        if (client >= 0 && _toClient[client] is { } bundle && _channels?.Send(to.Value, message) != true)
         {
-            Post(box, message);
+            _plain.Post(bundle, message);
         }
     }
 
@@ -335,7 +335,7 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
         if (_addresses.Decode(to) is { } address && _faults?.DropsTo(to) != true
             && _channels?.Answer(address, to, message) != true)
         {
-            Send(address, message);
+            _plain.Send(address, message);
         }
     }
 
@@ -344,105 +344,101 @@ public sealed partial class UdpTransport : INetwork, ILoopClient, IDisposable
         int index = _config.ClientIndex(client);
         if (index >= 0 && _addresses.Decode(address) is { } decoded)
         {
-            (_toClient[index] ??= new Outbox()).To = decoded;
+            (_toClient[index] ??= new BundleBuffer()).To = decoded;
             _channels?.Bind(_self, client.Value, decoded, address);
         }
     }
 
-    private void SendWaiting()
+    /// <summary>Statistics of the link to each replica; zeros without channels, as on one machine.</summary>
+    public IReadOnlyList<LinkReport> Links =>
+        [.. Enumerable.Range(0, _config.N).Select(i => LinkTo(new ReplicaId(i)))];
+
+    public long RoundTripMicros(ReplicaId replica) => LinkTo(replica).RoundTripMicros;
+
+    /// <summary>One of <see cref="Links"/>.</summary>
+    public LinkReport LinkTo(ReplicaId replica) => _channels?.To(replica.Value)?.Report ?? default;
+
+    bool ILinkMonitor.MonitorsLinks => _channels is not null;
+
+    LinkState ILinkMonitor.StateOf(ReplicaId replica) =>
+        _channels?.To(replica.Value)?.StateAt(WaitSet.ClockMicros) ?? default;
+
+    long ILinkMonitor.MicrosSinceDelivery(ReplicaId replica, int slot) =>
+        _channels?.To(replica.Value)?.MicrosSinceDelivery(slot, WaitSet.ClockMicros) ?? long.MaxValue;
+
+    private IEnumerable<IPEndPoint> OtherEndPoints =>
+        Enumerable.Range(0, _config.N).Where(i => i != _self).SelectMany(_endPoints.AllOf);
+
+    /// <summary>A replica whose name does not resolve, or whose link is cut, gets no address and no buffer.</summary>
+    private void UpdateAddress(int replica)
     {
-        foreach (Outbox box in _waiting)
-        {
-            SendBundle(box);
-        }
-        _waiting.Clear();
+        SocketAddress? address = _endPoints[replica]?.Serialize();
+        _replicaSources[replica] = address is null ? default : Source(address);
+        _replicas[replica] = address = replica == _self || _faults?.IsCutTo(replica) == true ? null : address;
+        _toReplica[replica] = address is null ? null : new BundleBuffer { To = address };
+        _channels?.Reach(replica, address, _replicaSources[replica]);
     }
 
-    private void Post(Outbox box, ReadOnlySpan<byte> message)
+    private void OnNewAddress(int replica)
     {
-        bool toAll = box == _toAll;
-        if (_self < 0 && (toAll != _lastWentToAll || message.Length > Bundle.MaxMessageBytes))
+        UpdateAddress(replica);
+        if (_fromReplicas is not null && !OperatingSystem.IsWindows())
         {
-            // A client's requests arrive in their order: small ones, which wait here, and large ones, which may be for
-            // other receivers.
-            SendWaiting();
-            _lastWentToAll = toAll;
-        }
-        if (message.Length > Bundle.MaxMessageBytes)
-        {
-            SendNow(box.To, message);
-            return;
-        }
-        if (!box.HasRoomFor(message.Length, _config.DatagramBytes))
-        {
-            SendBundle(box);
-        }
-        if (!box.HasRoomFor(message.Length, _config.DatagramBytes))
-        {
-            SendNow(box.To, message);
-            return;
-        }
-        if (box.Empty && !_waiting.Contains(box))
-        {
-            _waiting.Add(box);
-        }
-        box.Add(message);
-    }
-
-    private void SendBundle(Outbox box)
-    {
-        if (!box.Empty)
-        {
-            SendNow(box.To, box.Take());
+            // If this fails, the replica's datagrams arrive with everybody else's.
+            _ = ReplicaLane.TryRoute(_fromReplicas, OtherEndPoints);
         }
     }
 
-    private void SendNow(SocketAddress? to, ReadOnlySpan<byte> message)
+    public void Move(ReplicaId replica, string host, int port)
     {
-        if (to is not null)
+        _channels?.Close(replica.Value);
+        _endPoints.Move(replica.Value, host, port);
+        OnNewAddress(replica.Value);
+    }
+
+    public void UseSecret(int self, int peer, bool chosenHere, ulong counter, ReadOnlySpan<byte> secret)
+    {
+        if (_channels is not null)
         {
-            Send(to, message);
-            return;
+            if (peer < _config.N)
+            {
+                _channels.Bind(self, peer, _replicas[peer], _replicaSources[peer]);
+            }
+            _channels.UseSecret(peer, chosenHere, counter, secret);
         }
-        bool first = true;
-        long now = 0;
-        if (_multicast is not null)
+    }
+
+    /// <summary>
+    /// Registers the channels' timers with the loop. On one machine there are none, and the sender flushes.
+    /// </summary>
+    public void Join(EventLoop loop)
+    {
+        if (_channels is not null)
         {
-            now = Environment.TickCount64;
-            Send(_multicast.Group, message);
-            first = message.Length > _config.DatagramBytes;
+            loop.AddClient(this);
         }
+    }
+
+    void ILoopClient.Tick(Instant now) => _loopClockMicros = now.MonotonicMicros - WaitSet.ClockMicros;
+
+    long ILoopClient.NextDeadlineMicros =>
+        _channels?.NextDeadlineMicros is { } next and < long.MaxValue ? next + _loopClockMicros : long.MaxValue;
+
+    bool ILoopClient.ExpectsInput => false;
+
+    /// <summary>
+    /// Cuts links to other replicas, for tests: links that were cut and are not named now are restored. Not for a
+    /// transport with a multicast group, whose datagrams go to all.
+    /// </summary>
+    /// <param name="from">One bit for each replica whose datagrams are dropped when they arrive.</param>
+    /// <param name="to">One bit for each replica that nothing is sent to.</param>
+    public void CutLinks(ulong from, ulong to)
+    {
+        BfsAssert.That(_multicast is null);
+        _faults = from == 0 && to == 0 ? null : new LinkFaults(_replicaSources, from, to);
         for (int i = 0; i < _replicas.Length; i++)
         {
-            if (_replicas[i] is not { } address || _multicast?.Reaches(i, now) == true)
-            {
-                continue;
-            }
-            if (first || message.Length > _config.DatagramBytes)
-            {
-                Send(address, message);
-                first = false;
-            }
-            else
-            {
-                _socket.QueueSame(address);
-            }
-        }
-    }
-
-    private void Send(SocketAddress to, ReadOnlySpan<byte> message)
-    {
-        if (message.Length <= _config.DatagramBytes)
-        {
-            _socket.Queue(to, default, message);
-            return;
-        }
-        uint number = ++_messageNumber;
-        int step = _config.DatagramBytes - Fragment.HeaderBytes;
-        for (int offset = 0; offset < message.Length; offset += step)
-        {
-            Fragment.WriteHeader(_fragmentHeader, number, message.Length, offset);
-            _socket.Queue(to, _fragmentHeader, message.Slice(offset, Math.Min(step, message.Length - offset)));
+            UpdateAddress(i);
         }
     }
 

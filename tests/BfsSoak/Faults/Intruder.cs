@@ -164,12 +164,12 @@ internal sealed class Intruder : IDisposable
         }
     }
 
-    /// <summary>An authentic packet of any incarnation and number, with a random receipt and contents.</summary>
+    /// <summary>An authentic packet of any incarnation and number, with a random acknowledgment and contents.</summary>
     private void SendSealed(Socket socket, PacketKey key, IPEndPoint to)
     {
-        byte[] contents = new byte[PacketReceipt.MostBytes + _random.Next(200)];
+        byte[] contents = new byte[PacketAck.MaxBytes + _random.Next(200)];
         _random.NextBytes(contents);
-        contents[0] = (byte)_random.Next(PacketReceipt.MostWords + 1);
+        contents[0] = (byte)_random.Next(PacketAck.MaxWords + 1);
         byte[] packet = new byte[contents.Length + SealedPacket.OverheadBytes];
         var number = new PacketNumber(Life: (ulong)_random.Next(3), _random.NextInt64(1L << _random.Next(48)));
         key.Seal(packet, _id.Value, number, contents, readable: false);

@@ -1,12 +1,12 @@
 namespace BfsSoak.Machines;
 
-/// <summary>Where a machine is on the <see cref="Network"/>. All addresses are reserved for tests or examples.</summary>
+/// <summary>Where a machine is on the <see cref="Network"/>. The addresses are reserved for tests.</summary>
 /// <param name="Number">In the order of connection.</param>
 internal sealed record Attachment(Machine Machine, int Number, bool HasIPv6)
 {
     public string IPv4 => AddressAt(1);
 
-    /// <summary>Nobody has it. It differs from <see cref="IPv4"/> in the last bit, so resolvers prefer neither.</summary>
+    /// <summary>Unused. Only its last bit differs from <see cref="IPv4"/>, so resolvers prefer neither.</summary>
     public string SilentAddress => AddressAt(0);
 
     public string? IPv6 => HasIPv6 ? $"2001:db8::{Number + 1:x}" : null;

@@ -2,56 +2,56 @@ using BfsCore.Hosting.Net;
 
 namespace BfsTests.Hosting;
 
-/// <summary>What may be under way to a peer is what the way there holds.</summary>
-public sealed class PaceTests
+/// <summary>The window follows the path's bandwidth-delay product.</summary>
+public sealed class CongestionControlTests
 {
     private const int PacketBytes = 1400;
     private const int BytesPerSecond = 50_000_000;
 
-    private readonly Pace _pace = new(PacketBytes);
+    private readonly CongestionControl _congestion = new(PacketBytes);
     private long _nowMicros = 1;
 
-    public PaceTests() => Measure(200, wasAlone: false, times: 100);
+    public CongestionControlTests() => Measure(200, wasAlone: false, times: 100);
 
     /// <summary>As after a move to another network: within a second, by what is sent now and then.</summary>
     [Fact]
-    public void A_longer_way_is_noticed_by_packets_that_are_alone()
+    public void A_longer_path_is_noticed_by_packets_that_are_alone()
     {
-        long before = _pace.WindowBytes;
+        long before = _congestion.WindowBytes;
         Measure(20_000, wasAlone: true, times: 30);
         Measure(20_000, wasAlone: false, times: 30);
-        Assert.InRange(_pace.WindowBytes, before + (BytesPerSecond / 50), before + (BytesPerSecond / 30));
+        Assert.InRange(_congestion.WindowBytes, before + (BytesPerSecond / 50), before + (BytesPerSecond / 30));
     }
 
     [Fact]
-    public void A_way_that_is_full_does_not_pass_for_a_longer_one()
+    public void A_path_that_is_full_does_not_pass_for_a_longer_one()
     {
-        long before = _pace.WindowBytes;
+        long before = _congestion.WindowBytes;
         Measure(20_000, wasAlone: false, times: 100);
-        Assert.InRange(_pace.WindowBytes, before, before + (BytesPerSecond / 1000));
+        Assert.InRange(_congestion.WindowBytes, before, before + (BytesPerSecond / 1000));
     }
 
     /// <summary>A machine that is busy answers late once in a while.</summary>
     [Fact]
     public void Nor_does_a_peer_that_is_late_now_and_then()
     {
-        long before = _pace.WindowBytes;
+        long before = _congestion.WindowBytes;
         for (int i = 0; i < 20; i++)
         {
             Measure(20_000, wasAlone: true, times: 20);
             Measure(300, wasAlone: true, times: 1);
         }
-        Assert.InRange(_pace.WindowBytes, before, before + (BytesPerSecond / 1000));
+        Assert.InRange(_congestion.WindowBytes, before, before + (BytesPerSecond / 1000));
     }
 
     private void Measure(long roundTripMicros, bool wasAlone, int times)
     {
         for (int i = 0; i < times; i++)
         {
-            (long then, long thenMicros) = (_pace.DeliveredBytes, _nowMicros);
+            (long then, long thenMicros) = (_congestion.DeliveredBytes, _nowMicros);
             _nowMicros += roundTripMicros;
-            _pace.Arrived((int)(roundTripMicros * BytesPerSecond / 1_000_000), _nowMicros);
-            _pace.Measured(roundTripMicros, then, thenMicros, wasAlone, _nowMicros);
+            _congestion.OnAcked((int)(roundTripMicros * BytesPerSecond / 1_000_000), _nowMicros);
+            _congestion.Measured(roundTripMicros, then, thenMicros, wasAlone, _nowMicros);
         }
     }
 }

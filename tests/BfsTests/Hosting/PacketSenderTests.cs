@@ -53,10 +53,11 @@ public sealed class PacketSenderTests
         {
             _received.Add(_received.Latest + 1);
         }
-        byte[] bytes = new byte[PacketReceipt.MostBytes];
-        PacketReceipt.Write(bytes, ReceiptWish.None, Pace.MostRoom, PacketReceipt.MostWords, _received, sinceMicros: 0);
+        byte[] bytes = new byte[PacketAck.MaxBytes];
+        PacketAck.Write(bytes, AckRequest.None, CongestionControl.MaxReceiveWindow, PacketAck.MaxWords, _received,
+            delayMicros: 0);
         ReadOnlySpan<byte> contents = bytes;
-        Assert.True(PacketReceipt.TryTake(ref contents, out PacketReceipt receipt));
-        _sender.OnReceipt(receipt, _nowMicros);
+        Assert.True(PacketAck.TryTake(ref contents, out PacketAck ack));
+        _sender.OnAck(ack, _nowMicros);
     }
 }

@@ -154,7 +154,7 @@ public sealed class PathTests : IDisposable
         _receiver.IsMute = true;
         Send(1);
         Pass(10_000_000);
-        Assert.True(_sender.Channel.Silent);
+        Assert.True(_sender.Channel.IsUnresponsive);
         Assert.Equal(long.MaxValue, _sender.Channel.NextDeadlineMicros);
     }
 }

@@ -226,16 +226,16 @@ public sealed class UdpTransportTests
     public void A_message_in_countless_fragments_is_refused()
     {
         var reassembler = new Reassembler();
-        byte[] part = new byte[Fragment.HeaderBytes + Fragment.LeastBytes];
+        byte[] part = new byte[Fragment.HeaderBytes + Fragment.MinBytes];
         ReadOnlySpan<byte> Take(int bytes, int offset)
         {
-            Fragment.WriteHeader(part, 1, Fragment.LeastBytes + 5, offset);
+            Fragment.WriteHeader(part, 1, Fragment.MinBytes + 5, offset);
             return reassembler.Add(part.AsSpan(0, Fragment.HeaderBytes + bytes), new SourceAddress(1));
         }
 
-        Assert.True(Take(Fragment.LeastBytes - 1, 0).IsEmpty);
-        Assert.True(Take(5, Fragment.LeastBytes).IsEmpty);
-        Assert.Equal(Fragment.LeastBytes + 5, Take(Fragment.LeastBytes, 0).Length);
+        Assert.True(Take(Fragment.MinBytes - 1, 0).IsEmpty);
+        Assert.True(Take(5, Fragment.MinBytes).IsEmpty);
+        Assert.Equal(Fragment.MinBytes + 5, Take(Fragment.MinBytes, 0).Length);
     }
 
     /// <summary>Flushes and receives everywhere until nothing more comes.</summary>

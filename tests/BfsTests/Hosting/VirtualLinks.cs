@@ -86,7 +86,7 @@ internal sealed class VirtualEnd : IPacketSink, IDisposable
 
     public void Send(ReadOnlySpan<byte> message) => Channel.Send(message, _nowMicros());
 
-    public bool Pump() => Channel.Pump(this, Pace.MostRoom, _nowMicros());
+    public bool Pump() => Channel.Pump(this, CongestionControl.MaxReceiveWindow, _nowMicros());
 
     Span<byte> IPacketSink.Reserve(SocketAddress to, int length)
     {
