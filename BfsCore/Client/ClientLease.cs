@@ -1,17 +1,15 @@
 using System.Numerics;
 using BfsCore.Messages;
-using BfsCore.Replication;
 
 namespace BfsCore.Client;
 
 /// <summary>
-/// What replicas promised to tell this client, and what they told it. A result may be kept if 2f+1 of the replicas that
-/// gave it had promised before it was asked for, and counts as long as all promises hold and nothing changed on which
-/// it rests (docs/protocol.md, "Leases"). Nothing is asked for until <see cref="Use"/> is called, nor when that was
-/// long ago.
+/// The replicas' promises to send invalidations, and the invalidations so far. A result may be cached if 2f+1 of the
+/// replicas that gave it had promised before it was requested. It is valid while all promises hold and nothing that it
+/// depends on has changed (docs/protocol.md, "Leases"). Leases are requested only while <see cref="Use"/> is called.
 /// </summary>
 /// <remarks>
-/// To keep results: take <see cref="Stamp"/> before an operation is invoked; in <see cref="IClientHandler.Completed"/>,
+/// To cache results: take <see cref="Stamp"/> before invoking an operation; in <see cref="IClientHandler.Completed"/>,
 /// see whether <see cref="BftClient.ResultMayBeKept"/>; and before a result is used again, ask <see cref="Holds"/> for
 /// each part that it rests on. What the client changes itself it drops itself, when the change begins and when it ends.
 /// </remarks>
@@ -20,12 +18,12 @@ public sealed class ClientLease
     /// <summary>
     /// The client counts a lease shorter than replicas do, microseconds: clocks may differ by an eighth in speed.
     /// </summary>
-    private const long TermMicros = LeaseTable.TermMicros * 7 / 8;
+    private const long TermMicros = Lease.TermMicros * 7 / 8;
 
     private const long RenewMicros = TermMicros / 3;
 
-    /// <summary>So long after it was used last a lease is kept up.</summary>
-    private const long KeepMicros = 30_000_000;
+    /// <summary>How long after its last use a lease is still renewed.</summary>
+    private const long IdleMicros = 30_000_000;
 
     private readonly int _quorum;
     private readonly Promise[] _promises;
@@ -40,8 +38,8 @@ public sealed class ClientLease
     private long _renewedMicros = -RenewMicros;
     private long _usedMicros = long.MinValue / 2;
 
-    /// <param name="ask">Sends a LEASE to a replica: when that is, which life of a lease it has, and up to which change
-    /// it was told.</param>
+    /// <param name="ask">Sends a LEASE to a replica: when that is, which incarnation of a lease it has, and up to which
+    /// change it was told.</param>
     internal ClientLease(int n, int quorum, Action<int, long, ulong, long> ask)
     {
         (_quorum, _ask) = (quorum, ask);
@@ -50,7 +48,7 @@ public sealed class ClientLease
 
     private struct Promise
     {
-        public ulong Life;
+        public ulong Incarnation;
         public long AskedMicros;
         public long UntilMicros;
     }
@@ -58,23 +56,23 @@ public sealed class ClientLease
     /// <summary>Moves with everything that changes. What is asked for now is of this stamp or a later one.</summary>
     public long Stamp { get; private set; }
 
-    /// <summary>Who promised to tell of changes, one bit for each replica.</summary>
+    /// <summary>The replicas that promised to tell of changes, one bit for each.</summary>
     internal ulong Promised { get; private set; }
 
-    /// <summary>How often something kept was lost since a replica no longer promised it.</summary>
+    /// <summary>How often all cached results were invalidated because a replica's promise ended.</summary>
     public long Breaks { get; private set; }
 
     /// <summary>When <see cref="Tick"/> is wanted at the latest.</summary>
     internal long NextDeadlineMicros =>
-        _renewedMicros + RenewMicros - _usedMicros < KeepMicros ? _renewedMicros + RenewMicros : long.MaxValue;
+        _renewedMicros + RenewMicros - _usedMicros < IdleMicros ? _renewedMicros + RenewMicros : long.MaxValue;
 
     /// <summary>
-    /// Replicas pass over what is older than what they have. So the times that they are told begin with the wall
-    /// clock's: those of this process are later than those of one before it, which may have had a lease too.
+    /// Replicas ignore a LEASE that is older than their last. So its times start from the wall clock's, and are later
+    /// than those of an earlier process, which may have had a lease too.
     /// </summary>
     internal void Begin(Instant now) => _epochMicros = (now.WallNanos / 1000) - now.MonotonicMicros;
 
-    /// <summary>Somebody wants to keep results.</summary>
+    /// <summary>The caller wants to cache results.</summary>
     public void Use(long nowMicros)
     {
         _usedMicros = nowMicros;
@@ -98,10 +96,10 @@ public sealed class ClientLease
         return nowMicros < _untilMicros;
     }
 
-    /// <summary>Whether a result may be kept.</summary>
-    /// <param name="promised">Who had promised when it was asked for.</param>
+    /// <summary>Whether a result may be cached.</summary>
+    /// <param name="promised">The replicas that had promised when it was asked for.</param>
     /// <param name="stamp">The stamp of then.</param>
-    /// <param name="gave">Who gave it, of one execution: others may have said the same of a state that was
+    /// <param name="gave">Those that gave it, of one execution: others may have said the same of a state that was
     /// undone.</param>
     internal bool Covers(ulong promised, long stamp, ulong gave) =>
         stamp >= _allChanged && BitOperations.PopCount(promised & gave & Promised) >= _quorum;
@@ -122,7 +120,7 @@ public sealed class ClientLease
     private void Ask(int replica, long nowMicros, long told)
     {
         _askedMicros = Math.Max(nowMicros, _askedMicros + 1);
-        _ask(replica, _epochMicros + _askedMicros, _promises[replica].Life, told);
+        _ask(replica, _epochMicros + _askedMicros, _promises[replica].Incarnation, told);
     }
 
     /// <summary>An authentic GRANT, which is taken note of at once.</summary>
@@ -142,11 +140,11 @@ public sealed class ClientLease
             return;
         }
         ulong bit = 1UL << replica;
-        if (grant.Life != promise.Life)
+        if (grant.Life != promise.Incarnation)
         {
             Break(bit);
         }
-        (promise.Life, promise.AskedMicros) = (grant.Life, askedMicros);
+        (promise.Incarnation, promise.AskedMicros) = (grant.Life, askedMicros);
         if (grant.Renews)
         {
             promise.UntilMicros = askedMicros + TermMicros;

@@ -4,10 +4,9 @@ using BfsCore.Messages;
 namespace BfsCore.Client;
 
 /// <summary>A client's side of changes of the members: asks the replicas, and follows what they confirm.</summary>
-/// <param name="toReplica">The client's present session keys; likewise <paramref name="fromReplica"/>.</param>
 /// <param name="changed">Called for each confirmed change, in order.</param>
 internal sealed class ClientMembers(ClientId id, ClusterConfig config, INetwork network, IKeyExchange exchange,
-    MacKey?[] toReplica, MacKey?[] fromReplica, Action<MemberChange> changed)
+    ClientKeys keys, Action<MemberChange> changed)
 {
     private readonly MemberChain _chain = new(config);
     private readonly MemberCheck _check = new(config.N, config.CanRecover && !config.Administrator.IsEmpty);
@@ -62,13 +61,13 @@ internal sealed class ClientMembers(ClientId id, ClusterConfig config, INetwork 
 
     /// <summary>A MEMBER message. Any bytes are allowed.</summary>
     /// <returns>Whether replicas were replaced: the client must choose new keys.</returns>
-    public bool Hear(ReadOnlySpan<byte> message, long nowMicros)
+    public bool OnMember(ReadOnlySpan<byte> message, long nowMicros)
     {
         if (!MemberMessage.TryParse(message, out MemberMessage member) || member.Replica.Value >= config.N)
         {
             return false;
         }
-        bool isAuthentic = fromReplica[member.Replica.Value]!.Verify(member.Header, member.Mac);
+        bool isAuthentic = keys.From(member.Replica.Value).Verify(member.Header, member.Mac);
         if (_chain.Hear(member, isAuthentic, nowMicros) is { } change)
         {
             _check.Extend(nowMicros);
@@ -129,7 +128,7 @@ internal sealed class ClientMembers(ClientId id, ClusterConfig config, INetwork 
         MemberQuery.WriteForMac(query, wanted, id.Value, _check.Serial);
         for (int i = 0; i < config.N; i++)
         {
-            toReplica[i]!.Sign(query[..MemberQuery.HeaderBytes],
+            keys.To(i).Sign(query[..MemberQuery.HeaderBytes],
                 query.Slice(MemberQuery.HeaderBytes, MessageHeader.TagBytes));
             network.SendToReplica(new ReplicaId(i), query);
         }

@@ -3,7 +3,7 @@ using BfsCore.Messages;
 
 namespace BfsCore.Client;
 
-/// <summary>One operation under way: its request, to send it again, and the replies so far.</summary>
+/// <summary>One operation in flight: its request, for retransmission, and the replies so far.</summary>
 internal sealed class ClientSlot(int n)
 {
     private readonly Digest[] _digests = new Digest[n];
@@ -18,6 +18,7 @@ internal sealed class ClientSlot(int n)
     private Digest _resultDigest;
     private bool _hasResult;
 
+    public int Index { get; init; }
     public bool Busy { get; set; }
 
     /// <summary>The request has not been sent yet: see <see cref="RequestGate"/>.</summary>
@@ -32,14 +33,17 @@ internal sealed class ClientSlot(int n)
     public int RequestBytes { get; set; }
     public int OperationBytes { get; set; }
 
+    /// <summary>The request goes to all replicas, and the pre-prepare only names it (§5.1.5).</summary>
+    public bool IsLarge { get; set; }
+
     /// <summary>The request as it stands is signed.</summary>
     public bool Signed { get; set; }
 
-    /// <summary>It is marked as one that is sent again, and goes to all replicas.</summary>
+    /// <summary>It is marked as a retransmission, and goes to all replicas.</summary>
     public bool ForAll { get; set; }
     public int Attempts { get; set; }
 
-    /// <summary>Who was to send the result in full.</summary>
+    /// <summary>The designated replier, which sends the result in full.</summary>
     public int Replier { get; set; }
 
     /// <summary>Which replicas were asked to execute a read-only request, one bit for each.</summary>
@@ -49,7 +53,7 @@ internal sealed class ClientSlot(int n)
     public bool CommittedOnly { get; set; }
 
     /// <summary>Which of them have not answered.</summary>
-    public ulong Silent => Asked & ~_received;
+    public ulong Unanswered => Asked & ~_received;
     public long SentMicros { get; set; }
 
     /// <summary>When it was last seen to advance in a queue: see <see cref="TransitTimers"/>.</summary>
@@ -86,8 +90,7 @@ internal sealed class ClientSlot(int n)
     }
 
     /// <summary>
-    /// Whether a reply's result is to take the place of the one that is kept: a liar's must not push out that of the
-    /// replica which was to send it.
+    /// Whether a reply's result replaces the stored one: a liar's must not evict the designated replier's.
     /// </summary>
     /// <param name="weakQuorum">So many are not all liars.</param>
     public bool Prefers(in Reply reply, int weakQuorum) => !_hasResult || reply.Replica.Value == Replier
@@ -136,7 +139,7 @@ internal sealed class ClientSlot(int n)
     /// </summary>
     public int CountAgreeing(in Digest digest) => BitOperations.PopCount(WhoAgrees(digest));
 
-    /// <summary>Whose replies these are, one bit for each replica.</summary>
+    /// <summary>The senders of these replies, one bit for each replica.</summary>
     public ulong WhoAgrees(in Digest digest)
     {
         ulong said = WhoSaid(digest), most = WhoSaidFinally(digest);
@@ -170,7 +173,7 @@ internal sealed class ClientSlot(int n)
     /// <summary>The verifier in a certificate for an ordered request, given as one bit for each replica.</summary>
     public long VerifierOf(ulong certificate) => _states[BitOperations.TrailingZeroCount(certificate)].Value;
 
-    /// <summary>Who answered with this digest, one bit for each replica.</summary>
+    /// <summary>The replicas that answered with this digest, one bit for each.</summary>
     public ulong WhoSaid(in Digest digest)
     {
         ulong replicas = 0;
@@ -221,7 +224,7 @@ internal sealed class ClientSlot(int n)
     /// </summary>
     public bool CannotReach(int quorum)
     {
-        int outstanding = BitOperations.PopCount(Silent);
+        int outstanding = BitOperations.PopCount(Unanswered);
         for (ulong rest = _received; rest != 0; rest &= rest - 1)
         {
             if (CountAgreeing(_digests[BitOperations.TrailingZeroCount(rest)]) + outstanding >= quorum)

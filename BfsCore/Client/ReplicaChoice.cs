@@ -3,22 +3,22 @@ using System.Numerics;
 namespace BfsCore.Client;
 
 /// <summary>
-/// Whom a client asks: who sends a result in full (§5.1.1), and who gets a read-only request first. Replicas that
-/// lately did not answer in time, or wrongly, are passed over as long as others are enough: a dead or lying one would
-/// otherwise delay every operation that counts on it. Each failure doubles the number of operations for which a replica
-/// is passed over; a result that comes in time forgives them.
+/// Chooses the designated replier (§5.1.1) and the first receivers of a read-only request. Replicas that recently
+/// answered late or wrongly are avoided while the others suffice: a dead or lying one would delay every operation that
+/// counts on it. Each failure doubles the number of operations for which a replica is avoided; a timely result resets
+/// that backoff.
 /// </summary>
 /// <remarks>
 /// Read-only requests go to a preferred quorum, 2f+1 replicas whose equal answers are a certificate (Abd-El-Malek et
 /// al., SOSP 2005; Cowling et al., OSDI 2006): the others need not execute them. Now and then all are asked, and those
-/// who answer first are preferred from then on.
+/// that answer first are preferred from then on.
 /// </remarks>
 internal sealed class ReplicaChoice(int n, int quorum)
 {
     private const int FirstPenalty = 32;
     private const int MaxDoublings = 12;
 
-    /// <summary>After so many read-only operations all replicas are asked: who was slow may have become fast.</summary>
+    /// <summary>After so many read-only operations all replicas are asked: a slow one may be fast again.</summary>
     private const int ReadsPerQuorum = 64;
 
     private readonly long[] _avoidUntil = new long[n];
@@ -31,9 +31,7 @@ internal sealed class ReplicaChoice(int n, int quorum)
     /// <summary>All replicas, one bit for each.</summary>
     public ulong All { get; } = ulong.MaxValue >> (64 - n);
 
-    /// <summary>
-    /// Who is asked to execute the next read-only request, one bit for each replica: a quorum, or all.
-    /// </summary>
+    /// <summary>The receivers of the next read-only request, one bit for each replica: a quorum, or all.</summary>
     public ulong NextReaders()
     {
         if (_readsLeft == 0)
@@ -44,7 +42,7 @@ internal sealed class ReplicaChoice(int n, int quorum)
         return _preferred;
     }
 
-    /// <summary>Who sends the result of the next operation: those who are asked in turn.</summary>
+    /// <summary>The designated replier of the next operation: round-robin among the receivers.</summary>
     /// <param name="asked">One bit for each replica that the request goes to first; at least one.</param>
     public ushort NextReplier(ulong asked)
     {

@@ -7,19 +7,19 @@ namespace BfsCore.Client;
 internal sealed class RoundTripEstimate
 {
     private const long InitialTimeoutMicros = 150_000;
-    private const long ShortestTimeoutMicros = 50_000;
+    private const long MinTimeoutMicros = 50_000;
 
     /// <summary>
-    /// All replicas have a large request since it was sent: there is nothing to hurry them with, and many of them under
-    /// way make each other wait, above all while images are saved.
+    /// A large request has gone to all replicas, so a retransmission hurries nothing; and many in flight delay each
+    /// other, above all while images are saved.
     /// </summary>
-    private const long ShortestLargeTimeoutMicros = 100_000;
+    private const long MinLargeTimeoutMicros = 100_000;
 
-    private const long ShortestResultWaitMicros = 3_000;
+    private const long MinResultWaitMicros = 3_000;
 
-    private const long ShortestQuorumWaitMicros = 5_000;
+    private const long MinQuorumWaitMicros = 5_000;
 
-    private const long LongestTimeoutMicros = 2_000_000;
+    private const long MaxTimeoutMicros = 2_000_000;
 
     /// <summary>
     /// Over so many operations, and so much waiting, a mean is taken: one may take long, or take long to begin.
@@ -56,7 +56,7 @@ internal sealed class RoundTripEstimate
         if (++_operations >= MeanOperations && _waitedMicros >= MeanMicros)
         {
             _meanMicros = _waitedMicros / _operations;
-            // What was possible once is forgotten by and by: the work may have become heavier.
+            // The best mean decays: the work may have become heavier.
             _bestMicros = _bestMicros == 0 ? _meanMicros
                 : Math.Min(_meanMicros, _bestMicros + (_bestMicros / 256) + 1);
             _waitedMicros = _operations = 0;
@@ -67,11 +67,11 @@ internal sealed class RoundTripEstimate
     public bool IsSlow => 2 * _meanMicros > 3 * _bestMicros;
 
     /// <summary>How long to wait for a result when a certificate of digests is complete already.</summary>
-    public long ResultWaitMicros => Math.Clamp(_smoothed8 / 8, ShortestResultWaitMicros, ShortestTimeoutMicros);
+    public long ResultWaitMicros => Math.Clamp(_smoothed8 / 8, MinResultWaitMicros, MinTimeoutMicros);
 
     /// <summary>How long to wait for the answers of a preferred quorum before all replicas are asked.</summary>
     public long QuorumWaitMicros =>
-        Math.Clamp((_smoothed8 / 8) + _deviation4, ShortestQuorumWaitMicros, ShortestTimeoutMicros);
+        Math.Clamp((_smoothed8 / 8) + _deviation4, MinQuorumWaitMicros, MinTimeoutMicros);
 
     /// <summary>How long to wait at this attempt; the jitter (0 to 255) adds up to half again.</summary>
     /// <param name="large">The request went to all replicas the first time (§5.1.5).</param>
@@ -79,8 +79,8 @@ internal sealed class RoundTripEstimate
     {
         long basis = _smoothed8 == 0 ? InitialTimeoutMicros : (_smoothed8 / 8) + _deviation4;
         basis = Math.Clamp(basis, large
-            ? ShortestLargeTimeoutMicros : ShortestTimeoutMicros, LongestTimeoutMicros) << Math.Min(attempts, 6);
-        basis = Math.Min(basis, LongestTimeoutMicros);
+            ? MinLargeTimeoutMicros : MinTimeoutMicros, MaxTimeoutMicros) << Math.Min(attempts, 6);
+        basis = Math.Min(basis, MaxTimeoutMicros);
         return attempts == 0 ? basis : basis + (basis * jitter / 512);
     }
 }

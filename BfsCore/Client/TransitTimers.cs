@@ -52,13 +52,13 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
 
     /// <summary>How much longer to wait for a slot whose timer has expired; zero or less: not at all.</summary>
     /// <param name="timeoutMicros">What replicas are given once they have the request.</param>
-    public long ExtensionMicros(ClientSlot slot, int index, ReplicaId primary, long timeoutMicros, long nowMicros)
+    public long ExtensionMicros(ClientSlot slot, ReplicaId primary, long timeoutMicros, long nowMicros)
     {
         if (slot.SentMicros >= _keysChosenMicros && IsResultInTransit(slot, nowMicros))
         {
             return PollMicros;
         }
-        long since = links.MicrosSinceQuorumDelivery(index);
+        long since = links.MicrosSinceQuorumDelivery(slot.Index);
         long minTimeout = slot.OperationBytes > RequestGate.BulkBytes && links.AreQueueing ? BulkTimeoutMicros : 0;
         if (slot.ReplyCount >= config.Quorum)
         {
@@ -70,9 +70,9 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
         }
         else if (nowMicros - Math.Max(slot.SentMicros, slot.ProgressMicros) < MaxLagMicros && links.AreQueueing)
         {
-            for (ulong rest = slot.ReadOnly ? slot.Silent : 1UL << primary.Value; rest != 0; rest &= rest - 1)
+            for (ulong rest = slot.ReadOnly ? slot.Unanswered : 1UL << primary.Value; rest != 0; rest &= rest - 1)
             {
-                since = Math.Min(since, links.MicrosSinceDelivery(BitOperations.TrailingZeroCount(rest), index));
+                since = Math.Min(since, links.MicrosSinceDelivery(BitOperations.TrailingZeroCount(rest), slot.Index));
             }
         }
         return Math.Max(timeoutMicros, minTimeout) - since;
@@ -81,8 +81,8 @@ internal sealed class TransitTimers(LinkSurvey links, ClusterConfig config)
     private bool IsResultInTransit(ClientSlot slot, long nowMicros)
     {
         // Behind a full link, the first fragment may be late too.
-        bool receiving = links.AnyIsReceiving && links.AreBusy && (slot.Silent >> slot.Replier & 1) != 0;
-        for (ulong rest = slot.Silent & (slot.ForAll ? ulong.MaxValue : 1UL << slot.Replier); rest != 0;
+        bool receiving = links.AnyIsReceiving && links.AreBusy && (slot.Unanswered >> slot.Replier & 1) != 0;
+        for (ulong rest = slot.Unanswered & (slot.ForAll ? ulong.MaxValue : 1UL << slot.Replier); rest != 0;
             rest &= rest - 1)
         {
             receiving |= links[BitOperations.TrailingZeroCount(rest)].IsReceiving;

@@ -51,14 +51,14 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
 
     private readonly PacketSender _sender = new(spare, isClient: self >= Limits.FirstClientId);
     private readonly FragmentArrivals _arrivals = new();
-    private readonly ulong _life = PacketNumber.First().Life;
+    private readonly ulong _incarnation = PacketNumber.First().Incarnation;
     private readonly List<PacketKey> _opening = [];
     private readonly Reassembler _reassembler = new(MaxUnfinishedMessages);
     private ReplayWindows _windows = new();
     private ReplayWindows _formerWindows = new();
 
     /// <summary>The window of the peer's last packet: acknowledgments describe this one.</summary>
-    private ReceivedNumbers _received = new(life: 0);
+    private ReceivedNumbers _received = new(incarnation: 0);
 
     /// <summary>The place in <see cref="_opening"/> of the newest key that the peer has used, or -1.</summary>
     private int _usedKey = -1;
@@ -215,7 +215,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
             _ackDueMicros = nowMicros;
         }
         _sender.OnReceiveWindow(ack.ReceiveWindow);
-        if (ack.HasRanges && ack.Incarnation == (uint)_life && ack.Latest < _sender.Next)
+        if (ack.HasRanges && ack.Incarnation == (uint)_incarnation && ack.Latest < _sender.Next)
         {
             _sender.OnAck(ack, nowMicros);
         }
@@ -351,7 +351,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
 
     private void Seal(Span<byte> packet, long number, ReadOnlySpan<byte> contents)
     {
-        _sealing!.Seal(packet, self, new PacketNumber(_life, number), contents, readable);
+        _sealing!.Seal(packet, self, new PacketNumber(_incarnation, number), contents, readable);
         _sent++;
     }
 

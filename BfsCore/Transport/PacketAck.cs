@@ -72,7 +72,7 @@ internal readonly ref struct PacketAck
         BinaryPrimitives.WriteUInt16LittleEndian(bytes[2..], (ushort)window);
         if (words > 0)
         {
-            BinaryPrimitives.WriteUInt32LittleEndian(bytes[4..], (uint)received.Life);
+            BinaryPrimitives.WriteUInt32LittleEndian(bytes[4..], (uint)received.Incarnation);
             BinaryPrimitives.WriteInt64LittleEndian(bytes[8..], received.Latest);
             BinaryPrimitives.WriteUInt32LittleEndian(bytes[16..], (uint)Math.Min(delayMicros, uint.MaxValue));
             for (int i = 0; i < words; i++)

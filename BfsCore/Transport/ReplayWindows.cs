@@ -6,24 +6,24 @@ namespace BfsCore.Hosting.Net;
 /// </summary>
 internal sealed class ReplayWindows
 {
-    private const int MaxLives = 8;
+    private const int MaxIncarnations = 8;
 
     /// <summary>The most recently used one is last.</summary>
-    private readonly List<ReceivedNumbers> _lives = [];
+    private readonly List<ReceivedNumbers> _incarnations = [];
 
-    public bool IsNew(PacketNumber number) => Find(number.Life)?.IsNew(number.Value) ?? true;
+    public bool IsNew(PacketNumber number) => Find(number.Incarnation)?.IsNew(number.Value) ?? true;
 
     /// <returns>The window of the packet's incarnation.</returns>
     public ReceivedNumbers Add(PacketNumber number)
     {
-        ReceivedNumbers window = Find(number.Life) ?? new ReceivedNumbers(number.Life);
-        if (_lives.Count == 0 || _lives[^1] != window)
+        ReceivedNumbers window = Find(number.Incarnation) ?? new ReceivedNumbers(number.Incarnation);
+        if (_incarnations.Count == 0 || _incarnations[^1] != window)
         {
-            if (!_lives.Remove(window) && _lives.Count == MaxLives)
+            if (!_incarnations.Remove(window) && _incarnations.Count == MaxIncarnations)
             {
-                _lives.RemoveAt(0);
+                _incarnations.RemoveAt(0);
             }
-            _lives.Add(window);
+            _incarnations.Add(window);
         }
         window.Add(number.Value);
         return window;
@@ -36,20 +36,20 @@ internal sealed class ReplayWindows
     public ReplayWindows ForNextKey(PacketNumber first)
     {
         var next = new ReplayWindows();
-        if (Find(first.Life) is { } window && window.Latest < first.Value)
+        if (Find(first.Incarnation) is { } window && window.Latest < first.Value)
         {
-            next._lives.Add(window.Copy());
+            next._incarnations.Add(window.Copy());
         }
         return next;
     }
 
-    private ReceivedNumbers? Find(ulong life)
+    private ReceivedNumbers? Find(ulong incarnation)
     {
-        for (int i = _lives.Count - 1; i >= 0; i--)
+        for (int i = _incarnations.Count - 1; i >= 0; i--)
         {
-            if (_lives[i].Life == life)
+            if (_incarnations[i].Incarnation == incarnation)
             {
-                return _lives[i];
+                return _incarnations[i];
             }
         }
         return null;
@@ -57,14 +57,14 @@ internal sealed class ReplayWindows
 }
 
 /// <summary>The numbers of the packets that have come from one incarnation of a peer.</summary>
-internal sealed class ReceivedNumbers(ulong life)
+internal sealed class ReceivedNumbers(ulong incarnation)
 {
     /// <summary>How far behind the latest one a packet may be late.</summary>
     private const int Words = 64;
 
     private readonly ulong[] _seen = new ulong[Words];
 
-    public ulong Life => life;
+    public ulong Incarnation => incarnation;
 
     /// <summary>The highest number; negative when there is none.</summary>
     public long Latest { get; private set; } = -1;
@@ -83,7 +83,7 @@ internal sealed class ReceivedNumbers(ulong life)
 
     public ReceivedNumbers Copy()
     {
-        var copy = new ReceivedNumbers(life) { Latest = Latest };
+        var copy = new ReceivedNumbers(incarnation) { Latest = Latest };
         _seen.CopyTo(copy._seen, 0);
         return copy;
     }

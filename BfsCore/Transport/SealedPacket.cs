@@ -45,7 +45,7 @@ internal static class SealedPacket
 /// The number of a packet, and the incarnation of the process that sent it. That is random, since a restarted process
 /// may get the same keys, under which no nonce may repeat.
 /// </summary>
-internal readonly record struct PacketNumber(ulong Life, long Value)
+internal readonly record struct PacketNumber(ulong Incarnation, long Value)
 {
     public const int SizeBytes = 12;
     private const int ValueBits = 48;
@@ -62,14 +62,14 @@ internal readonly record struct PacketNumber(ulong Life, long Value)
     public static PacketNumber Read(ReadOnlySpan<byte> nonce)
     {
         ulong rest = BinaryPrimitives.ReadUInt64LittleEndian(nonce[4..]);
-        ulong life = BinaryPrimitives.ReadUInt32LittleEndian(nonce) | (rest >> ValueBits << 32);
-        return new PacketNumber(life, (long)rest & MaxValue);
+        ulong incarnation = BinaryPrimitives.ReadUInt32LittleEndian(nonce) | (rest >> ValueBits << 32);
+        return new PacketNumber(incarnation, (long)rest & MaxValue);
     }
 
     public void Write(Span<byte> nonce)
     {
-        BinaryPrimitives.WriteUInt32LittleEndian(nonce, (uint)Life);
-        BinaryPrimitives.WriteUInt64LittleEndian(nonce[4..], (Life >> 32 << ValueBits) | (ulong)Value);
+        BinaryPrimitives.WriteUInt32LittleEndian(nonce, (uint)Incarnation);
+        BinaryPrimitives.WriteUInt64LittleEndian(nonce[4..], (Incarnation >> 32 << ValueBits) | (ulong)Value);
     }
 }
 

@@ -33,8 +33,9 @@ internal static class HostMutants
             """, "if (!_windows.IsNew(number)) { return Opened.Refused; }")
         {
             SoakFaults = "intruder",
-            Also = ("BfsCore/Transport/ReplayWindows.cs", "Find(number.Life)?.IsNew(number.Value) ?? true",
-                "Find(number.Life) is not { } life || (life == _lives[^1] && life.IsNew(number.Value))"),
+            Also = ("BfsCore/Transport/ReplayWindows.cs",
+                "Find(number.Incarnation)?.IsNew(number.Value) ?? true",
+                "Find(number.Incarnation) is not { } one || (one == _incarnations[^1] && one.IsNew(number.Value))"),
         },
     ];
 }

@@ -5,8 +5,8 @@ public static partial class MutantList
 {
     private const string ExecutionFile = "BfsCore/Replication/Replica.Execution.cs";
     private const string RequestsFile = "BfsCore/Replication/Replica.Requests.cs";
-    private const string ClientFile = "BfsCore/Client/BftClient.cs";
-    private const string ClientRepliesFile = "BfsCore/Client/BftClient.Replies.cs";
+    private const string ClientFile = "BfsCore/Client/RequestSender.cs";
+    private const string ClientRepliesFile = "BfsCore/Client/ReplyCollector.cs";
 
     private static readonly Mutant[] _execution =
     [

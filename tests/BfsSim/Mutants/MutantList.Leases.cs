@@ -36,10 +36,10 @@ public static partial class MutantList
             "BitOperations.PopCount(promised & gave & Promised) >= _quorum",
                 "BitOperations.PopCount(promised & gave & Promised) >= 1"),
         new("lease-term", "a client counts a lease no longer than replicas do", "protocol.md, Leases", ClientLeaseFile,
-            "LeaseTable.TermMicros * 7 / 8", "LeaseTable.TermMicros * 4"),
+            "Lease.TermMicros * 7 / 8", "Lease.TermMicros * 4"),
         new("lease-life", "a client notices that a replica has forgotten what it promised", "protocol.md, Leases",
             ClientLeaseFile,
-            "if (grant.Life != promise.Life)", "if (grant.Life == 0)")
+            "if (grant.Life != promise.Incarnation)", "if (grant.Life == 0)")
         {
             Survives = "as lease-restart",
         },

@@ -171,7 +171,7 @@ internal sealed class Intruder : IDisposable
         _random.NextBytes(contents);
         contents[0] = (byte)_random.Next(PacketAck.MaxWords + 1);
         byte[] packet = new byte[contents.Length + SealedPacket.OverheadBytes];
-        var number = new PacketNumber(Life: (ulong)_random.Next(3), _random.NextInt64(1L << _random.Next(48)));
+        var number = new PacketNumber(Incarnation: (ulong)_random.Next(3), _random.NextInt64(1L << _random.Next(48)));
         key.Seal(packet, _id.Value, number, contents, readable: false);
         socket.SendTo(packet, to);
     }

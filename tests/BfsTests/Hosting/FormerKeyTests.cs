@@ -57,7 +57,7 @@ public sealed class FormerKeyTests : IDisposable
     public void Packet_numbers_used_up_under_one_key_are_free_under_the_next()
     {
         var windows = new ReplayWindows();
-        windows.Add(new PacketNumber(Life: 7, 10));
+        windows.Add(new PacketNumber(Incarnation: 7, 10));
         Assert.False(windows.ForNextKey(new PacketNumber(7, 11)).IsNew(new PacketNumber(7, 10)));
         windows.Add(new PacketNumber(7, 1_000_000));
         Assert.True(windows.ForNextKey(new PacketNumber(7, 11)).IsNew(new PacketNumber(7, 12)));

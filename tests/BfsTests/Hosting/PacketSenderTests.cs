@@ -6,7 +6,7 @@ namespace BfsTests.Hosting;
 public sealed class PacketSenderTests
 {
     private readonly Stack<PacketBody> _spare = new();
-    private readonly ReceivedNumbers _received = new(life: 0);
+    private readonly ReceivedNumbers _received = new(incarnation: 0);
     private readonly PacketSender _sender;
     private long _nowMicros = 1;
 

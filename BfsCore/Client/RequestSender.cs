@@ -1,0 +1,382 @@
+using System.Numerics;
+using BfsCore.Messages;
+
+namespace BfsCore.Client;
+
+/// <summary>The sending half of a client: builds requests, chooses their receivers, and retransmits (§5.2).</summary>
+internal sealed class RequestSender
+{
+    /// <summary>How often all replicas are told that operations have become slower.</summary>
+    private const long ComplaintMicros = 250_000;
+
+    private readonly ClientContext _client;
+    private readonly ClusterConfig _config;
+    private readonly MessageFormat _format;
+    private readonly bool _unreplicated;
+    private readonly ClientClock _clock;
+    private readonly ClientSlot[] _slots;
+    private readonly ClientKeys _keys;
+    private readonly INetwork _network;
+    private readonly KeySchedule _schedule;
+    private readonly ViewTracker _views;
+    private readonly ReplicaChoice _choice;
+    private readonly RequestTimeouts _timeouts;
+
+    // Null where the network monitors no links.
+    private readonly LinkSurvey? _links;
+    private readonly RequestGate? _gate;
+    private readonly TransitTimers? _transit;
+    private long _complainedMicros = -ComplaintMicros;
+
+    public RequestSender(ClientContext client, INetwork network, IEntropy entropy, KeySchedule schedule,
+        LinkSurvey? links)
+    {
+        (_client, _network, _schedule, _links) = (client, network, schedule, links);
+        (_config, _clock, _slots, _keys) = (client.Config, client.Clock, client.Slots.All, client.Keys);
+        (_format, _unreplicated) = (_config.Format, _config.Mode == ClusterMode.NoRep);
+        _views = new ViewTracker(_config.N, _config.WeakQuorum);
+        _choice = new ReplicaChoice(_config.N, _config.Quorum);
+        _timeouts = new RequestTimeouts(_config, _clock, entropy);
+        if (links is not null)
+        {
+            (_gate, _transit) = (new RequestGate(links, _slots, _config), new TransitTimers(links, _config));
+        }
+    }
+
+    public View View => _views.View;
+    public long Retransmissions { get; private set; }
+    public long ReadQuorumsWidened { get; private set; }
+    public long CommittedReads { get; private set; }
+    public long ReadOnlyRetries { get; private set; }
+
+    public long NextDeadlineMicros
+    {
+        get
+        {
+            long next = long.MaxValue;
+            if (_client.Slots.AreIdle)
+            {
+                return next;
+            }
+            foreach (ClientSlot slot in _slots)
+            {
+                next = slot.Busy && slot.DeadlineMicros < next ? slot.DeadlineMicros : next;
+            }
+            return _gate?.HeldCount > 0 ? Math.Min(next, _clock.Micros + RequestGate.PollMicros) : next;
+        }
+    }
+
+    /// <inheritdoc cref="RequestGate.HasDrained"/>
+    public bool HasDrained() => _gate?.HasDrained(_clock.Micros) == true;
+
+    /// <summary>Sends a new operation, or holds it until the links can take it.</summary>
+    public void Submit(ClientSlot slot, ReadOnlySpan<byte> operation)
+    {
+        Build(slot, operation);
+        if (_gate?.Holds(slot, _schedule.IsDue, _clock.Micros) != true)
+        {
+            SendFirst(slot);
+        }
+    }
+
+    public void Tick()
+    {
+        foreach (ClientSlot slot in _slots)
+        {
+            if (slot.Busy && _clock.Micros >= slot.DeadlineMicros && !TryPostpone(slot))
+            {
+                OnTimeout(slot);
+            }
+        }
+        while (_gate?.HeldCount > 0 && _gate.TryRelease(_schedule.IsDue, _clock.Micros) is { } released)
+        {
+            SendFirst(released);
+        }
+    }
+
+    /// <summary>Requests in flight get the new MACs, and are retransmitted unless their certificate comes.</summary>
+    public void OnNewKeys()
+    {
+        _transit?.OnNewKeys(_clock.Micros);
+        foreach (ClientSlot slot in _slots)
+        {
+            if (slot is { Busy: true, ReadOnly: true, Held: false } && _links?.AreBusy == true)
+            {
+                // As retransmissions, all these reads would be answered at once, and in full by every replica.
+                Rebuild(slot);
+                _gate!.HoldAgain(slot);
+            }
+            else if (slot.Busy)
+            {
+                slot.ResetReplies();
+                _keys.Seal(slot.Message[..Request.SizeFor(slot.OperationBytes, _format)]);
+                slot.DeadlineMicros =
+                    slot.Held ? long.MaxValue : Math.Min(slot.DeadlineMicros, _timeouts.AfterNewKeys());
+            }
+        }
+    }
+
+    /// <summary>For a replica that lacked the key. Large requests wait for their timers.</summary>
+    public void RetransmitSmall(ReplicaId to)
+    {
+        foreach (ClientSlot slot in _slots)
+        {
+            if (slot.Busy && !slot.Held && !slot.IsLarge)
+            {
+                _network.SendToReplica(to, slot.Message);
+            }
+        }
+    }
+
+    /// <summary>An authentic reply to a slot's request, before the slot takes it.</summary>
+    public void OnReply(ClientSlot slot, in Reply reply)
+    {
+        _views.Note(reply.Replica, reply.View);
+        if (slot.ReadOnly && reply.HasResult && reply.Replica.Value == slot.Replier)
+        {
+            _timeouts.OnResult(slot);
+        }
+        if (_transit is not null && reply.HasResult && (slot.Unanswered >> reply.Replica.Value & 1) != 0)
+        {
+            TransitTimers.OnResult(slot, reply, _slots, _clock.Micros);
+        }
+    }
+
+    /// <summary>The certificate is complete but for the result, which should have come with it.</summary>
+    public void AwaitResult(ClientSlot slot) =>
+        slot.DeadlineMicros = Math.Min(slot.DeadlineMicros, _timeouts.ForResult(slot));
+
+    public void OnCompleted(ClientSlot slot, in Digest digest)
+    {
+        if (slot.Attempts == 0)
+        {
+            _timeouts.OnCompleted(slot);
+            _choice.Succeeded(slot.Replier);
+            if (slot.ReadOnly && slot.Asked == _choice.All)
+            {
+                _choice.AnsweredFirst(slot.WhoSaid(digest));
+            }
+        }
+    }
+
+    /// <summary>
+    /// A replica could not authenticate this very request, or suspects this client: requests are signed until the next
+    /// key refresh (§3.2.2). A faulty replica can thus cost the client a signature for each request.
+    /// </summary>
+    public void OnMustSign(ClientSlot demanded, in Digest digest)
+    {
+        // In BFT-PK every request is signed, and only a faulty replica asks.
+        if (_format.Signed || demanded.Signed || demanded.ReadOnly
+            || !Request.TryParse(demanded.Message, _format, out Request request) || request.Digest != digest)
+        {
+            return;
+        }
+        _schedule.OnToldToSign();
+        foreach (ClientSlot slot in _slots)
+        {
+            if (slot.Busy && !slot.ReadOnly && !slot.Signed)
+            {
+                _keys.Authenticate(slot, sign: true);
+                if (!slot.Held)
+                {
+                    _network.MulticastToReplicas(slot.Message);
+                }
+            }
+        }
+    }
+
+    /// <summary>Replies to a read-only request disagree: they may come from the states of different batches.</summary>
+    public void OnDisagreement(ClientSlot slot)
+    {
+        if (slot.AnyTentative)
+        {
+            AskForCommitted(slot);
+        }
+        else if (slot.Asked == _choice.All)
+        {
+            RetryAsOrdered(slot);
+        }
+        else
+        {
+            _choice.NotEnough();
+            AskAll(slot);
+        }
+    }
+
+    private void Build(ClientSlot slot, ReadOnlySpan<byte> operation)
+    {
+        slot.Timestamp++;
+        slot.Serial = slot.ReadOnly ? 0 : _client.Losses.Issue();
+        slot.ResetReplies();
+        slot.Asked = slot.ReadOnly && _config.PreferredQuorums ? _choice.NextReaders() : _choice.All;
+        ushort replier = _choice.NextReplier(slot.Asked);
+        slot.Replier = replier;
+        (slot.OperationBytes, slot.IsLarge) = (operation.Length, operation.Length > _config.InlineThresholdBytes);
+        slot.Signed = slot.CommittedOnly = slot.ForAll = false;
+        Span<byte> buffer = slot.RequestBuffer(Request.SizeFor(operation.Length, _format) + Request.SignatureBytes);
+        slot.RequestBytes = Request.Write(buffer, _format, _client.Id, slot.Index, slot.Kind, _keys.Session,
+            slot.Timestamp, replier, RequestFlags.None, operation, withDigest: !_unreplicated);
+        _keys.Authenticate(slot, sign: _schedule.MustSign && !slot.ReadOnly);
+    }
+
+    /// <summary>The same operation as a new request.</summary>
+    private void Rebuild(ClientSlot slot)
+    {
+        BfsAssert.That(Request.TryParse(slot.Message, _format, out Request request));
+        // The operation is copied onto itself, in the slot's own buffer.
+        Build(slot, request.Operation);
+    }
+
+    private void SendFirst(ClientSlot slot)
+    {
+        ComplainIfSlow(slot);
+        Send(slot, retransmission: false);
+    }
+
+    /// <summary>
+    /// While operations are slower than they were, one now and then goes to all replicas like a retransmission, so
+    /// backups learn how long the primary makes clients wait (pitfall 9). A full link is not the primary's fault.
+    /// </summary>
+    private void ComplainIfSlow(ClientSlot slot)
+    {
+        if (!slot.ReadOnly && !_unreplicated && _timeouts.EstimateFor(slot).IsSlow
+            && _clock.Micros - _complainedMicros >= ComplaintMicros && _links?.AreQueueing != true)
+        {
+            _complainedMicros = _clock.Micros;
+            MarkForAll(slot);
+        }
+    }
+
+    /// <summary>
+    /// Small ordered requests go to the primary alone, read-only ones (§5.1.3) to a preferred quorum; large ones
+    /// (§5.1.5) and those that are marked for them to all replicas.
+    /// </summary>
+    private void Send(ClientSlot slot, bool retransmission)
+    {
+        if (!retransmission)
+        {
+            slot.SentMicros = _clock.Micros;
+            (slot.Promised, slot.Stamp) = (_client.Lease.Promised, _client.Lease.Stamp);
+        }
+        slot.Attempts = retransmission ? slot.Attempts + 1 : 0;
+        bool toPreferred = !retransmission && slot.ReadOnly && slot.Asked != _choice.All;
+        slot.DeadlineMicros = _timeouts.ForAttempt(slot, toPreferred);
+        if (toPreferred)
+        {
+            SendTo(slot.Asked, slot.Message);
+        }
+        else if (slot.ForAll || slot.ReadOnly || slot.IsLarge)
+        {
+            _network.MulticastToReplicas(slot.Message);
+        }
+        else
+        {
+            _network.SendToReplica(_views.Primary, slot.Message);
+        }
+    }
+
+    /// <param name="replicas">One bit for each.</param>
+    private void SendTo(ulong replicas, ReadOnlySpan<byte> message)
+    {
+        for (ulong rest = replicas; rest != 0; rest &= rest - 1)
+        {
+            _network.SendToReplica(new ReplicaId((ushort)BitOperations.TrailingZeroCount(rest)), message);
+        }
+    }
+
+    /// <summary>Nothing is retransmitted while the request or its result is in transit.</summary>
+    private bool TryPostpone(ClientSlot slot)
+    {
+        long extension = _transit?.ExtensionMicros(slot, _views.Primary,
+            _timeouts.AfterDeliveryMicros(slot, toPreferred: slot.Asked != _choice.All), _clock.Micros) ?? 0;
+        if (extension > 0)
+        {
+            slot.DeadlineMicros = _clock.Micros + extension;
+        }
+        return extension > 0;
+    }
+
+    private void OnTimeout(ClientSlot slot)
+    {
+        ulong replier = 1UL << slot.Replier, unanswered = slot.Unanswered & ~replier;
+        bool resultIsComing = _timeouts.ResultMayStillCome(slot);
+        bool preferredOnly = slot.Asked != _choice.All;
+        if (resultIsComing && unanswered == 0)
+        {
+            slot.DeadlineMicros = _timeouts.ForLongResult(slot);
+            return;
+        }
+        if (preferredOnly)
+        {
+            _choice.Failed(slot.AnyReply ? unanswered : 0);
+            _choice.NotEnough();
+        }
+        if (preferredOnly && unanswered != 0 && (resultIsComing || (slot.Unanswered & replier) == 0))
+        {
+            AskAll(slot);
+        }
+        else
+        {
+            // Replicas other than the replier send the result only in answer to a retransmission.
+            Retransmit(slot);
+        }
+    }
+
+    /// <summary>The preferred quorum disagrees or is incomplete: all that have not answered get the request.</summary>
+    private void AskAll(ClientSlot slot)
+    {
+        ReadQuorumsWidened++;
+        ulong coming = _timeouts.ResultMayStillCome(slot) ? 1UL << slot.Replier : 0;
+        slot.Asked = _choice.All;
+        slot.DeadlineMicros = _timeouts.ForRepeatedRead(toPreferred: false);
+        SendTo(slot.Unanswered & ~coming, slot.Message);
+    }
+
+    /// <summary>The same request again, to be executed when the state has committed batches only (§5.1.3).</summary>
+    private void AskForCommitted(ClientSlot slot)
+    {
+        CommittedReads++;
+        slot.CommittedOnly = true;
+        slot.ResetReplies();
+        Request.MarkCommitted(slot.Message);
+        _keys.Authenticate(slot, sign: false);
+        slot.DeadlineMicros = _timeouts.ForRepeatedRead(toPreferred: slot.Asked != _choice.All);
+        SendTo(slot.Asked, slot.Message);
+    }
+
+    private void Retransmit(ClientSlot slot)
+    {
+        Retransmissions++;
+        _client.Members.AskAgain(_clock.Micros);
+        slot.Asked = _choice.All;
+        if (slot.Attempts == 0 && slot.AnyReply && !slot.HasAnyResult)
+        {
+            // The designated replier sent nothing usable, though others answered.
+            _choice.Failed(1UL << slot.Replier);
+        }
+        if (slot.ReadOnly && slot.Attempts > 0)
+        {
+            RetryAsOrdered(slot);
+            return;
+        }
+        MarkForAll(slot);
+        Send(slot, retransmission: true);
+    }
+
+    /// <summary>Signed, so that backups can hold the primary to it (§2.3.5) whatever its MACs are (§3.2.2).</summary>
+    private void MarkForAll(ClientSlot slot)
+    {
+        Request.MarkRetransmission(slot.Message);
+        slot.ForAll = true;
+        _keys.Authenticate(slot, sign: !slot.ReadOnly);
+    }
+
+    /// <summary>The read-only request becomes a read-write one (§5.1.3), with a timestamp of its own.</summary>
+    private void RetryAsOrdered(ClientSlot slot)
+    {
+        ReadOnlyRetries++;
+        slot.Kind = RequestKind.Ordered;
+        Rebuild(slot);
+        Send(slot, retransmission: false);
+    }
+}
