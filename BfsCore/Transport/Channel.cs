@@ -50,7 +50,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
     private const int MaxUnfinishedMessages = 32;
 
     private readonly PacketSender _sender = new(spare, isClient: self >= Limits.FirstClientId);
-    private readonly FragmentArrivals _arrivals = new();
+    private readonly FragmentArrivals _arrivals = new(AreReplicas(self, peer));
     private readonly ulong _incarnation = PacketNumber.First().Incarnation;
     private readonly List<PacketKey> _opening = [];
     private readonly Reassembler _reassembler = new(MaxUnfinishedMessages);
@@ -115,7 +115,7 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
     {
         _heardMicros = _heardMicros == 0 ? nowMicros : _heardMicros;
         // A replica's key is for messages to that replica; a client's secret serves both directions.
-        bool both = self >= Limits.FirstClientId || peer >= Limits.FirstClientId;
+        bool both = !AreReplicas(self, peer);
         if (both)
         {
             // Queued requests and replies have MACs under the old key. They would be refused, and a replica would ask
@@ -276,8 +276,10 @@ internal sealed class Channel(int self, int peer, Stack<PacketBody> spare, BulkA
     }
 
     /// <summary>A backup must know that its link is full before it misses a request that is queued there.</summary>
-    private bool WantsSample(long nowMicros) => bulk.IsActive(nowMicros) && self < Limits.FirstClientId
-        && peer < Limits.FirstClientId && !IsUnresponsive && _sender.NeedsSample(nowMicros);
+    private bool WantsSample(long nowMicros) =>
+        bulk.IsActive(nowMicros) && AreReplicas(self, peer) && !IsUnresponsive && _sender.NeedsSample(nowMicros);
+
+    private static bool AreReplicas(int one, int other) => one < Limits.FirstClientId && other < Limits.FirstClientId;
 
     /// <summary>Asks for an immediate acknowledgment.</summary>
     public void Ping(IPacketSink socket, int receiveWindow, long nowMicros)

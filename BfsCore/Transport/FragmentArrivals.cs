@@ -1,18 +1,21 @@
 namespace BfsCore.Hosting.Net;
 
 /// <summary>How fast large messages arrive from one peer.</summary>
-internal sealed class FragmentArrivals
+/// <param name="betweenReplicas">
+/// META-DATA counts too: a state transfer begins with enough of it to fill a slow link, and must not time out.
+/// </param>
+internal sealed class FragmentArrivals(bool betweenReplicas)
 {
     /// <summary>A longer pause between two fragments is an outage, not a slow link.</summary>
     private const long MaxGapMicros = 500_000;
 
-    private const int MinMessageBytes = 4_096;
     private const int FragmentsPerTransfer = 50;
     private const int Smoothing = 16;
 
     /// <summary>After such a pause the link may be another one.</summary>
     private const long ExpiryMicros = 60_000_000;
 
+    private readonly int _minMessageBytes = betweenReplicas ? Bundle.MaxMessageBytes : 4_096;
     private long _lastMicros = long.MinValue / 2;
     private long _transferMicros;
     private int _samples;
@@ -25,7 +28,7 @@ internal sealed class FragmentArrivals
 
     public void Add(ReadOnlySpan<byte> fragment, long nowMicros)
     {
-        if (!Fragment.TryParse(fragment, out _, out int totalBytes, out int offset) || totalBytes < MinMessageBytes)
+        if (!Fragment.TryParse(fragment, out _, out int totalBytes, out int offset) || totalBytes < _minMessageBytes)
         {
             return;
         }

@@ -2,6 +2,7 @@ using BfsCore;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
 using BfsCore.Replication;
+using BfsCore.State;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;
@@ -75,6 +76,17 @@ public sealed class SlowReplicasTests : IDisposable
         Write(10, Bytes);
         Assert.All(_cluster.Replicas, replica => Assert.Equal(0, replica.View.Value));
         Assert.Contains(_hosts, host => host.PassedOn > 0);
+    }
+
+    /// <summary>The timeouts of a state transfer are extended while large messages arrive.</summary>
+    [Fact]
+    public void Meta_data_counts_as_a_large_message()
+    {
+        byte[] message = new byte[PagedState.Fanout * Digest.SizeBytes];
+        MessageHeader.Write(message, MessageTag.MetaData, 0, message.Length);
+        _hosts[0].SendToReplica(new ReplicaId(3), message);
+        Write(1, bytes: 16);
+        Assert.True(_hosts[3].StateOf(new ReplicaId(0)).IsReceiving);
     }
 
     private void Throttle(int megabits) =>
