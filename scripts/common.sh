@@ -74,7 +74,7 @@ https://learn.microsoft.com/dotnet/core/install/linux until 'dotnet --list-sdks'
 build_is_fresh() {
   local sources=(BfsCore BfsReplica BfsClient
     Directory.Build.props Directory.Build.targets Directory.Packages.props .editorconfig BannedSymbols.txt)
-  [ "$1" != "$BENCH_DLL" ] || sources+=(benchmarks)
+  [ "$1" != "$BENCH_DLL" ] || sources+=(benchmarks BfsTestKit)
   [ "$1" != "$SOAK_DLL" ] || sources=(tests/BfsSoak Directory.Build.props)
   [ -f "$1" ] && [ -f "$2" ] && [ -z "$(cd "$BFS_ROOT" && find "${sources[@]}" \
     \( -name bin -o -name obj \) -prune -o -newer "$2" -print -quit)" ]
