@@ -211,10 +211,12 @@ public sealed partial record ClusterConfig
     public int F => (N - 1) / 3;
 
     /// <summary>2f+1: any two such sets share a correct replica.</summary>
-    public int Quorum => Mode == ClusterMode.NoRep ? 1 : (2 * F) + 1;
+    public int Quorum => Mode == ClusterMode.NoRep ? 1 : Quorums.Quorum;
 
     /// <summary>f+1: at least one correct replica.</summary>
-    public int WeakQuorum => F + 1;
+    public int WeakQuorum => Quorums.Weak;
+
+    internal Quorums Quorums => Quorums.Byzantine(F);
 
     /// <summary>
     /// Identifies the cluster: a digest of its replicas' initial public keys, and of whether it signs (§2.3).

@@ -123,7 +123,7 @@ internal sealed class ReplicaStorage : IDisposable
         {
             // A long generation is not synced before the other file is overwritten, so a power failure may lose both.
             // The image remains, and with a first record the replica does not count as blank.
-            new VoteWriter(_votes).Mark(VoteRecordKind.Silent, default, default, default);
+            new VoteWriter(_votes).Mark(VoteRecordKind.NonVoting, default, default, default);
         }
     }
 

@@ -19,9 +19,9 @@ public static class Certificate
 
     private const int PrePrepareBytes = PrePrepare.HeaderBytes + MessageFormat.SignatureBytes;
 
-    public static int CheckpointVotes(MessageFormat format) => format.F + 1;
+    public static int CheckpointVotes(MessageFormat format) => Quorums.Byzantine(format.F).Weak;
 
-    public static int PreparedVotes(MessageFormat format) => 2 * format.F;
+    public static int PreparedVotes(MessageFormat format) => Quorums.Byzantine(format.F).Prepares(reproposed: false);
 
     public static int CheckpointBytes(MessageFormat format) => CheckpointVotes(format) * VoteBytes;
 

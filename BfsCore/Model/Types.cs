@@ -27,6 +27,9 @@ public readonly record struct SeqNum(long Value) : IComparable<SeqNum>
 
     public SeqNum Next => new(Value + 1);
 
+    internal static SeqNum Min(SeqNum a, SeqNum b) => a < b ? a : b;
+    internal static SeqNum Max(SeqNum a, SeqNum b) => a > b ? a : b;
+
     public static SeqNum operator +(SeqNum a, long b) => new(a.Value + b);
     public static SeqNum operator -(SeqNum a, long b) => new(a.Value - b);
     public static long operator -(SeqNum a, SeqNum b) => a.Value - b.Value;

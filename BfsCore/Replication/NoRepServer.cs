@@ -79,7 +79,7 @@ public sealed class NoRepServer : IServerEngine
     public void TellSpace(long limitBytes)
     {
         if (_service.SpaceUsed is { } used
-            && Replica.IsSpaceNews(_replies.SpaceLimit, ref limitBytes, used, _config.ServiceStateBytes))
+            && SpaceOperation.IsWorthReporting(_replies.SpaceLimit, ref limitBytes, used, _config.ServiceStateBytes))
         {
             if (_log is not null)
             {

@@ -1,398 +1,311 @@
 using BfsCore.Crypto;
-using BfsCore.Messages;
 using BfsCore.State;
 
 namespace BfsCore.Replication;
 
 /// <summary>
-/// A replica as a deterministic state machine (chapters 2, 3 and 5). One thread owns it; it is entered through
-/// <see cref="Step"/> with every message that arrives and <see cref="Tick"/> once after each batch of them and when
-/// <see cref="NextDeadlineMicros"/> passes; everything leaves through the ports. Handlers go parse, authenticate, check
-/// relevance, act: nothing changes before the last step.
+/// A replica as a deterministic state machine (chapters 2, 3 and 5). One thread owns it. It is entered through
+/// <see cref="Step"/> for every message, and through <see cref="Tick"/> after each group of messages and at
+/// <see cref="NextDeadlineMicros"/>. Its effects leave through the ports and the host's callbacks.
 /// </summary>
-public sealed partial class Replica : IServerEngine
+public sealed class Replica : IServerEngine
 {
-    private readonly ClusterConfig _config;
-    private readonly int _n;
-    private readonly MessageFormat _format;
+    /// <summary>
+    /// The shortest time between two recoveries of a replica: each makes all refresh their keys and fill the log. The
+    /// thesis proposes half of T_w, but operators recover replicas by hand too.
+    /// </summary>
+    public const long RecoveryIntervalNanos = RecoveryOperation.IntervalNanos;
+
     private readonly PagedState _pages;
-    private readonly Outbox _outbox;
-    private readonly IReplicaObserver? _observer;
-    private readonly IEntropy _entropy;
-    private readonly ReplicaKeys _keys;
-    private readonly RequestPool _pool;
-    private readonly RequestQueue _queue = new();
-    private readonly MessageLog _log;
-    private readonly AgreedTime _agreedTime;
-    private readonly StoredRequest?[] _pending;
-    private readonly byte[] _scratch;
-    private readonly byte[] _batch = new byte[Limits.MaxMessageBytes];
-
-    /// <summary>What time brings about, in this order at each tick, and when it is due next.</summary>
-    private readonly Timer[] _timers;
-
-    /// <param name="IsSteady">It may bring something about at any tick, not only when it is due.</param>
-    private readonly record struct Timer(Action Run, Func<long> DeadlineMicros, bool IsSteady = false);
-
-    private View _view;
-    private SeqNum _stable;
-    private Instant _now;
+    private readonly ReplicaComponents _parts;
+    private readonly ReplicaCore _core;
+    private readonly MessageDispatcher _dispatcher;
+    private readonly ReplicaScheduler _scheduler;
+    private readonly ReplicaInvariants _invariants;
 
     /// <param name="pages">All replicated memory; <see cref="StateBytes"/> says how much is needed.</param>
     /// <param name="observer">Told what is executed, for checkers; may be null.</param>
-    /// <exception cref="UnknownVersionException">The state is of a later version; so too when others have gone over to
-    /// one (<see cref="Step"/>, <see cref="Tick"/>).</exception>
+    /// <exception cref="UnknownVersionException">The state is of a later protocol version. <see cref="Step"/> and
+    /// <see cref="Tick"/> throw it too, when the others switch to one.</exception>
     public Replica(ReplicaId id, ClusterConfig config, PagedState pages, IService service, INetwork network,
         IEntropy entropy, IKeyExchange exchange, IStableStore store, IVoteLog votes, IReplicaObserver? observer = null)
         : this(id, config, pages, service, network, entropy, exchange, store, votes, observer, ProtocolVersion.Latest)
     {
     }
 
-    /// <param name="speaks">The latest version that it speaks, as if it were another build.</param>
+    /// <param name="speaks">The latest protocol version that it supports, as if it were another build.</param>
     internal Replica(ReplicaId id, ClusterConfig config, PagedState pages, IService service, INetwork network,
         IEntropy entropy, IKeyExchange exchange, IStableStore store, IVoteLog votes, IReplicaObserver? observer,
-        int speaks)
+        int speaks, IReplicaEvents? events = null)
     {
-        Id = id;
-        _config = config;
-        _n = config.N;
-        _format = config.Format;
-        _pages = pages;
-        _observer = observer;
-        _votes = votes;
-        (_entropy, _store) = (entropy, store);
-        _budget = new SignatureBudget(_n, config.RequesterCount);
-        _keys = new ReplicaKeys(config, id, network, exchange, entropy, store, _budget);
-        _outbox = new Outbox(id, config, _keys, network, votes);
-        _pool = new RequestPool(_format);
-        _members = new Members(config);
-        _applied = config;
-        _follower = new MemberFollower(id, config, _keys, _outbox);
-        _memberAnswers = new MemberAnswers(id, config, _keys, _outbox);
-        _leases = new LeaseTable(config.Clients.Count, config.Clients.Count * config.SlotsPerClient, entropy,
-            SendGrant);
-        (_speaks, _statements) = (speaks, new (ulong, byte[]?)[_n]);
-        _execution = new Execution(id, config, pages, service, _leases, _members, observer, speaks);
-        _disk = new DiskProgress(id, config, votes);
-        _log = new MessageLog(config, _pool);
-        _agreedTime = new AgreedTime(config.MaxClockSkewMillis * 1_000_000L);
-        _pending = new StoredRequest?[config.RequesterCount * config.SlotsPerClient];
-        _standing = new Standing[config.RequesterCount];
-        _itemsOfClient = new int[config.RequesterCount];
-        _deferredReads = new DeferredReads(_pending.Length, _pool);
-        _checkpoints = new CheckpointVotes(config);
-        _answers = new FetchAnswers(id, config, pages, _outbox, Counters);
-        _links = LinkSurvey.Of(network, config);
-        _fetch = new StateFetch(id, _n, pages, _execution, _checkpoints, _outbox, Counters, _links);
-        _scratch = new byte[12 + (config.MaxBatchRequests * Digest.SizeBytes)];
-
-        _stable = _lastIssued = pages.LastCheckpoint;
-        _sets = new ViewChangeSets(config.F);
-        _rule = _format.Signed ? new CertificatesRule() : new ClaimsRule(config.F);
-        _oldBatches = new OldBatches(config);
-        _clock = new ViewClock(id, config, () => IsProven(FirstOrderable!),
-            new RoundTrips(id, config, network))
-        {
-            Links = LinkSurvey.Of(network, config),
-        };
-        _claims = new CommittedClaims(_n, config.LogSize);
-        _learned = new LogEntry(_format);
-        _unproven = [.. Enumerable.Range(0, _n).Select(_ => new Leaving(_n))];
-        _recoveriesSeen = new ulong[_n];
-        _recoverySinceMicros = new long[_n];
-        _helpedMicros = new long[_n];
-        _recoveryReplies = new RecoveryReplies(_n);
-        _leaving = [.. Enumerable.Range(0, _n).Select(_ => new Leaving(_n))];
-        _timers =
-        [
-            new(RunKeys, () => _keyDeadlineMicros),
-            new(RunLeases, () => _leases.NextDeadlineMicros, IsSteady: true),
-            new(RunRecovery, () => _recoveryDeadlineMicros),
-            new(RunSpace, () => _spaceDeadlineMicros),
-            new(RunMembers, () => _memberDeadlineMicros),
-            new(RunVersions, () => _versionDeadlineMicros),
-            new(IssueBatches, () => _orderableMicros, IsSteady: true),
-            new(RunCommitTimer, () => _commitDeadlineMicros),
-            new(RunDisks, () => Math.Min(_aloneDeadlineMicros, _laggardsDeadlineMicros)),
-            new(RunStrangers, () => StrangersDeadlineMicros),
-            new(RunViewTimer, () => _clock.DeadlineMicros, IsSteady: true),
-            new(RunBodies, () => _bodiesDeadlineMicros),
-            new(RunStatusTimer, () => _statusDeadlineMicros),
-            new(RunRejoining, () => _queryDeadlineMicros, IsSteady: true),
-            new(RunStateTransfer, () => _fetch.DeadlineMicros, IsSteady: true),
-            new(RunScrubbing, () => _scrubDeadlineMicros),
-        ];
+        var ports = new ReplicaPorts(network, entropy, exchange, store, votes, events ?? IReplicaEvents.None, observer);
+        _parts = new ReplicaComponents(id, config, pages, service, ports, speaks);
+        (_pages, _core) = (pages, _parts.Core);
+        _dispatcher = new MessageDispatcher(_parts);
+        _scheduler = new ReplicaScheduler(_parts);
+        _invariants = new ReplicaInvariants(_parts, pages);
         if (pages.IsTrusted)
         {
-            _execution.BecomeWhole();
-            _outbox.Log.IsRestoring = true;
-            NoteRecoveriesInState();
-            _outbox.Log.IsRestoring = false;
+            // Any key refresh that this posts is the one of the start.
+            _parts.Machine.BecomeWhole();
+            _parts.Recoveries.FollowState();
         }
+    }
+
+    public ReplicaId Id => _core.Id;
+    public ReplicaCounters Counters => _core.Counters;
+
+    /// <summary>When <see cref="Tick"/> is needed at the latest, on the monotonic clock.</summary>
+    public long NextDeadlineMicros => _scheduler.NextDeadlineMicros;
+
+    /// <summary>A batch is in flight: votes for it are due.</summary>
+    public bool ExpectsMessages => _parts.Backlog.ExpectsVotes;
+
+    /// <summary>Bytes held for requests that wait or are in the log.</summary>
+    public long RequestBytesHeld => _core.Pool.InUseBytes;
+
+    public View View => _core.View.Current;
+    public bool IsPrimary => _core.View.IsPrimary;
+
+    /// <summary>False during a view change.</summary>
+    public bool ViewActive => _core.View.IsActive;
+
+    /// <summary>The view change in progress, or the last one; all zero if there was none since the start.</summary>
+    public ViewChangeSummary LastViewChange => _parts.ViewChangeReport.Last;
+
+    public ViewChangeReason LastViewChangeReason => LastViewChange.Reason;
+
+    /// <summary>Batches of the view that have not arrived; without them it is not ready for new ones.</summary>
+    public int BatchesMissing => _parts.Decided.Missing.Count;
+
+    /// <summary>The last batch executed, tentatively or not.</summary>
+    public SeqNum LastExecuted => _parts.Machine.LastExecuted;
+
+    /// <summary>The last batch executed and known to have committed.</summary>
+    public SeqNum LastCommitted => _parts.Machine.LastCommitted;
+
+    public SeqNum StableCheckpoint => _core.Marks.Stable;
+    public Digest StableDigest => _pages.CheckpointDigest(StableCheckpoint);
+
+    /// <summary>Whether the state is that of some sequence number: neither being fetched nor diverged.</summary>
+    public bool StateIsWhole => _parts.Machine.IsWhole;
+
+    /// <summary>
+    /// The state is damaged, or a quorum has another one at the same number. The replica votes for no checkpoint until
+    /// it has fetched the state.
+    /// </summary>
+    public bool Diverged => _parts.Machine.Diverged;
+
+    /// <summary>The checkpoint that is being fetched; zero if none is.</summary>
+    public SeqNum TransferTarget => _parts.Fetch.Checkpoint;
+
+    /// <summary>Pages of the running transfer that were fetched so far.</summary>
+    public long TransferPages => _parts.Fetch.Pages;
+
+    /// <summary>Pages of the running transfer that are known to differ and have not arrived.</summary>
+    public long TransferPagesMissing => _parts.Fetch.PagesMissing;
+
+    /// <summary>Partitions that the running transfer has not examined yet; pages may be missing there too.</summary>
+    public long TransferPartsUnknown => _parts.Fetch.PartitionsUnknown;
+
+    /// <summary>
+    /// The state was fetched, and the log does not lead to it: the host must save the image of the stable checkpoint.
+    /// Until then the replica votes for what follows, but announces no checkpoint.
+    /// </summary>
+    public bool ImageNeeded => _parts.Sync.ImageNeeded;
+
+    /// <summary>It executes but does not vote, because it may have lost votes.</summary>
+    public bool IsSilent => !_core.Mode.IsVoting;
+
+    /// <summary>The recovery that this replica was started for.</summary>
+    public RecoveryReport Recovery => _parts.Recovery.Report;
+
+    /// <summary>The replicas whose recovery takes longer than it may, one bit each (§4.3.3, pitfall 42).</summary>
+    public ulong SlowRecoveries => _parts.Recoveries.Slow;
+
+    /// <summary>Keys and addresses of the members that the replicated state names.</summary>
+    public ClusterConfig MembersInForce => _parts.Members.InForce;
+
+    /// <summary>Another machine has taken this replica's place: nobody listens to it any more.</summary>
+    public bool IsReplaced => _core.Peers.IsReplaced;
+
+    /// <summary>The protocol version that the replicas use; null while this one has no whole state.</summary>
+    public int? VersionInForce => _parts.Versions.InForce;
+
+    public long? SpaceUsed => _parts.Space.Used;
+
+    /// <summary>How many bytes the service may use, as the replicas agree; null until one has reported.</summary>
+    public long? SpaceLimit => _parts.Space.Limit;
+
+    /// <summary>The agreed limit is above this host's own. That can be so at no more than f replicas at a time.</summary>
+    public bool HasLeastSpace => _parts.Space.HasLeast;
+
+    /// <summary>Called when a checkpoint has become stable: the host may save its pages.</summary>
+    public Action<SeqNum>? CheckpointBecameStable
+    {
+        get => _core.Host.CheckpointBecameStable;
+        set => _core.Host.CheckpointBecameStable = value;
+    }
+
+    /// <summary>Called when a state transfer has ended.</summary>
+    public Action<StateTransferReport>? StateTransferred
+    {
+        get => _core.Host.StateTransferred;
+        set => _core.Host.StateTransferred = value;
+    }
+
+    /// <summary>Called with the number of a page that was found damaged, on disk or in memory.</summary>
+    public Action<long>? DamagedPageFound
+    {
+        get => _core.Host.DamagedPageFound;
+        set => _core.Host.DamagedPageFound = value;
+    }
+
+    /// <summary>Called when the state turns out to be of no checkpoint: the saved image must not be relied on.</summary>
+    public Action? StateDistrusted
+    {
+        get => _core.Host.StateDistrusted;
+        set => _core.Host.StateDistrusted = value;
+    }
+
+    /// <summary>Called when a change of the members is durable: the host stores it for the next start.</summary>
+    public Action<MemberChange>? MembersChanged
+    {
+        get => _core.Host.MembersChanged;
+        init => _core.Host.MembersChanged = value;
     }
 
     /// <summary>
-    /// Bytes of replicated memory a cluster of this configuration needs: the library's pages and the service's.
+    /// Backpressure: while the host cannot save as fast as batches execute, no checkpoint is announced. If more than f
+    /// replicas hold back, ordering stops at the high water mark, and nobody is taken for faulty.
     /// </summary>
-    public static long StateBytes(ClusterConfig config) => ReplyTable.SizeFor(config) + config.ServiceStateBytes;
+    public Func<bool> HoldsCheckpointsBack
+    {
+        get => _core.Host.HoldsCheckpointsBack;
+        set => _core.Host.HoldsCheckpointsBack = value;
+    }
 
     /// <summary>For the simulator's faulty replicas, which lie under their own keys.</summary>
-    internal ReplicaKeys Keys => _keys;
+    internal ReplicaKeys Keys => _core.Keys;
 
-    public ReplicaId Id { get; }
-    public View View => _view;
-    public SeqNum StableCheckpoint => _stable;
+    internal SeqNum LowWaterMark => _core.Marks.Low;
+    internal bool IsBlank => _core.Mode.IsBlank;
+    internal bool HasForgotten => _core.Mode.MayHaveLostVotes;
+    internal bool IsAdopting => _core.Mode.IsProvisional;
+    internal bool HasHistory => _parts.Rejoin.HasHistory;
 
-    /// <summary>The last batch executed, tentatively or not.</summary>
-    public SeqNum LastExecuted => _execution.LastExecuted;
+    /// <summary>Agreed wall-clock time of the last batch; 0 while there is no whole state.</summary>
+    internal long AgreedClockNanos => _parts.Machine.TryRead(static machine => machine.Replies.Time.Clock);
 
-    /// <summary>The last batch executed and known to have committed.</summary>
-    public SeqNum LastCommitted => _execution.LastCommitted;
-    public bool IsPrimary => _view.Primary(_n) == Id;
-    public ReplicaCounters Counters { get; } = new();
+    /// <summary>Bytes of replicated memory that a cluster needs: the library's pages and the service's.</summary>
+    public static long StateBytes(ClusterConfig config) => ReplyTable.SizeFor(config) + config.ServiceStateBytes;
 
-    /// <summary>High water mark H = h + L (§2.3.4).</summary>
-    private SeqNum HighWaterMark
-    {
-        get
-        {
-            SeqNum high = LowWaterMark + _config.LogSize;
-            return _bound.Value > 0 && _bound < high ? _bound : high;
-        }
-    }
+    /// <summary>Before <see cref="RestoreLog"/>: the recovery monitor has restarted this replica.</summary>
+    public void BeginRecovery() => _core.Mode.Enter(RecoveryPhase.Estimation);
 
-    /// <summary>Bytes held for requests that wait or are in the log.</summary>
-    public long RequestBytesHeld => _pool.InUseBytes;
+    /// <summary>Before <see cref="RestoreLog"/> or <see cref="RestartLog"/>: the log may have lost votes.</summary>
+    public void RejoinSilently() => _core.Mode.StopVoting();
+
+    /// <summary>
+    /// Before <see cref="Start"/>: an operator vouches that more than f replicas have lost votes, so that no quorum is
+    /// left. A non-voting replica then resumes as soon as the others have no more to tell. Until a quorum commits a batch
+    /// it believes any single replica that has gone further, which may be the only one with the last seconds.
+    /// </summary>
+    public void VoteAnyway() => _core.Mode.Force();
+
+    /// <summary>Before <see cref="Start"/>: replays the log. The state is the image of a checkpoint, or blank.</summary>
+    /// <returns>What is wrong with the log, or null. Damaged records are skipped and counted.</returns>
+    public string? RestoreLog() => _parts.Replay.Run();
 
     /// <summary>Agrees on session keys with the others. Call once, before the first message.</summary>
-    public void Start(Instant now)
-    {
-        _now = now;
-        ChooseKeys();
-        _keys.RequestMissingKeys(now.MonotonicMicros);
-        ResetStatusTimer();
-        _scrubDeadlineMicros = now.MonotonicMicros;
-        _clock.Enter(_view, now.MonotonicMicros);
-        StartLeases();
-        StartDisk();
-        StartRejoining();
-        StartRecovery();
-        ProposeFromNewView();
-    }
+    public void Start(Instant now) => _scheduler.Start(now);
 
     /// <summary>One message from the network. Any bytes are allowed.</summary>
     public void Step(ReadOnlySpan<byte> message, SourceAddress source)
     {
-        if (!MessageHeader.TryReadTag(message, out MessageTag tag))
+        if (_dispatcher.Dispatch(message, source))
         {
-            Drop(DropReason.Malformed);
-            return;
+            _scheduler.Settle();
         }
-        if (Estimating && !ServesEstimation(tag))
-        {
-            Drop(DropReason.Stale);
-            return;
-        }
-        EndIdleness(tag);
-        Handle(tag, message, source);
-        Settle();
     }
 
-    private void Handle(MessageTag tag, ReadOnlySpan<byte> message, SourceAddress source)
+    /// <summary>Time passes. It also ends a group of messages, whose requests are ordered together (§5.1.4).</summary>
+    public void Tick(Instant now) => _scheduler.Tick(now);
+
+    /// <summary>Leaves the current view, as any replica may at any time; nothing during a view change.</summary>
+    public void LeaveView()
     {
-        switch (tag)
+        if (ViewActive && !_core.Mode.IsReplaying)
         {
-            case MessageTag.Request:
-                OnRequest(message, source);
-                break;
-            case MessageTag.PrePrepare:
-                OnPrePrepare(message, source);
-                break;
-            case MessageTag.Prepare:
-                OnPrepare(message, source);
-                break;
-            case MessageTag.Commit:
-                OnCommit(message, source);
-                break;
-            case MessageTag.Checkpoint:
-                OnCheckpoint(message, source);
-                break;
-            case MessageTag.StatusActive:
-                OnStatusActive(message, source);
-                break;
-            case MessageTag.ViewChange:
-                OnViewChange(message, source);
-                break;
-            case MessageTag.ViewChangeAck:
-                OnViewChangeAck(message, source);
-                break;
-            case MessageTag.NewView:
-                OnNewView(message, source);
-                break;
-            case MessageTag.StatusPending:
-                OnStatusPending(message, source);
-                break;
-            case MessageTag.Batch:
-                OnBatch(message);
-                break;
-            case MessageTag.Committed:
-                OnCommitted(message, source);
-                break;
-            case MessageTag.OnDisk:
-                OnOnDisk(message, source);
-                break;
-            case MessageTag.QueryStable:
-                OnQueryStable(message, source);
-                break;
-            case MessageTag.ReplyStable:
-                OnReplyStable(message, source);
-                break;
-            case MessageTag.Fetch:
-                OnFetch(message, source);
-                break;
-            case MessageTag.MetaData:
-                OnMetaData(message);
-                break;
-            case MessageTag.Data:
-                OnData(message);
-                break;
-            case MessageTag.Relay:
-                OnRelay(message, source);
-                break;
-            case MessageTag.Reply:
-                OnReply(message, source);
-                break;
-            case MessageTag.Lease:
-                OnLease(message, source);
-                break;
-            case MessageTag.NewKey:
-                OnNewKey(message, source);
-                break;
-            case MessageTag.KeyRequest:
-                OnKeyRequest(message, source);
-                break;
-            case MessageTag.Member:
-                OnMember(message);
-                break;
-            case MessageTag.MemberQuery:
-                OnMemberQuery(message, source);
-                break;
-            default:
-                Drop(DropReason.UnknownTag);
-                break;
+            _core.Agenda.PostLeave(View.Next, ViewChangeReason.Regular);
+            _scheduler.Settle();
         }
+    }
+
+    /// <summary>Before a restart: a primary leaves its view, so that the others get a new one at once (§4.3.2).</summary>
+    /// <returns>Whether it was the primary.</returns>
+    public bool HandOver()
+    {
+        bool wasPrimary = IsPrimary && ViewActive;
+        if (wasPrimary)
+        {
+            LeaveView();
+        }
+        return wasPrimary;
+    }
+
+    /// <summary>The host has saved the image of the stable checkpoint: the log is rotated.</summary>
+    /// <exception cref="IOException">The disk is full; the log goes on as it was.</exception>
+    public void RestartLog()
+    {
+        BeginLog();
+        EndLog(saved: true);
     }
 
     /// <summary>
-    /// Time passes. Also ends a batch of messages: requests that came with it are ordered together (§5.1.4).
+    /// The host begins to save the image of the stable checkpoint. Until <see cref="EndLog"/>, a log that starts there is
+    /// written beside the present one.
     /// </summary>
-    public void Tick(Instant now)
-    {
-        _now = now;
-        _outbox.NowMicros = now.MonotonicMicros;
-        foreach (Timer timer in _timers)
-        {
-            bool brings = timer.IsSteady || timer.DeadlineMicros() <= now.MonotonicMicros;
-            timer.Run();
-            if (brings)
-            {
-                Settle();
-            }
-        }
-    }
+    /// <exception cref="IOException">The disk is full; the log goes on as it was, and there is nothing to
+    /// end.</exception>
+    public void BeginLog() => _parts.Rotation.Begin();
+
+    /// <summary>The save that <see cref="BeginLog"/> was for has ended.</summary>
+    /// <exception cref="IOException">The disk was full; the log goes on as it was before.</exception>
+    public void EndLog(bool saved) => _parts.Rotation.End(saved);
 
     /// <summary>
-    /// What an input has brought about: handlers note what they learn, and here it takes effect, one thing after the
-    /// other and the most urgent first, until nothing changes any more.
+    /// This host's disk is full and the others' are not: the log is rotated although no image was saved. If the process
+    /// ends before there is one, it fetches the state; until then it counts among the f faulty replicas.
     /// </summary>
-    private void Settle()
+    /// <exception cref="IOException">There is not even room for that.</exception>
+    public void GoOnWithoutImage()
     {
-        do
-        {
-            if (_departure is not null)
-            {
-                LeaveNow();
-            }
-            if (_reconsider)
-            {
-                Reconsider();
-            }
-        }
-        while (_departure is not null || _reconsider || ExecuteNext() || FollowMembersAndDisk());
+        BfsAssert.That(HasLeastSpace);
+        RestartLog();
     }
 
-    private bool FollowMembersAndDisk()
-    {
-        FollowMembers();
-        return FollowDisk();
-    }
+    /// <summary>The host's present limit; the others are told if it has changed much.</summary>
+    public void TellSpace(long limitBytes) => _parts.Space.SetOwnLimit(limitBytes);
 
-    /// <summary>A batch is under way: votes for it are due.</summary>
-    public bool ExpectsMessages => _viewActive && (LastExecuted > LastCommitted || _lastIssued > LastCommitted
-        || _log.Find(LastCommitted.Next) is { HasPrePrepare: true });
+    /// <summary>
+    /// Call about once a second. The others are told which protocol version this replica supports: once after its start,
+    /// and as long as they use an earlier one.
+    /// </summary>
+    public void TellVersion() => _parts.Versions.ScheduleStatement();
 
-    /// <summary>When <see cref="Tick"/> is wanted at the latest, on the monotonic clock.</summary>
-    public long NextDeadlineMicros
-    {
-        get
-        {
-            long next = long.MaxValue;
-            foreach (Timer timer in _timers)
-            {
-                next = Math.Min(next, timer.DeadlineMicros());
-            }
-            return next;
-        }
-    }
+    /// <summary>Whether this replica accepts only signed requests from the client.</summary>
+    public bool Suspects(ClientId client) => _parts.Authenticator.PenaltyOf(_core.Config.ClientIndex(client)).Suspected;
 
-    private void OnNewKey(ReadOnlySpan<byte> message, SourceAddress source)
-    {
-        if (!NewKey.TryParse(message, _n, out NewKey newKey))
-        {
-            Drop(DropReason.Malformed);
-            return;
-        }
-        int client = _config.ClientIndex(new ClientId(newKey.Principal));
-        if (!_keys.OnNewKey(newKey, source, _now.MonotonicMicros))
-        {
-            Drop(DropReason.StaleKey);
-        }
-        else if (client >= 0)
-        {
-            OnNewClientKey(client);
-        }
-        else
-        {
-            ForgetFarView(new ReplicaId(newKey.Principal));
-        }
-    }
+    /// <summary>Agreed time of a replica's last recovery request; 0 if there was none (pitfall 42).</summary>
+    public long LastRecoveryNanos(ReplicaId replica) =>
+        StateIsWhole ? _parts.Machine.Replies.LastRecovery(replica).TimeNanos : 0;
 
-    private void OnKeyRequest(ReadOnlySpan<byte> message, SourceAddress source)
-    {
-        if (!KeyRequest.TryParse(message, out KeyRequest request))
-        {
-            Drop(DropReason.Malformed);
-            return;
-        }
-        if (request.Principal < _n)
-        {
-            _keys.OnKeyTrouble(request.Principal, source, _now.MonotonicMicros);
-        }
-    }
+    /// <summary>As <see cref="RejoinSilently"/>, with a log that may lack any amount of what was durable.</summary>
+    internal void RejoinAsBlank() => _core.Mode.BecomeBlank();
 
-    /// <summary>Checks the authenticator of a message between replicas; on failure sees to the keys.</summary>
-    private bool VerifyReplica(ReplicaId from, ReadOnlySpan<byte> header, ReadOnlySpan<byte> authenticator,
-        SourceAddress source)
-    {
-        if (from != Id && _keys.VerifyReplica(from, header, authenticator))
-        {
-            _clock.Heard(from, _now.MonotonicMicros);
-            return true;
-        }
-        Drop(DropReason.BadMac);
-        _keys.OnKeyTrouble(from.Value, source, _now.MonotonicMicros);
-        return false;
-    }
+    /// <summary>An idle primary fills the log to the next checkpoint, whose image leaves nothing to replay.</summary>
+    internal void ReachCheckpoint() => _parts.Proposer.OfferBatchesToCheckpoint();
 
-    private void Drop(DropReason reason) => Counters.Count(reason);
+    internal string? FirstBrokenInvariant() => _invariants.FirstBroken();
 }

@@ -95,7 +95,7 @@ internal sealed class DurableContent(SimFileSystem disk)
                 case VoteRecordKind.PrePrepared or VoteRecordKind.OldBatch:
                     Batches.Add((seq, record.Digest));
                     break;
-                case VoteRecordKind.Committed or VoteRecordKind.Kept:
+                case VoteRecordKind.Committed or VoteRecordKind.Retained:
                     Committed[seq] = record.Digest;
                     // A null batch has no requests.
                     _ = record.Digest.IsZero && Batches.Add((seq, default));
@@ -103,7 +103,7 @@ internal sealed class DurableContent(SimFileSystem disk)
                 case VoteRecordKind.Undone:
                     Committed.Keys.Where(other => other > seq).ToList().ForEach(other => Committed.Remove(other));
                     break;
-                case VoteRecordKind.Blank or VoteRecordKind.Spoken or VoteRecordKind.SpokenWithOthers:
+                case VoteRecordKind.Blank or VoteRecordKind.Voting or VoteRecordKind.ColdRestart:
                     IsBlank = record.Kind == VoteRecordKind.Blank;
                     break;
                 default:

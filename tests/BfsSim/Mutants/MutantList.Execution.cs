@@ -3,31 +3,32 @@ namespace BfsSim.Mutants;
 /// <summary>Execution, replies, read-only operations.</summary>
 public static partial class MutantList
 {
-    private const string ExecutionFile = "BfsCore/Replication/Replica.Execution.cs";
-    private const string RequestsFile = "BfsCore/Replication/Replica.Requests.cs";
     private const string ClientFile = "BfsCore/Client/RequestSender.cs";
     private const string ClientRepliesFile = "BfsCore/Client/ReplyCollector.cs";
 
     private static readonly Mutant[] _execution =
     [
-        new("exactly-once", "a request that was executed is not executed again", "§2.3.3", ExecutionFile,
-            "if (_execution.Replies.Compare(client, request.Slot, request.Session, request.Timestamp) <= 0)",
-            "if (request.Timestamp == 0)"),
+        new("exactly-once", "a request that was executed is not executed again", "§2.3.3",
+            Engine("Execution/RequestExecutor"),
+            "machine.Replies.Compare(requester, request.Slot, request.Session, request.Timestamp) <= 0",
+            "request.Timestamp == 0"),
         new("rollback", "a tentative execution is undone when the new view chose otherwise", "§5.1.2, pitfall 26",
-            EnterViewFile, "_execution.RollBack(_execution.LastCheckpointThrough(LastCommitted, _stable));", "")
+            Engine("Execution/BatchExecutor"),
+            "machine.RollBack(machine.LastCheckpointThrough(machine.LastCommitted, core.Marks.Stable));", "")
         {
             Profile = SimProfiles.UndoneName,
         },
         new("rollback-service", "a rollback tells the service, which drops what it derived from the state",
-            "§5.1.2, pitfall 26", "BfsCore/Replication/Execution.cs",
-            "_pages.RollbackTo(checkpoint); if (IsWhole)",
-            "_pages.RollbackTo(checkpoint);\n        if (IsWhole && Diverged)")
+            "§5.1.2, pitfall 26", Engine("StateMachine/StateMachine"), "_pages.RollbackTo(checkpoint); if (IsWhole)",
+            "_pages.RollbackTo(checkpoint); if (IsWhole && Diverged)")
         {
             Profile = SimProfiles.FilesName,
         },
-        new("rollback-needed", "a tentative execution stays only if the new view chose it", "§5.1.2", EnterViewFile,
-            "newView.BatchAt((int)index) != executed)",
-            "newView.BatchAt((int)index) == default && executed == default)")
+        new("rollback-needed", "a tentative execution stays only if the new view chose it", "§5.1.2",
+            Engine("ViewChange/HistoryRollback"),
+            "!Decides(newView, machine.LastExecuted, core.Log.Find(machine.LastExecuted)?.Digest ?? default)",
+            "(machine.LastExecuted <= newView.Checkpoint || machine.LastExecuted > newView.Checkpoint + "
+                + "newView.BatchCount)")
         {
             Profile = SimProfiles.UndoneName,
         },
@@ -38,18 +39,17 @@ public static partial class MutantList
             Profile = SimProfiles.LeaverName,
         },
         new("tentative-one", "a batch is executed tentatively only when all before it have committed", "§5.1.2",
-            ExecutionFile,
-            "if (_log.Find(LastExecuted) is not { Committed: true } executed)",
-                "if (_log.Find(LastExecuted) is not { Prepared: true } executed)"),
-        new("checkpoint-tentative", "a checkpoint is announced only when its batch has committed", "§5.1.2, pitfall 27",
-            ExecutionFile,
-            "            TakeCheckpoint(entry.Seq);\n",
-                "            TakeCheckpoint(entry.Seq);\n            AnnounceCheckpoint(entry.Seq);\n")
+            Engine("Execution/BatchExecutor"), "is not { Committed: true } executed",
+            "is not { Prepared: true } executed"),
+        new("checkpoint-tentative", "a checkpoint is announced only when its batch has committed",
+            "§5.1.2, pitfall 27", Engine("Execution/BatchExecutor"), "checkpoints.Take(entry.Seq);",
+            "checkpoints.Take(entry.Seq); checkpoints.Announce(entry.Seq);")
         {
             Seeds = 3000,
         },
-        new("read-tentative", "a reply from a state whose last batch has not committed says so", "§5.1.3", RequestsFile,
-            "bool tentative = _execution.IsTentative;", "bool tentative = LastExecuted < LastCommitted;")
+        new("read-tentative", "a reply from a state whose last batch has not committed says so", "§5.1.3",
+            Engine("Clients/ReadOnlyRequests"), "bool tentative = machine.IsTentative;",
+            "bool tentative = machine.LastExecuted < machine.LastCommitted;")
         {
             Profile = SimProfiles.ReaderName,
         },
@@ -60,15 +60,14 @@ public static partial class MutantList
             Profile = SimProfiles.ReaderName,
         },
         new("read-floor", "a read does not see less than was executed here before a rollback or a restart", "§5.1.3",
-            RequestsFile,
-            "if (LastExecuted >= _execution.ReadsFrom && (Last", "if (LastExecuted.Value >= 0 && (Last")
+            Engine("Clients/ReadOnlyRequests"), "machine.LastExecuted >= machine.ReadsFrom &&", "")
         {
             Seeds = 3000,
             Profile = SimProfiles.ReaderName,
         },
         new("read-only-guard", "what is asked as read-only must be read-only by the service's word", "§5.1.3",
-            RequestsFile,
-            "|| !_execution.IsReadOnly(request))", "|| request.Operation.Length == 0)"),
+            Engine("Clients/ReadOnlyRequests"), "|| !machine.IsReadOnly(request))",
+            "|| request.Operation.Length == 0)"),
         new("read-quorum", "a read-only result has 2f+1 equal replies (f+1)", "§5.1.3, pitfall 14", ClientRepliesFile,
             "PopCount(agreeing) >= _config.Quorum",
             "PopCount(agreeing) >= (slot.ReadOnly ? _config.WeakQuorum : _config.Quorum)")

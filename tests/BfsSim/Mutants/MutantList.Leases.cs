@@ -3,31 +3,29 @@ namespace BfsSim.Mutants;
 /// <summary>What clients keep under leases.</summary>
 public static partial class MutantList
 {
-    private const string LeaseTableFile = "BfsCore/Replication/LeaseTable.cs";
-    private const string ReplicaLeasesFile = "BfsCore/Replication/Replica.Leases.cs";
     private const string ClientLeaseFile = "BfsCore/Client/ClientLease.cs";
 
     private static readonly Mutant[] _leases =
     [
         new("lease-wait", "no reply shows a change before those know who may have kept what was there",
-            "protocol.md, Leases", LeaseTableFile,
+            "protocol.md, Leases", Engine("StateMachine/LeaseTable"),
             "holder.FirstUnknown <= Math.Max(change, _everything)", "holder.FirstUnknown < 0"),
-        new("lease-reads", "nor does a read", "protocol.md, Leases", RequestsFile,
-            "_leases.MustWait(_leases.Executed(client))", "_leases.MustWait(_leases.Executed(client) * 0)"),
+        new("lease-reads", "nor does a read", "protocol.md, Leases", Engine("Clients/ReadOnlyRequests"),
+            "leases.MustWait(leases.Executed(client))", "leases.MustWait(leases.Executed(client) * 0)"),
         new("lease-restart", "a replica that may have forgotten promises answers when they have ended",
-            "protocol.md, Leases", LeaseTableFile,
-            "bool must = _nowMicros < _quietUntilMicros;", "bool must = _nowMicros < 0;")
+            "protocol.md, Leases", Engine("StateMachine/LeaseTable"), "bool must = _nowMicros < _quietUntilMicros;",
+            "bool must = _nowMicros < 0;")
         {
             Survives = "takes f liars beside the one that forgot, and a change just after its start; LeaseTests sees "
                 + "it",
         },
-        new("lease-fetched", "changes that come with a state are told too", "protocol.md, Leases", ReplicaLeasesFile,
-            "        _leases.EverythingChanges();\n", "")
+        new("lease-fetched", "changes that come with a state are told too", "protocol.md, Leases",
+            Engine("Clients/ClientLeases"), "table.EverythingChanges();", "")
         {
             Survives = "as lease-restart",
         },
-        new("lease-anew", "a lease that is asked for anew releases no reply", "protocol.md, Leases", LeaseTableFile,
-            "            holder.Life = NewLife();\n", "            holder.Begin(NewLife());\n")
+        new("lease-anew", "a lease that is asked for anew releases no reply", "protocol.md, Leases",
+            Engine("StateMachine/LeaseTable"), "holder.Life = NewLife();", "holder.Begin(NewLife());")
         {
             Survives = "takes a client that begins anew while a reply waits for it; LeaseTableTests sees it",
         },

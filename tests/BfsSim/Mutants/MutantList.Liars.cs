@@ -3,12 +3,10 @@ namespace BfsSim.Mutants;
 /// <summary>What bounds the harm that one faulty client or replica can do to the others.</summary>
 public static partial class MutantList
 {
-    private const string MembersFile = "BfsCore/Replication/Replica.Members.cs";
-
     private static readonly Mutant[] _liars =
     [
         new("read-prepared", "a read is answered from a state that has all that had prepared when it came", "§5.1.3",
-            NormalFile, "            _execution.Prepared(entry.Seq);\n", "")
+            Engine("Ordering/Agreement"), "machine.NotePrepared(entry.Seq);", "")
         {
             Profile = SimProfiles.ReturningName,
         },
@@ -28,7 +26,7 @@ public static partial class MutantList
             Seeds = 20,
         },
         new("time-pace", "agreed time passes no faster than a backup's clock", "§5.4, pitfall 11",
-            "BfsCore/Replication/AgreedTime.cs",
+            Engine("Ordering/AgreedTime"),
             "&& (_mostAhead is null || timeNanos <= Math.Max(Latest(now), Oldest(now, parts: 4)));",
             "&& timeNanos > 0;")
         {
@@ -36,35 +34,37 @@ public static partial class MutantList
             Seeds = 40,
         },
         new("far-checkpoint", "a silent replica finds its bound though a liar names a far checkpoint", "§4.3.2",
-            RejoiningFile, "FindBoundByRequest();", "_queryIntervalMicros = LongestQueryMicros;")
+            Engine("Recovery/Rejoin"), "FindBoundByRequest();", "")
         {
             Profile = SimProfiles.FarSeerName,
             Seeds = 40,
             Stops = true,
         },
         new("silent-round", "more than f have forgotten their votes only if they say so at the same time", "§4.3.2",
-            RejoiningFile, "        _estimate?.BeginRound();\n", "")
+            Engine("Recovery/StableQueries"), "_estimate?.BeginRound();", "")
         {
             Profile = SimProfiles.FarSeerName,
             Survives = "takes two liars, one after the other; SilenceTests sees it",
         },
         new("client-standing", "what is held against a client outlives its session", "§3.2.2, pitfall 1",
-            "BfsCore/Replication/Replica.Suspicion.cs", "if (_format.Signed || IsReplica(client))",
-            "if (_format.Signed || IsReplica(client) || request.Session != _keys.ClientSession(client))")
+            Engine("Requests/RequestAuthenticator"), "if (core.Format.Signed || core.IsReplica(client))",
+            "if (core.Format.Signed || core.IsReplica(client) || request.Session != "
+                + "core.Keys.ClientSession(client))")
         {
             Profile = SimProfiles.HopperName,
             Seeds = 60,
             Stops = true,
         },
-        new("lease-delays", "what others wait for the holder of a lease adds up", "protocol.md, Leases", LeaseTableFile,
-            "return before + waited > PatienceMicros;", "return waited > PatienceMicros;")
+        new("lease-delays", "what others wait for the holder of a lease adds up", "protocol.md, Leases",
+            Engine("StateMachine/LeaseTable"), "return before + waited > PatienceMicros;",
+            "return waited > PatienceMicros;")
         {
             Profile = SimProfiles.SlowdownName,
             Seeds = 40,
             Stops = true,
         },
         new("slow-primary", "a primary that is slower than others could be is replaced", "pitfall 9",
-            "BfsCore/Replication/PrimaryWatch.cs", "if (BitOperations.PopCount(_slow) <= (n - 1) / 3)", "if (n < 0)")
+            Engine("Core/PrimaryWatch"), "if (BitOperations.PopCount(_slow) <= (n - 1) / 3)", "if (n < 0)")
         {
             Profile = SimProfiles.SlowPrimaryName,
             Seeds = 20,
@@ -78,28 +78,27 @@ public static partial class MutantList
             Stops = true,
         },
         new("large-requests", "the primary orders later, and passes on, what a client sends to nobody else", "§5.1.5",
-            "BfsCore/Replication/Replica.Bodies.cs",
-            "_standing[item.ClientIndex].BeLate(body.ArrivedMicros, _now.MonotonicMicros);", "")
+            Engine("Ordering/Proposer"),
+            "authenticator.PenaltyOf(item.ClientIndex).NoteLate(body.ArrivedMicros, core.NowMicros);", "")
         {
             Profile = SimProfiles.SlowdownName,
             Seeds = 40,
             Stops = true,
         },
         new("replaced-key", "the key of a replica that was replaced is worth nothing any more", "protocol.md, Members",
-            MembersFile,
-            "_keys.Replace(replica.Value, successor.PublicKey);", "")
+            Engine("Core/Peers"), "keys.Replace(successor.Id.Value, successor.PublicKey);", "")
         {
             Profile = SimProfiles.ReplacedName,
             Stops = true,
         },
         new("replaced-votes", "what a replaced replica voted for counts only in complete certificates",
-            "protocol.md, Members", MembersFile, "_refreshWanted = true;", "_refreshWanted |= false;")
+            "protocol.md, Members", Engine("SystemOperations/MemberConfirmation"), "core.Agenda.PostKeyRefresh();", "")
         {
             Profile = SimProfiles.ReplacedName,
             Survives = "takes a liar beside the one that is replaced, and there must be none",
         },
         new("replaced-silence", "who takes a replica's place votes for nothing that the one before can have voted for",
-            "protocol.md, Members", "BfsCore/Replication/Replica.Rejoining.cs", "&& _stable >= ReplacedThrough)",
+            "protocol.md, Members", Engine("Recovery/Rejoin"), "&& stable >= ReplacedThrough)",
             "&& ReplacedThrough.Value >= 0)")
         {
             Profile = SimProfiles.ReplacedName,

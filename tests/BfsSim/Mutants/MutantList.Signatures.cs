@@ -7,8 +7,8 @@ public static partial class MutantList
 
     private static readonly Mutant[] _signatures =
     [
-        new("certificates", "a view-change counts only if it proves what it says", "§2.3.5", ViewChangeFile,
-            "if (!ProvesItsFacts(viewChange))", "if (viewChange.View.Value < 0)") { Stops = true },
+        new("certificates", "a view-change counts only if it proves what it says", "§2.3.5",
+            Engine("ViewChange/ViewExit"), "!proofs.ProvesItsFacts(viewChange)", "proofs is null") { Stops = true },
         new("voter-twice", "2f different backups vouch for what prepared", "§2.3.1", CertificateFile,
             "&& replica.Value > before;", "&& replica.Value >= 0;")
         {
@@ -16,10 +16,11 @@ public static partial class MutantList
                 + "it proposed",
         },
         new("latest-certificate", "the certificate of the highest view decides", "§2.3.5",
-            "BfsCore/Replication/NewViewRule.cs",
-            "&& p.View.Value > view)", "&& view < 0)") { Seeds = 3000 },
+            Engine("ViewChange/NewViewRule"), "&& p.View.Value > view)", "&& view < 0)") { Seeds = 3000 },
         new("proof-in-log", "what proves a batch that prepared survives a restart", "pitfall 33",
-            "BfsCore/Replication/Replica.Log.cs",
-            "entry.Seq, entry.Digest, entry.Certificate);", "entry.Seq, entry.Digest);") { Stops = true },
+            Engine("Core/WriteAheadLog"), "entry.Seq, entry.Digest, entry.Certificate);", "entry.Seq, entry.Digest);")
+        {
+            Stops = true,
+        },
     ];
 }

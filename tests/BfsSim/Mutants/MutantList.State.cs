@@ -4,21 +4,19 @@ namespace BfsSim.Mutants;
 public static partial class MutantList
 {
     private const string TransferFile = "BfsCore/Replication/Checkpoints/StateTransfer.cs";
-    private const string LogFile = "BfsCore/Replication/VoteWriter.cs";
 
     private static readonly Mutant[] _state =
     [
         new("transfer-quorum", "a checkpoint is fetched when f+1 others name it alike (one)", "§5.3.2, pitfall 30",
-            "BfsCore/Replication/Replica.StateTransfer.cs",
-            "_checkpoints.TryFindAhead(beyond, Believable, out SeqNum seq, out Digest digest)",
-                "_checkpoints.TryFindAhead(beyond, 1, out SeqNum seq, out Digest digest)"),
+            Engine("Checkpoints/StateTransfers"), "votes.TryFindAhead(beyond, core.Mode.Believable,",
+            "votes.TryFindAhead(beyond, 1,"),
         new("meta-data", "META-DATA is checked against the digest above it", "§5.3.2, pitfall 28", TransferFile,
             "if (PartitionTree.NodeDigest(item.Level, item.Index, message.Children) != item.Digest)",
             "if (message.Children.IsEmpty)") { Stops = true },
         new("data", "pages are checked against their digests", "§5.3.2, pitfall 28", TransferFile,
             "if (digests[position] != item.PageDigests![child])", "if (digests.IsEmpty)"),
-        new("diverged", "a replica whose state differs from a quorum's fetches it anew", "§5.3.3", CheckpointFile,
-            "            Diverged = true;\n", "            Diverged = Diverged || seq.Value < 0;\n")
+        new("diverged", "a replica whose state differs from a quorum's fetches it anew", "§5.3.3",
+            Engine("Checkpoints/CheckpointAgreement"), "machine.MarkDiverged();", "")
         {
             Survives = "nothing in the simulator changes the memory of a running replica",
         },
@@ -26,66 +24,56 @@ public static partial class MutantList
 
     private static readonly Mutant[] _restarts =
     [
-        new("log-pre-prepared", "what pre-prepared is written down before the prepare is sent", "pitfall 33", LogFile,
-            "ReadOnlySpan<byte> prePrepare = entry.PrePrepareMessage; int size",
-            "ReadOnlySpan<byte> prePrepare = entry.PrePrepareMessage;\n        if (prePrepare.Length >= 0)\n        {\n"
-                + "            return;\n        }\n        int size"),
-        new("log-prepared", "what prepared is written down before the commit is sent", "pitfall 33", NormalFile,
-            "            LogPrepared(entry);\n", ""),
-        new("log-left", "the VIEW-CHANGE is written down before it is sent", "pitfall 33", ViewChangeFile,
-            "        LogLeft(_leaving[Id.Value].Message);\n", ""),
-        new("log-entered", "the view that was entered is written down", "pitfall 33", EnterViewFile,
-            "        LogEntered();\n", ""),
+        new("log-pre-prepared", "what pre-prepared is written down before the prepare is sent", "pitfall 33",
+            Engine("Core/Voter"), "wal.PrePrepared(entry);", ""),
+        new("log-prepared", "what prepared is written down before the commit is sent", "pitfall 33",
+            Engine("Core/Voter"), "wal.Prepared(entry);", ""),
+        new("log-left", "the VIEW-CHANGE is written down before it is sent", "pitfall 33", Engine("Core/Voter"),
+            "wal.Messages(VoteRecordKind.Left, [message]);", ""),
+        new("log-entered", "the view that was entered is written down", "pitfall 33", Engine("ViewChange/ViewEntry"),
+            "rollback.UndoCommitted(newView); Log();", "rollback.UndoCommitted(newView);"),
         new("log-committed", "what committed is written down before its checkpoint is announced", "pitfall 33",
-            ExecutionFile,
-            "        LogMark(VoteRecordKind.Committed, entry.Seq, entry.Digest);\n", "")
+            Engine("Execution/BatchExecutor"), "core.Wal.Mark(VoteRecordKind.Committed, entry.Seq, entry.Digest);", "")
         {
             Survives = "what committed had prepared, which is in the log, and is learned again",
         },
-        new("restart-p-q", "P and Q survive a restart", "pitfall 18", "BfsCore/Replication/Replica.Restoring.cs",
-            "        _sets.Replace(ViewChangeFacts.From(own));\n", ""),
+        new("restart-p-q", "P and Q survive a restart", "pitfall 18", Engine("Restart/VoteReplay"),
+            "sets.Replace(ViewChangeFacts.From(own));", ""),
         new("floor", "nothing is voted for up to the last stable checkpoint that the log speaks of", "pitfall 33",
-            "BfsCore/Replication/Replica.Restoring.cs",
-            "SeqNum LowWaterMark => Last(_stable, _floor);",
-                "SeqNum LowWaterMark => Last(_stable, default);"),
+            Engine("Core/WaterMarks"), "Low => SeqNum.Max(Stable, Floor);", "Low => Stable;"),
         new("image-needed", "a fetched state is saved before the log begins above it", "pitfalls 33, 35",
-            "BfsCore/Replication/Replica.StateTransfer.cs",
-            "        _fetched = seq;\n", "")
+            Engine("Checkpoints/StateInstaller"), "sync.NoteFetched(seq);", "_ = sync;")
         {
             Survives = "takes an end between a fetch and the next image, where the fetched state is needed; not met "
                 + "within the seeds",
         },
     ];
 
-    private const string RejoiningFile = "BfsCore/Replication/Replica.Rejoining.cs";
-
     private static readonly Mutant[] _powerFailures =
     [
         new("silence", "a replica whose log may lack its end votes for nothing at first", "§4.3.2, pitfall 33",
-            RejoiningFile,
-            "            StartEstimating();\n", "            EndSilence();\n"),
+            Engine("Recovery/Rejoin"), "queries.Start();", "Resume();"),
         new("silent-view-change", "what it would have said in silence is not said after it", "pitfall 33",
-            "BfsCore/Replication/Replica.Restoring.cs",
-            "if (record.Kind == VoteRecordKind.Left)", "if (record.View.Value >= 0)")
+            Engine("Restart/VoteReplay"), "if (record.Kind == VoteRecordKind.Left)", "if (record.View.Value >= 0)")
         {
             Survives = "takes a process that ends while it is silent and has left a view; SilentTests sees it",
         },
         new("forgotten-together", "who votes again because more than f had forgotten says so to those who start later",
-            "pitfall 34", RejoiningFile,
-            "IsSilent || _forgotWithOthers;", "IsSilent;") { Stops = true },
+            "pitfall 34", Engine("Recovery/StableQueries"), "core.Mode.MayHaveLostVotes, core.Mode.IsBlank);",
+            "!core.Mode.IsVoting, core.Mode.IsBlank);") { Stops = true },
     ];
 
     private static readonly Mutant[] _blackouts =
     [
         new("adopted", "a state that others may go back behind is told to nobody", "pitfall 34",
-            "BfsCore/Replication/Replica.Adopting.cs",
-            "if ((_forgotWithOthers || IsSilent) && checkpoint > _adopted && !_format.Signed)",
-                "if (checkpoint < _adopted)")
+            Engine("Checkpoints/ProvisionalCheckpoint"),
+            "core.Mode.MayHaveLostVotes && checkpoint > Seq && !core.Format.Signed", "checkpoint < Seq")
         {
             Seeds = 4000,
         },
         new("assured-since", "what is on enough disks binds a new view since a view that its holders remember",
-            "pitfall 34", SetsFile, "batch with { View = view }", "batch with { View = view.Next }")
+            "pitfall 34", Engine("Core/ViewChangeSets"), "batch with { View = view }",
+            "batch with { View = view.Next }")
         {
             Seeds = 4000,
             Stops = true,

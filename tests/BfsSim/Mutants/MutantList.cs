@@ -25,4 +25,6 @@ public static partial class MutantList
         .. _mounts.Select(m => m with { Profile = SimProfiles.MountsName, Stops = true }),
         .. _liveness.Select(m => m with { Profile = null, Stops = true, Seeds = 300 }),
     ];
+
+    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
 }

@@ -220,7 +220,7 @@ public sealed class ColdRestartTests
         var sets = new ViewChangeSets(f: 1);
         sets.AddCommitted(new ViewChangeEntry(seq, committed, new View(0)), binds: true);
         sets.AddPrePrepared(new ViewChangeEntry(seq, default, new View(1)));
-        sets.AddCommitted(new ViewChangeEntry(seq, committed, new View(2)), assuredIn: new View(1));
+        sets.AddCommitted(new ViewChangeEntry(seq, committed, new View(2)), durableIn: new View(1));
         Assert.Equal([new ViewChangeEntry(seq, committed, new View(2))], sets.PrePrepared);
         Assert.Equal([new ViewChangeEntry(seq, committed, new View(1))], sets.Prepared);
     }

@@ -223,7 +223,7 @@ internal sealed class InMemoryCluster : IDisposable
         Run();
         if (Settle)
         {
-            Pass(Replica.CommitDelayMicros, Replica.CommitDelayMicros);
+            Pass(Voter.CommitDelayMicros, Voter.CommitDelayMicros);
         }
         return Results[client].Completed.GetValueOrDefault(tag);
     }

@@ -53,7 +53,7 @@ public sealed class NormalCaseTests
         cluster.Invoke(Add);
         Assert.Equal(12, commits);
         Assert.All(cluster.Replicas, r => Assert.Equal((2, 1), (r.LastExecuted.Value, r.LastCommitted.Value)));
-        cluster.Pass(Replica.CommitDelayMicros);
+        cluster.Pass(Voter.CommitDelayMicros);
         Assert.Equal(24, commits);
         Assert.All(cluster.Replicas, r => Assert.Equal(2, r.LastCommitted.Value));
     }

@@ -1,0 +1,145 @@
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>Takes and announces checkpoints, and counts the announcements of others (§2.3.4, §3.2.3).</summary>
+internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, StateMachine machine,
+    CheckpointVotes votes, StableCertificates certificates, LogSync sync, StableCheckpoints stable)
+{
+    /// <summary>Right after the batch has executed, perhaps tentatively (§5.1.2).</summary>
+    public void Take(SeqNum seq)
+    {
+        pages.TakeCheckpoint(seq);
+        core.Ports.Observer?.OnCheckpoint(core.Id, seq, pages.CheckpointDigest(seq), stable: false);
+    }
+
+    /// <summary>Announces the checkpoints whose batches have committed and are on this disk.</summary>
+    public void AnnounceSynced()
+    {
+        if (core.Host.HoldsCheckpointsBack())
+        {
+            return;
+        }
+        while (sync.TryTakeCheckpoint(out SeqNum seq))
+        {
+            if (pages.HasCheckpoint(seq))
+            {
+                Announce(seq);
+            }
+        }
+    }
+
+    /// <summary>During a replay the vote is only counted: an earlier process has sent it.</summary>
+    public void Announce(SeqNum seq)
+    {
+        if (machine.Diverged)
+        {
+            return;
+        }
+        Digest digest = pages.CheckpointDigest(seq);
+        votes.Add(seq, core.Id, digest, core.Marks.Low);
+        if (core.Mode.IsReplaying)
+        {
+            return;
+        }
+        if (MayVouchFor(seq, digest))
+        {
+            core.Outbox.Multicast(Write(seq, digest), Checkpoint.HeaderBytes);
+        }
+        CheckStable(seq);
+    }
+
+    /// <summary>Retransmits the announcements above a replica's stable checkpoint.</summary>
+    public void Resend(ReplicaId to, SeqNum above)
+    {
+        SeqNum last = SeqNum.Min(SeqNum.Min(sync.Own, machine.LastCommitted),
+            SeqNum.Max(sync.Announced, core.Marks.Stable));
+        for (int i = 0; i < pages.CheckpointCount; i++)
+        {
+            SeqNum seq = pages.CheckpointAt(i);
+            if (seq > above && seq.Value > 0 && seq <= last && !machine.Diverged
+                && MayVouchFor(seq, pages.CheckpointDigest(seq)))
+            {
+                core.Outbox.Resend(to, Write(seq, pages.CheckpointDigest(seq)), Checkpoint.HeaderBytes);
+                core.Counters.Retransmitted++;
+            }
+        }
+    }
+
+    /// <summary>Counts the vote in a CHECKPOINT message; <see cref="CheckStable"/> is to follow.</summary>
+    /// <param name="proved">It has completed the certificate of the low water mark (BFT-PK).</param>
+    /// <returns>False if the message was dropped.</returns>
+    public bool TryCount(ReadOnlySpan<byte> message, out SeqNum seq, out bool proved)
+    {
+        (seq, proved) = (default, false);
+        if (!Checkpoint.TryParse(message, core.Format, out Checkpoint vote) || !core.Marks.IsCheckpoint(vote.Seq))
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return false;
+        }
+        if (!core.Inbox.Verify(vote.Replica, vote.Header, vote.Authenticator))
+        {
+            return false;
+        }
+        if (vote.Seq <= core.Marks.Stable && !machine.Diverged && certificates.CanProveLowMark)
+        {
+            core.Inbox.Drop(DropReason.OutsideWaterMarks, vote.Replica);
+            return false;
+        }
+        votes.Add(vote.Seq, vote.Replica, vote.Digest, core.Marks.Low, vote.Authenticator);
+        (seq, proved) = (vote.Seq, TryProveLowMark(vote));
+        return true;
+    }
+
+    /// <summary>
+    /// A quorum of equal votes, this replica's own among them, makes a checkpoint stable. A weak certificate is not
+    /// enough, because MACs cannot be shown to others (§3.2.3).
+    /// </summary>
+    public void CheckStable(SeqNum seq)
+    {
+        if (seq <= core.Marks.Stable || seq > machine.LastCommitted || !pages.HasCheckpoint(seq))
+        {
+            return;
+        }
+        Digest own = pages.CheckpointDigest(seq);
+        if (votes.Count(seq, own) >= core.Quorums.Quorum)
+        {
+            stable.MakeStable(seq);
+        }
+        else if (votes.AnotherHasQuorum(seq, own, core.Mode.IsProvisional ? core.Quorums.Weak : core.Quorums.Quorum)
+            && !machine.Diverged)
+        {
+            machine.MarkDiverged();
+            core.Events.StateDiverged(seq);
+        }
+    }
+
+    private bool TryProveLowMark(in Checkpoint vote)
+    {
+        if (certificates.CanProveLowMark || vote.Seq != core.Marks.Low)
+        {
+            return false;
+        }
+        certificates.Certify(vote.Seq, vote.Digest, votes);
+        if (certificates.CanProveLowMark)
+        {
+            core.Wal.Mark(VoteRecordKind.Stable, vote.Seq, vote.Digest, certificates.Find(vote.Seq).Certificate);
+        }
+        return certificates.CanProveLowMark;
+    }
+
+    /// <summary>A non-voting replica may repeat what f+1 others say, who may need it for a quorum.</summary>
+    private bool MayVouchFor(SeqNum checkpoint, in Digest digest)
+    {
+        int others = 0;
+        for (int j = 0; j < core.N; j++)
+        {
+            others += j != core.Id.Value && votes.Announced(new ReplicaId(j), checkpoint, digest) ? 1 : 0;
+        }
+        return core.Mode.IsVoting || core.Mode.IsForced || others >= core.Quorums.Weak;
+    }
+
+    private Span<byte> Write(SeqNum seq, in Digest digest) =>
+        core.Outbox.Buffer.AsSpan(0, Checkpoint.Write(core.Outbox.Buffer, core.Format, seq, digest, core.Id));
+}

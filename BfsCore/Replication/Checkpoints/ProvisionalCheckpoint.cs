@@ -1,0 +1,63 @@
+using System.Numerics;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// After a power failure of all replicas, a view may begin with a state that only some had retained; the next view,
+/// decided by others, may begin before it. Such a checkpoint is provisional, and nobody is told what it contains, until
+/// a quorum has it stable (docs/protocol.md, "After a power failure").
+/// </summary>
+internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machine, LogSync sync)
+{
+    /// <summary>The other replicas that report it or a later one stable; one bit each.</summary>
+    private ulong _stableAt;
+
+    private SeqNum Seq => core.Mode.Provisional;
+
+    /// <summary>A state that f+1 replicas vouch for is about to become this replica's.</summary>
+    public void Adopt(SeqNum checkpoint)
+    {
+        if (core.Mode.MayHaveLostVotes && checkpoint > Seq && !core.Format.Signed)
+        {
+            Set(checkpoint);
+        }
+    }
+
+    public void NoteStable(ReplicaId replica, SeqNum stable)
+    {
+        if (core.Mode.IsProvisional && stable >= Seq)
+        {
+            _stableAt |= 1UL << replica.Value;
+            ConfirmIfStable();
+        }
+    }
+
+    public void ConfirmIfStable()
+    {
+        if (core.Mode.IsProvisional && core.Marks.Stable >= Seq
+            && BitOperations.PopCount(_stableAt) >= core.Quorums.RestOfQuorum)
+        {
+            Set(default);
+        }
+    }
+
+    /// <summary>The state is that of an earlier checkpoint again, or is about to be replaced.</summary>
+    public void DiscardAbove(SeqNum checkpoint)
+    {
+        if (checkpoint >= Seq)
+        {
+            return;
+        }
+        machine.ForgetCommitted(checkpoint.Next, Seq);
+        sync.ForgetAbove(checkpoint);
+        Set(checkpoint > core.Marks.Stable ? checkpoint : default);
+        core.Wal.Mark(VoteRecordKind.Undone, checkpoint);
+    }
+
+    private void Set(SeqNum checkpoint)
+    {
+        core.Mode.SetProvisional(checkpoint);
+        _stableAt = 0;
+        core.Wal.Mark(VoteRecordKind.Provisional, checkpoint);
+    }
+}

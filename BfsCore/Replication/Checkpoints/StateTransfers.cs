@@ -1,0 +1,130 @@
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>Decides when a state is fetched, and when that is abandoned (§5.3.2).</summary>
+internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointVotes votes,
+    StateFetch fetch, ProvisionalCheckpoint provisional, Scrubber scrubber, StateInstaller installer)
+{
+    /// <summary>Where the last new view starts. f+1 replicas named it, so it is right whatever they say later.</summary>
+    private (SeqNum Seq, Digest Digest) _viewStart;
+
+    /// <summary>The checkpoint that is being fetched; zero if none is.</summary>
+    public SeqNum Target => fetch.Checkpoint;
+
+    /// <summary>
+    /// Starts a transfer if f+1 replicas announce a checkpoint that the log cannot reach: above the high water mark, or
+    /// any later one if this replica is stuck; or if a new view starts from one that is not here (§3.2.4).
+    /// </summary>
+    public void Consider(bool stuck)
+    {
+        bool needed = machine.Diverged || core.Marks.Floor > machine.LastCommitted;
+        SeqNum beyond = needed ? new(Math.Max(core.Marks.Low.Value - 1, 0))
+            : stuck ? machine.LastCommitted : core.Marks.High;
+        bool found = votes.TryFindAhead(beyond, core.Mode.Believable, out SeqNum seq, out Digest digest);
+        if (_viewStart.Seq > seq)
+        {
+            (found, seq, digest) = (true, _viewStart.Seq, _viewStart.Digest);
+        }
+        if (!found || (machine.IsBeingReplaced && !fetch.IsOvertakenBy(seq, digest)))
+        {
+            return;
+        }
+        if (!machine.IsBeingReplaced)
+        {
+            Prepare();
+        }
+        core.Events.StateTransferStarted(seq, repair: machine.Diverged);
+        fetch.Begin(seq, digest);
+        InstallIfComplete();
+    }
+
+    /// <summary>Fetches the checkpoint that a view starts from, from the replicas whose VIEW-CHANGE names it.</summary>
+    public void FetchViewStart(SeqNum checkpoint, in Digest digest, IEnumerable<ReplicaId> holders)
+    {
+        foreach (ReplicaId holder in holders)
+        {
+            votes.Add(checkpoint, holder, digest, core.Marks.Low);
+        }
+        _viewStart = (checkpoint, digest);
+        Consider(stuck: true);
+    }
+
+    public void ForgetViewStart() => _viewStart = default;
+
+    /// <summary>
+    /// Its holders may have discarded the checkpoint after a power failure. If one still has it, it is announced again.
+    /// </summary>
+    public void Abandon()
+    {
+        core.Events.StateTransferAbandoned(fetch.Checkpoint);
+        fetch.Abandon();
+        machine.RollBack(core.Marks.Stable);
+        machine.BecomeWhole();
+        votes.KeepOnly(core.Id);
+    }
+
+    public void OnMetaData(ReadOnlySpan<byte> message)
+    {
+        if (!MetaData.TryParse(message, core.N, out MetaData metaData))
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        fetch.OnMetaData(metaData);
+        InstallIfComplete();
+    }
+
+    public void OnData(ReadOnlySpan<byte> message)
+    {
+        if (!Data.TryParse(message, out Data data))
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        fetch.OnData(data);
+        InstallIfComplete();
+    }
+
+    public void Tick()
+    {
+        // Fetched pages are not thrown away because the network is down.
+        if (fetch.IsHopeless && (core.Mode.IsAfterColdRestart || fetch.Pages == 0) && !machine.Diverged
+            && core.Marks.Floor <= core.Marks.Stable)
+        {
+            Abandon();
+            return;
+        }
+        if (fetch.IsStalled)
+        {
+            Consider(stuck: true);
+        }
+        fetch.Tick();
+        InstallIfComplete();
+    }
+
+    /// <summary>The digest tree must describe the pages: rolls back, and rehashes a state in doubt (§5.3.3).</summary>
+    private void Prepare()
+    {
+        machine.BeginReplacement();
+        machine.RollBack(core.Marks.Stable);
+        provisional.DiscardAbove(core.Marks.Stable);
+        if (pages.IsDamaged)
+        {
+            scrubber.DiscardDamaged();
+        }
+        else if (machine.Diverged && pages.IsTrusted)
+        {
+            core.Counters.PagesDamaged += pages.RecomputeDigests();
+        }
+    }
+
+    private void InstallIfComplete()
+    {
+        if (fetch.TryFinish(out StateTransferReport report))
+        {
+            installer.Install(report);
+        }
+    }
+}

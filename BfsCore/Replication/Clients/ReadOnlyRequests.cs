@@ -1,0 +1,85 @@
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Executes read-only requests without ordering them (§5.1.3). If the last batch is tentative, so is the reply. A read
+/// waits for committed state if its client asks for that, having failed to collect equal replies; and also if the next
+/// batch has arrived, which other replicas may have executed.
+/// </summary>
+internal sealed class ReadOnlyRequests(ReplicaCore core, StateMachine machine, LeaseTable leases, ReplySender replies)
+{
+    /// <summary>The tentative batch is of the current view, and no later one is here.</summary>
+    private bool IsLatestOfView => core.View.Accepts(machine.TentativeView)
+        && core.Log.Find(machine.LastExecuted.Next) is not { HasPrePrepare: true };
+
+    public void OnRequest(in Request request, int client)
+    {
+        if (!machine.IsReady || !core.Mode.IsVoting)
+        {
+            // The state is incomplete, or may be older than one that this replica answered from before.
+            return;
+        }
+        if (!core.Config.ReadOnlyOptimization || !machine.IsReadOnly(request))
+        {
+            core.Inbox.Drop(DropReason.NotReadOnly, request.Client);
+            return;
+        }
+        bool inAnyState = (request.Flags & (RequestFlags.Committed | RequestFlags.Retransmission)) == 0;
+        if (!inAnyState)
+        {
+            core.Voter.FlushForRead();
+        }
+        if (machine.LastExecuted >= machine.ReadsFrom && (!machine.IsTentative || (inAnyState && IsLatestOfView)))
+        {
+            Execute(request, client);
+            return;
+        }
+        core.DeferredReads.Add(core.PlaceOf(client, request.Slot), core.Pool.Keep(request, client, authentic: true),
+            machine.ReadsFrom);
+    }
+
+    /// <summary>A batch has committed, and the next has not been executed.</summary>
+    public void ExecuteDeferred()
+    {
+        while (core.DeferredReads.TryTake(machine.LastCommitted, out StoredRequest? stored))
+        {
+            BfsAssert.That(Request.TryParse(stored.Message, core.Format, out Request request));
+            Execute(request, stored.ClientIndex);
+            core.Pool.Release(stored);
+        }
+    }
+
+    private void Execute(in Request request, int client)
+    {
+        try
+        {
+            Answer(request, client);
+        }
+        catch (DamagedStateException)
+        {
+            // Other replicas answer; the executor has the damaged pages fetched.
+            core.Inbox.Drop(DropReason.NotKnown, request.Client);
+        }
+    }
+
+    private void Answer(in Request request, int client)
+    {
+        int length = machine.Read(request);
+        if (leases.MustWait(leases.Executed(client)))
+        {
+            // The client retries, or has the request ordered; then the reply waits.
+            core.Inbox.Drop(DropReason.NotKnown, request.Client);
+            return;
+        }
+        ReplyFlags form = replies.ChooseForm(request.Replier, length);
+        ReadOnlySpan<byte> result =
+            machine.CompleteRead(length, whole: form == ReplyFlags.None, core.Counters, out Digest digest);
+        bool tentative = machine.IsTentative;
+        replies.Send(client, request.Slot, request.Session, request.Timestamp,
+            form | (tentative ? ReplyFlags.Tentative : ReplyFlags.None), digest, machine.LastExecuted, result);
+        core.Counters.ReadOnlyExecuted++;
+        core.Counters.ReadTentatively += tentative ? 1 : 0;
+    }
+}

@@ -1,0 +1,87 @@
+using BfsCore.Crypto;
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// The members whose keys and addresses are in use: those that the host knew at the start, and every durable change
+/// since. They may be ahead of the replicated state, and never affect execution.
+/// </summary>
+internal sealed class Peers(ReplicaId id, ClusterConfig config, ReplicaKeys keys, INetwork network, Outbox outbox)
+{
+    public ClusterConfig Applied { get; private set; } = config;
+
+    /// <summary>Another machine has taken this replica's place.</summary>
+    public bool IsReplaced { get; private set; }
+
+    /// <summary>The number of the change that gave a replica's place to its present machine; 0 for a founder.</summary>
+    public static ulong Incarnation(ClusterConfig members, ReplicaId replica)
+    {
+        for (int i = members.Changes.Count - 1; i >= 0; i--)
+        {
+            if (members.Changes[i].Principal == replica.Value)
+            {
+                return (ulong)members.Changes[i].Number;
+            }
+        }
+        return 0;
+    }
+
+    public bool IsApplied(MemberChange change) =>
+        Applied.Changes.Any(c => c.Number == change.Number && c.Digest == change.Digest);
+
+    /// <summary>
+    /// Whether a replica's request names the incarnation whose key is in use, or none, as earlier builds do. A machine
+    /// that is about to be replaced must not get a request ordered in its successor's name.
+    /// </summary>
+    public bool NamesCurrentIncarnation(in Request request) => request.Client.Value >= Applied.N
+        || request.Session == 0 || request.Session == Incarnation(Applied, new ReplicaId(request.Client.Value));
+
+    /// <returns>The other replicas that have a new machine now.</returns>
+    public List<ReplicaId> Apply(MemberChange change)
+    {
+        ClusterConfig before = Applied;
+        // A power failure has undone another change with this number, and those that followed it.
+        bool displaces = before.Changes.Any(c => c.Number == change.Number);
+        Applied = before.After([.. before.Changes.Where(c => !displaces || c.Number < change.Number), change]);
+        var replaced = new List<ReplicaId>();
+        foreach (ReplicaInfo successor in MemberChain.Replaced(before, Applied))
+        {
+            if (successor.Id == id)
+            {
+                IsReplaced = true;
+                continue;
+            }
+            keys.Replace(successor.Id.Value, successor.PublicKey);
+            network.Move(successor.Id, successor.Host, successor.Port);
+            replaced.Add(successor.Id);
+        }
+        foreach ((ClientInfo was, ClientInfo now) in before.Clients.Zip(Applied.Clients))
+        {
+            if (!was.PublicKey.Span.SequenceEqual(now.PublicKey.Span))
+            {
+                keys.Replace(now.Id.Value, now.PublicKey);
+            }
+        }
+        for (int client = 0; change.IsOfReplica && client < Applied.Clients.Count; client++)
+        {
+            Notify(client, change);
+        }
+        return replaced;
+    }
+
+    /// <summary>A client that begins a session may know only replicas that were replaced long ago.</summary>
+    public void NotifyOfReplacements(int client)
+    {
+        foreach (MemberChange change in Applied.Changes.Where(c => c.IsOfReplica))
+        {
+            Notify(client, change);
+        }
+    }
+
+    private void Notify(int client, MemberChange change)
+    {
+        int size = MemberMessage.Write(outbox.Buffer, id, change.Number, change.Digest, change.Bytes.Span);
+        outbox.Notify(client, outbox.Buffer.AsSpan(0, size), MemberMessage.HeaderBytes);
+    }
+}

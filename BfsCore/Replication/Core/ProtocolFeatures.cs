@@ -1,0 +1,20 @@
+namespace BfsCore.Replication;
+
+/// <summary>The protocol version that brought each change of the engine (docs/protocol.md, "Versions").</summary>
+internal static class ProtocolFeatures
+{
+    /// <summary>The service does background work when replicas report their space.</summary>
+    public const int BackgroundWork = 2;
+
+    /// <summary>A replica's request names its incarnation, and is not executed for another.</summary>
+    public const int Incarnations = 8;
+
+    /// <summary>Replies carry a verifier, from which clients detect lost operations.</summary>
+    public const int Verifiers = 8;
+
+    /// <summary>Dates and timeouts have agreed times of their own.</summary>
+    public const int SeparateClocks = 8;
+
+    /// <summary>A client may be limited to group ids.</summary>
+    public const int GroupLimits = 8;
+}

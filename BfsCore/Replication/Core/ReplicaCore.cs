@@ -1,0 +1,79 @@
+using BfsCore.Crypto;
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// The lowest layer of a replica, which every component may use: its identity, time, view, water marks and mode, the
+/// message log, and the ways in and out. It only connects these parts; each owns its state.
+/// </summary>
+internal sealed class ReplicaCore
+{
+    /// <param name="stable">The checkpoint that the state is at.</param>
+    public ReplicaCore(ReplicaId id, ClusterConfig config, ReplicaPorts ports, SeqNum stable)
+    {
+        (Id, Config, Ports, N, Format, Quorums) = (id, config, ports, config.N, config.Format, config.Quorums);
+        View = new ViewState(id, config);
+        Marks = new WaterMarks(config, stable);
+        Mode = new ReplicaMode(Quorums);
+        Pool = new RequestPool(Format);
+        Log = new MessageLog(config, Pool);
+        DeferredReads = new DeferredReads(config.RequesterCount * config.SlotsPerClient, Pool);
+        Links = LinkSurvey.Of(ports.Network, config);
+        Timeouts = new ViewTimeouts(id, config, new RoundTrips(id, config, ports.Network), Links);
+        PeerMonitor = new PeerMonitor(id, N, Events);
+        SignatureBudget = new SignatureBudget(N, config.RequesterCount);
+        Keys = new ReplicaKeys(config, id, ports.Network, ports.Exchange, ports.Entropy, ports.Store, SignatureBudget);
+        Inbox = new Inbox(id, Clock, Keys, Timeouts, PeerMonitor, Counters, Events);
+        Outbox = new Outbox(id, config, Clock, Mode, Keys, ports.Network);
+        Wal = new WriteAheadLog(ports.Log, View, Marks, Mode);
+        Voter = new Voter(id, config, ports, Clock, View, Mode, Wal, Outbox, DeferredReads);
+        Peers = new Peers(id, config, Keys, ports.Network, Outbox);
+    }
+
+    public ReplicaId Id { get; }
+    public ClusterConfig Config { get; }
+    public int N { get; }
+    public MessageFormat Format { get; }
+    public Quorums Quorums { get; }
+
+    public ReplicaPorts Ports { get; }
+    public IReplicaEvents Events => Ports.Events;
+    public HostCallbacks Host { get; } = new();
+    public ReplicaCounters Counters { get; } = new();
+
+    public ReplicaClock Clock { get; } = new();
+    public long NowMicros => Clock.Micros;
+    public ViewState View { get; }
+    public ViewTimeouts Timeouts { get; }
+    public WaterMarks Marks { get; }
+    public ReplicaMode Mode { get; }
+    public Agenda Agenda { get; } = new();
+
+    public RequestPool Pool { get; }
+    public MessageLog Log { get; }
+    public DeferredReads DeferredReads { get; }
+
+    public Peers Peers { get; }
+    public PeerMonitor PeerMonitor { get; }
+    public LinkSurvey? Links { get; }
+    public ReplicaKeys Keys { get; }
+    public SignatureBudget SignatureBudget { get; }
+    public Inbox Inbox { get; }
+    public Outbox Outbox { get; }
+    public WriteAheadLog Wal { get; }
+    public Voter Voter { get; }
+
+    /// <summary>The log's entry for a number, if it is of the current view.</summary>
+    public LogEntry? EntryInView(SeqNum seq) => Log.Find(seq) is { } entry && entry.View == View.Current ? entry : null;
+
+    /// <summary>Replicas make requests too; among requesters they follow the clients.</summary>
+    public bool IsReplica(int requester) => requester >= Config.Clients.Count;
+
+    public ReplicaId ReplicaAt(int requester) => new(requester - Config.Clients.Count);
+
+    public int RequesterOf(ReplicaId replica) => Config.Clients.Count + replica.Value;
+
+    /// <summary>The index of a requester's slot among all slots.</summary>
+    public int PlaceOf(int requester, int slot) => (requester * Config.SlotsPerClient) + slot;
+}

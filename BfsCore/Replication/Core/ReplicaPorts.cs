@@ -1,0 +1,17 @@
+namespace BfsCore.Replication;
+
+/// <summary>Everything through which a replica reaches the world.</summary>
+/// <param name="Observer">For the simulator's checkers.</param>
+internal sealed record ReplicaPorts(INetwork Network, IEntropy Entropy, IKeyExchange Exchange, IStableStore Store,
+    IVoteLog Log, IReplicaEvents Events, IReplicaObserver? Observer = null);
+
+/// <summary>What a replica asks of its host, or tells it. The facade documents each.</summary>
+internal sealed class HostCallbacks
+{
+    public Action<SeqNum>? CheckpointBecameStable { get; set; }
+    public Action<StateTransferReport>? StateTransferred { get; set; }
+    public Action<long>? DamagedPageFound { get; set; }
+    public Action? StateDistrusted { get; set; }
+    public Action<MemberChange>? MembersChanged { get; set; }
+    public Func<bool> HoldsCheckpointsBack { get; set; } = () => false;
+}

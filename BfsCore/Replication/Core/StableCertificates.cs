@@ -1,0 +1,56 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>BFT-PK (§2.3.4): the signed votes that prove stable checkpoints to others. Idle with MACs.</summary>
+internal sealed class StableCertificates(MessageFormat format, WaterMarks marks)
+{
+    private readonly SortedDictionary<long, (Digest Digest, byte[] Certificate)> _certificates = [];
+
+    /// <summary>A VIEW-CHANGE must prove its low water mark; the initial checkpoint needs no proof.</summary>
+    public bool CanProveLowMark => !format.Signed || marks.Low.Value == 0 || _certificates.ContainsKey(marks.Low.Value);
+
+    /// <summary>A zero digest and no certificate if the checkpoint is not proven.</summary>
+    public (Digest Digest, byte[]? Certificate) Find(SeqNum seq) => _certificates.GetValueOrDefault(seq.Value);
+
+    /// <summary>Makes the certificate of a checkpoint, if the votes suffice.</summary>
+    public void Certify(SeqNum seq, in Digest digest, CheckpointVotes votes)
+    {
+        if (!format.Signed)
+        {
+            return;
+        }
+        byte[] certificate = new byte[Certificate.CheckpointBytes(format)];
+        if (!_certificates.ContainsKey(seq.Value)
+            && votes.TryProve(seq, digest, Certificate.CheckpointVotes(format), certificate))
+        {
+            _certificates[seq.Value] = (digest, certificate);
+        }
+        while (_certificates.Count > 0 && _certificates.First().Key < marks.Low.Value)
+        {
+            _certificates.Remove(_certificates.First().Key);
+        }
+    }
+
+    /// <summary>Takes the certificate of a verified VIEW-CHANGE.</summary>
+    /// <returns>Whether the low water mark has become provable by it.</returns>
+    public bool Learn(in ViewChange message)
+    {
+        if (!format.Signed || message.CheckpointCount == 0 || message.StableCheckpoint < marks.Low)
+        {
+            return false;
+        }
+        bool could = CanProveLowMark;
+        _certificates.TryAdd(message.StableCheckpoint.Value,
+            (message.Checkpoint(0).Digest, message.CheckpointCertificate(format).ToArray()));
+        return !could && CanProveLowMark;
+    }
+
+    public void Replay(in VoteRecord record)
+    {
+        if (format.Signed && record.Proof(Certificate.CheckpointBytes(format)) is { Length: > 0 } certificate)
+        {
+            _certificates[record.Seq.Value] = (record.Digest, certificate);
+        }
+    }
+}

@@ -1,0 +1,76 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// What a VIEW-CHANGE message says: h, C, P and Q of §3.2.4, the sets in ascending order of number.
+/// </summary>
+public sealed record ViewChangeFacts(ReplicaId Replica, SeqNum StableCheckpoint,
+    IReadOnlyList<ViewChangeEntry> Checkpoints,
+    IReadOnlyList<ViewChangeEntry> Prepared, IReadOnlyList<ViewChangeEntry> PrePrepared)
+{
+    public static ViewChangeFacts From(in ViewChange message)
+    {
+        var c = new ViewChangeEntry[message.CheckpointCount];
+        var p = new ViewChangeEntry[message.PreparedCount];
+        var q = new ViewChangeEntry[message.PrePreparedCount];
+        for (int i = 0; i < c.Length; i++)
+        {
+            c[i] = message.Checkpoint(i);
+        }
+        for (int i = 0; i < p.Length; i++)
+        {
+            p[i] = message.Prepared(i);
+        }
+        for (int i = 0; i < q.Length; i++)
+        {
+            q[i] = message.PrePrepared(i);
+        }
+        return new ViewChangeFacts(message.Replica, message.StableCheckpoint, c, p, q);
+    }
+
+    /// <summary>The P entry for a number, if there is one.</summary>
+    public bool TryGetPrepared(SeqNum seq, out ViewChangeEntry entry)
+    {
+        int at = FirstFrom(Prepared, seq);
+        bool found = at < Prepared.Count && Prepared[at].Seq == seq;
+        entry = found ? Prepared[at] : default;
+        return found;
+    }
+
+    /// <summary>What Q names for a number.</summary>
+    public IEnumerable<ViewChangeEntry> PrePreparedAt(SeqNum seq)
+    {
+        for (int i = FirstFrom(PrePrepared, seq); i < PrePrepared.Count && PrePrepared[i].Seq == seq; i++)
+        {
+            yield return PrePrepared[i];
+        }
+    }
+
+    /// <summary>Whether Q names that batch, in that view or a later one.</summary>
+    public bool SaysPrePrepared(in ViewChangeEntry batch)
+    {
+        for (int i = FirstFrom(PrePrepared, batch.Seq); i < PrePrepared.Count && PrePrepared[i].Seq == batch.Seq; i++)
+        {
+            if (PrePrepared[i].Digest == batch.Digest && PrePrepared[i].View >= batch.View)
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// <summary>
+    /// Where the entries of a number begin, or would: the decision asks for each number of the log, several times.
+    /// </summary>
+    private static int FirstFrom(IReadOnlyList<ViewChangeEntry> entries, SeqNum seq)
+    {
+        (int low, int high) = (0, entries.Count);
+        while (low < high)
+        {
+            int middle = (low + high) / 2;
+            (low, high) = entries[middle].Seq < seq ? (middle + 1, high) : (low, middle);
+        }
+        return low;
+    }
+}

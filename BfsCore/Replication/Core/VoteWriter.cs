@@ -1,0 +1,73 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Encodes the records of the write-ahead log: see <see cref="VoteRecord"/>.</summary>
+internal sealed class VoteWriter(IVoteLog log)
+{
+    /// <param name="certificate">What proves it: a certificate of BFT-PK, or a signed change.</param>
+    public void Mark(VoteRecordKind kind, SeqNum seq, View view, in Digest digest,
+        ReadOnlySpan<byte> certificate = default)
+    {
+        Span<byte> record = log.Reserve(VoteRecord.HeaderBytes + (certificate.IsEmpty ? 0 : 4 + certificate.Length));
+        VoteRecord.Write(record, kind, seq, view, digest);
+        if (!certificate.IsEmpty)
+        {
+            BatchMessage.Append(record, VoteRecord.HeaderBytes, certificate);
+        }
+        log.Append();
+    }
+
+    /// <summary>A batch whole, and what it is to this replica in the view.</summary>
+    public void Batch(VoteRecordKind kind, View view, LogEntry entry)
+    {
+        ReadOnlySpan<byte> prePrepare = entry.PrePrepareMessage;
+        int size = VoteRecord.HeaderBytes + 4 + prePrepare.Length;
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            size += entry.Items[i].Body is { } body ? 4 + body.SizeBytes : 0;
+        }
+        Span<byte> record = log.Reserve(size);
+        VoteRecord.Write(record, kind, entry.Seq, view, entry.Digest);
+        int at = BatchMessage.Append(record, VoteRecord.HeaderBytes, prePrepare);
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            if (entry.Items[i].Body is { } body)
+            {
+                at = BatchMessage.Append(record, at, body.Message);
+            }
+        }
+        log.Append();
+    }
+
+    public void Batch(VoteRecordKind kind, View view, OldBatch batch)
+    {
+        Span<byte> record = log.Reserve(VoteRecord.HeaderBytes + 4 + batch.PrePrepare.Length
+            + batch.Bodies.Sum(b => 4 + b.Length));
+        VoteRecord.Write(record, kind, batch.Seq, view, batch.Digest);
+        int at = BatchMessage.Append(record, VoteRecord.HeaderBytes, batch.PrePrepare);
+        foreach (byte[] body in batch.Bodies)
+        {
+            at = BatchMessage.Append(record, at, body);
+        }
+        log.Append();
+    }
+
+    /// <summary>Messages that a view was left or entered with.</summary>
+    public void Messages(VoteRecordKind kind, SeqNum stable, View view, IReadOnlyList<byte[]> messages)
+    {
+        int size = VoteRecord.HeaderBytes;
+        foreach (byte[] message in messages)
+        {
+            size += 4 + message.Length;
+        }
+        Span<byte> record = log.Reserve(size);
+        VoteRecord.Write(record, kind, stable, view, default);
+        int at = VoteRecord.HeaderBytes;
+        foreach (byte[] message in messages)
+        {
+            at = BatchMessage.Append(record, at, message);
+        }
+        log.Append();
+    }
+}

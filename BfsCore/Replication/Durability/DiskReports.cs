@@ -1,0 +1,46 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Sends ON-DISK: how far this replica's disk is, when somebody waits for that.</summary>
+internal sealed class DiskReports(ReplicaCore core, DiskProgress disk)
+{
+    private SeqNum _reported;
+
+    /// <summary>Another replica waits until this much is on disks.</summary>
+    private SeqNum _requested;
+
+    /// <summary>
+    /// ON-DISK names a number and no batch, so it counts only within a view. Its receiver also counts on the view being
+    /// on this disk.
+    /// </summary>
+    private bool MayReport => core.View.IsActive && core.Mode.IsVoting && disk.HasView;
+
+    /// <summary>Another replica waits for disks, which this one may have no reason to.</summary>
+    public void NoteRequested(SeqNum seq) => disk.Want(_requested = SeqNum.Max(_requested, seq));
+
+    /// <param name="everything">Also what nobody has requested, which requests as much of the others.</param>
+    public void Send(bool everything)
+    {
+        SeqNum through = everything ? disk.Own : SeqNum.Min(disk.Own, _requested);
+        if (MayReport && through > _reported)
+        {
+            _reported = through;
+            core.Outbox.Forward(core.Outbox.WriteVote(MessageTag.OnDisk, core.View.Current, through, default));
+        }
+    }
+
+    public void Resend(ReplicaId to)
+    {
+        if (_reported.Value > 0 && MayReport)
+        {
+            core.Outbox.ResendVote(to, MessageTag.OnDisk, core.View.Current, _reported, default);
+        }
+    }
+
+    /// <summary>Reports of earlier views do not count.</summary>
+    public void EnterView() => _reported = SeqNum.Min(_reported, SeqNum.Min(core.Marks.Stable, disk.Own));
+
+    public void ForgetAbove(SeqNum seq) =>
+        (_reported, _requested) = (SeqNum.Min(_reported, seq), SeqNum.Min(_requested, seq));
+}

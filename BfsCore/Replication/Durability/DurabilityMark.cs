@@ -1,0 +1,77 @@
+namespace BfsCore.Replication;
+
+/// <summary>
+/// The log record which says that a quorum has all batches through a number on disk. After a power failure of all
+/// replicas, with one missing, only this record can tell (docs/protocol.md, "What is on the disks"). It costs a second
+/// sync, so the last replicas are first given a moment to make it unnecessary.
+/// </summary>
+internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, DiskProgress disk)
+{
+    /// <summary>How long the last replicas are waited for.</summary>
+    public const long LaggardMicros = 3_000;
+
+    /// <summary>Replicas that were late last time and are not waited for; one bit each.</summary>
+    private ulong _laggards;
+
+    /// <summary>The number that <see cref="DeadlineMicros"/> is for.</summary>
+    private SeqNum _awaited;
+
+    public SeqNum Seq { get; private set; }
+
+    /// <summary>The view in which the quorum reported it: each of them remembers that view, or a later one.</summary>
+    public View View { get; private set; }
+
+    /// <summary>
+    /// The mark, if it is of the current view. An earlier one binds new views, but makes no batch durable: since then,
+    /// a faulty primary may have had another batch pre-prepared in its place.
+    /// </summary>
+    public SeqNum InCurrentView => core.View.Accepts(View) ? Seq : default;
+
+    public bool HasLaggards => _laggards != 0;
+
+    public long DeadlineMicros { get; private set; } = long.MaxValue;
+
+    public void NoteCaughtUp(ReplicaId replica) => _laggards &= ~(1UL << replica.Value);
+
+    /// <summary>Raises the mark if a quorum has the awaited batch, and the others have had their time.</summary>
+    /// <param name="awaited">The lowest number that somebody waits for.</param>
+    public void Advance(SeqNum? awaited)
+    {
+        // Only for batches that are known here can it be told later whether a new view has kept them.
+        SeqNum quorum = SeqNum.Min(disk.Quorum, machine.LastCommitted);
+        SeqNum next = awaited ?? quorum.Next;
+        if (next != _awaited)
+        {
+            (_awaited, DeadlineMicros) = (next, long.MaxValue);
+        }
+        if (next > quorum || quorum < Seq || InCurrentView >= next || !core.View.IsActive)
+        {
+            DeadlineMicros = long.MaxValue;
+            return;
+        }
+        ulong lacking = disk.Lacking(next);
+        if ((lacking & ~_laggards) != 0 && core.NowMicros < DeadlineMicros)
+        {
+            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + LaggardMicros);
+            return;
+        }
+        _laggards |= lacking;
+        (Seq, View, DeadlineMicros) = (quorum, core.View.Current, long.MaxValue);
+        Log();
+    }
+
+    /// <summary>The batches above a number are not those that the disks were known to have.</summary>
+    public void LowerTo(SeqNum seq)
+    {
+        disk.ForgetDurableAbove(seq);
+        if (Seq > seq)
+        {
+            Seq = seq;
+            Log();
+        }
+    }
+
+    public void Restore(SeqNum seq, View view) => (Seq, View) = (seq, view);
+
+    public void Log() => core.Wal.MarkIn(View, VoteRecordKind.Durable, Seq);
+}

@@ -1,0 +1,123 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Syncs the write-ahead log when a checkpoint, a durable request or another replica waits for it, and follows how far
+/// all disks are (docs/protocol.md, "What is on the disks"). Everything that waits during one sync shares the next.
+/// </summary>
+internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgress disk, DurabilityMark mark,
+    DiskReports reports, DurableReplies replies)
+{
+    /// <summary>The last fetched checkpoint whose image may not be saved yet; zero if there is none.</summary>
+    private SeqNum _fetched;
+
+    /// <summary>The last checkpoint that <see cref="TryTakeCheckpoint"/> has given out.</summary>
+    public SeqNum Announced { get; private set; }
+
+    /// <summary>The state was fetched, and the log does not lead to it: a sync is of no use before its image.</summary>
+    public bool ImageNeeded => _fetched.Value > 0;
+
+    /// <summary>All that committed through this number is on this replica's disk.</summary>
+    public SeqNum Own => disk.Own;
+
+    public void Start() => disk.Begin(Announced = machine.LastCommitted, mark.InCurrentView);
+
+    public void NoteFetched(SeqNum checkpoint) => _fetched = checkpoint;
+
+    public void NoteImageSaved(SeqNum checkpoint)
+    {
+        // Another state may have been fetched meanwhile.
+        _fetched = _fetched <= checkpoint ? default : _fetched;
+        disk.Want(checkpoint);
+    }
+
+    /// <returns>Whether a sync has ended.</returns>
+    public bool TryEnd()
+    {
+        bool hadView = disk.HasView;
+        if (!disk.TryEndSync())
+        {
+            return false;
+        }
+        core.Timeouts.SyncEnded(core.NowMicros);
+        mark.NoteCaughtUp(core.Id);
+        replies.SendReady();
+        replies.Report(urgent: mark.HasLaggards || !hadView);
+        return true;
+    }
+
+    /// <returns>Whether a sync was due and has begun.</returns>
+    public bool TryBegin()
+    {
+        // A diverged replica may hold batches that the others went on without.
+        SeqNum committed = machine.Diverged ? SeqNum.Min(machine.LastCommitted, disk.Own) : machine.LastCommitted;
+        if (disk.IsSyncing || !(disk.IsDue(committed) || mark.InCurrentView > disk.Marked))
+        {
+            return false;
+        }
+        disk.Sync(committed, mark.InCurrentView);
+        core.Timeouts.SyncBegan(core.NowMicros);
+        return true;
+    }
+
+    /// <summary>The next checkpoint that the log on disk leads to. After a rollback they come again.</summary>
+    public bool TryTakeCheckpoint(out SeqNum seq)
+    {
+        seq = core.Marks.CheckpointAfter(SeqNum.Min(Announced, machine.LastCommitted));
+        if (seq > SeqNum.Min(disk.Own, machine.LastCommitted))
+        {
+            return false;
+        }
+        Announced = seq;
+        return true;
+    }
+
+    public void OnOnDisk(ReadOnlySpan<byte> message)
+    {
+        if (!Vote.TryParse(message, MessageTag.OnDisk, core.Format, out Vote claim))
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        if (!core.View.Accepts(claim.View))
+        {
+            core.Inbox.Drop(DropReason.WrongView, claim.Replica);
+            return;
+        }
+        if (!core.Inbox.Verify(claim.Replica, claim.Header, claim.Authenticator))
+        {
+            return;
+        }
+        disk.Claim(claim.Replica, claim.Seq);
+        if (claim.Seq >= disk.Own)
+        {
+            mark.NoteCaughtUp(claim.Replica);
+        }
+        reports.NoteRequested(SeqNum.Min(claim.Seq, machine.LastCommitted));
+        replies.Report(urgent: false);
+        replies.SendReady();
+    }
+
+    public void LeaveView() => disk.LeaveView();
+
+    public void EnterView()
+    {
+        disk.EnterView();
+        reports.EnterView();
+        replies.EnterView();
+    }
+
+    /// <summary>What the log held at the start has turned out to be committed.</summary>
+    public void ConfirmRetained() => disk.Confirm(machine.LastCommitted);
+
+    /// <summary>This replica's history ends at a number: what its disk holds beyond that is void.</summary>
+    public void ForgetAbove(SeqNum seq)
+    {
+        disk.GoBack(seq);
+        reports.ForgetAbove(seq);
+        Announced = SeqNum.Min(Announced, seq);
+        replies.ForgetAbove(seq);
+        mark.LowerTo(seq);
+    }
+}

@@ -1,0 +1,74 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Executes one request of a batch, exactly once, and replies (§2.3.3).</summary>
+internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, LeaseTable leases,
+    PendingRequests pending, ReplySender replies, DurableReplies durable, SystemOperations system)
+{
+    public void Execute(LogEntry entry, int requester, in Request request, long timeNanos, bool tentative)
+    {
+        ushort replier = Dequeue(entry, requester, request);
+        if (core.IsReplica(requester))
+        {
+            system.Execute(request, core.ReplicaAt(requester), entry.Seq, timeNanos);
+            return;
+        }
+        if (machine.Replies.Compare(requester, request.Slot, request.Session, request.Timestamp) <= 0)
+        {
+            return;
+        }
+        bool newSession = request.Slot == 0 && request.Session > machine.Replies.Last(requester, slot: 0).Session;
+        ReadOnlySpan<byte> result = machine.Execute(requester, request, out Digest digest);
+        if (newSession)
+        {
+            // Requests of earlier sessions will never execute; waiting for them would blame a correct primary.
+            pending.RemoveExecuted(machine.Replies);
+        }
+        core.Counters.RequestsExecuted++;
+        core.Timeouts.Executed(requester, request.OperationBytes);
+
+        int place = core.PlaceOf(requester, request.Slot);
+        bool waitsForDisks = durable.MustWait(request, place);
+        if (leases.MayReply(place, leases.Executed(requester)) && !waitsForDisks)
+        {
+            ReplyFlags flags =
+                replies.ChooseForm(replier, result.Length) | (tentative ? ReplyFlags.Tentative : ReplyFlags.None);
+            replies.Send(requester, request.Slot, request.Session, request.Timestamp, flags, digest,
+                new SeqNum(machine.Replies.VerifierOf(requester, request.Slot)), result);
+        }
+    }
+
+    /// <summary>Ends the wait for the request, or for an earlier one of its slot.</summary>
+    /// <returns>Who is to send the whole result: all replicas, if the client has retransmitted.</returns>
+    private ushort Dequeue(LogEntry entry, int requester, in Request request)
+    {
+        if (pending.At(requester, request.Slot) is not { } waiting || waiting.Session > request.Session
+            || (waiting.Session == request.Session && waiting.Timestamp > request.Timestamp))
+        {
+            return request.Replier;
+        }
+        bool retransmitted = waiting.WantsFullReply;
+        core.Timeouts.Answered(core.NowMicros - waiting.ArrivedMicros);
+        if (retransmitted)
+        {
+            NoteComplaint(entry, waiting);
+        }
+        pending.Remove(waiting);
+        return retransmitted ? Request.AllReplicas : request.Replier;
+    }
+
+    /// <summary>
+    /// A retransmission counts against the primary if the request spent most of its time waiting for a proposal that
+    /// the window allowed.
+    /// </summary>
+    private void NoteComplaint(LogEntry entry, StoredRequest request)
+    {
+        long windowOpenMicros = core.Log.Find(entry.Seq - core.Config.WindowSize)?.ExecutedMicros ?? 0;
+        long waited = entry.PrePreparedMicros - Math.Max(request.ArrivedMicros, windowOpenMicros);
+        if (waited > 2 * (core.NowMicros - entry.PrePreparedMicros))
+        {
+            core.Timeouts.Complained(request.ClientIndex, core.NowMicros, waited);
+        }
+    }
+}

@@ -1,0 +1,362 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>The three phases (§2.3.3, §3.2.2): accepts PRE-PREPAREs, counts votes, and completes certificates.</summary>
+internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestAuthenticator authenticator,
+    BatchReader batches, AgreedTime time, RequestsAwaitingKeys awaitingKeys, MissingBodies bodies)
+{
+    /// <summary>
+    /// The largest batch that is voted for. It must fit one message in a later view, even with signed copies of its
+    /// requests. Correct primaries stay far below.
+    /// </summary>
+    private const int MaxBatchBytes = Limits.MaxMessageBytes - (64 * 1024);
+
+    /// <summary>At least the number of PRE-PREPAREs in the log that lack a request or its authentication.</summary>
+    public int IncompleteBatches { get; private set; }
+
+    public void OnPrePrepare(ReadOnlySpan<byte> message)
+    {
+        if (!PrePrepare.TryParse(message, core.Format, out PrePrepare prePrepare)
+            || prePrepare.RequestCount > core.Config.MaxBatchRequests)
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        ReplicaId from = prePrepare.Primary;
+        if (!core.View.Accepts(prePrepare.View))
+        {
+            core.Inbox.Drop(DropReason.WrongView, from);
+            return;
+        }
+        if (from != core.View.Primary || core.View.IsPrimary)
+        {
+            core.Inbox.Drop(DropReason.NotFromPrimary, from);
+            return;
+        }
+        if (!core.Inbox.Verify(from, prePrepare.Header, prePrepare.Authenticator)
+            || !IsInsideWaterMarks(prePrepare.Seq, from))
+        {
+            return;
+        }
+        if (prePrepare.Seq <= core.View.DecidedThrough)
+        {
+            core.Inbox.Drop(DropReason.Conflicting, from);
+            return;
+        }
+        OnProposal(core.Log.GetOrAdd(prePrepare.Seq, core.View.Current), prePrepare);
+    }
+
+    public void OnPrepare(ReadOnlySpan<byte> message)
+    {
+        if (AcceptVote(message, MessageTag.Prepare, out Vote vote) is not { } entry)
+        {
+            return;
+        }
+        if (vote.Replica == core.View.Primary || !entry.Prepares.Add(vote.Replica, vote.Digest, vote.Authenticator))
+        {
+            DropSecondVote(entry.Prepares, MessageTag.Prepare, vote);
+            return;
+        }
+        PrepareIfAuthentic(entry);
+        Advance(entry);
+    }
+
+    public void OnCommit(ReadOnlySpan<byte> message)
+    {
+        if (AcceptVote(message, MessageTag.Commit, out Vote vote) is not { } entry)
+        {
+            return;
+        }
+        if (!entry.Commits.Add(vote.Replica, vote.Digest))
+        {
+            DropSecondVote(entry.Commits, MessageTag.Commit, vote);
+            return;
+        }
+        Advance(entry);
+    }
+
+    /// <summary>Completes the certificates that an entry's votes allow.</summary>
+    public void Advance(LogEntry entry)
+    {
+        if (entry.PrePrepared && !entry.Prepared && !entry.Unconfirmed
+            && entry.Prepares.Count(entry.Digest) >= core.Quorums.Prepares(entry.Anew))
+        {
+            entry.Certificate = core.Format.Signed ? PreparedCertificates.Make(core, entry) : entry.Certificate;
+            entry.Prepared = true;
+            machine.NotePrepared(entry.Seq);
+            core.Voter.Cast(Ballot.Commit, entry);
+        }
+        if (entry.Prepared && !entry.Committed && entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum)
+        {
+            entry.Committed = true;
+        }
+    }
+
+    /// <summary>Gives a request to the batches that lack it, or its authentication (condition 3 of §3.2.2).</summary>
+    public void Supply(in Request request, int requester, bool authentic)
+    {
+        for (SeqNum seq = machine.LastCommitted.Next; seq <= core.Marks.High; seq = seq.Next)
+        {
+            if (FindIncomplete(seq) is { } entry && TrySupply(entry, request, requester, authentic))
+            {
+                PrepareIfAuthentic(entry);
+            }
+        }
+    }
+
+    /// <summary>A MAC that was wrong under a client's old keys may be right under its new ones.</summary>
+    public void OnNewClientKeys(int client)
+    {
+        awaitingKeys.OnNewKeys(client);
+        for (SeqNum seq = machine.LastCommitted.Next; seq <= core.Marks.High && IncompleteBatches > 0; seq = seq.Next)
+        {
+            if (FindIncomplete(seq) is not { } entry)
+            {
+                continue;
+            }
+            for (int i = 0; i < entry.ItemCount; i++)
+            {
+                ref BatchItem item = ref entry.Items[i];
+                item.Authentic |= item.ClientIndex == client && item.Present
+                    && entry.TryGetRequest(item, core.Format, out Request request)
+                    && authenticator.HasRightMac(request, client);
+            }
+            PrepareIfAuthentic(entry);
+        }
+    }
+
+    /// <summary>The replica resumes voting, first for the batches that it followed without a vote.</summary>
+    public void VoteForFollowedBatches()
+    {
+        for (SeqNum seq = core.Marks.Low.Next; core.View.IsActive && seq <= core.Marks.High; seq = seq.Next)
+        {
+            if (core.EntryInView(seq) is { PrePrepared: true } entry)
+            {
+                core.Voter.Cast(Ballot.Prepare, entry, piggyback: false);
+                if (entry.Prepared)
+                {
+                    core.Voter.Cast(Ballot.Commit, entry, piggyback: false);
+                }
+                Advance(entry);
+            }
+        }
+    }
+
+    /// <summary>After a key refresh: discards others' votes, unless their certificate is complete (§4.3.1).</summary>
+    public void DiscardIncompleteCertificates()
+    {
+        for (SeqNum seq = core.Marks.Low.Next; seq <= core.Marks.High; seq = seq.Next)
+        {
+            if (core.EntryInView(seq) is { } entry)
+            {
+                DiscardIncompleteCertificates(entry);
+            }
+        }
+    }
+
+    public void LeaveView() => IncompleteBatches = 0;
+
+    /// <summary>After the log or the state was replaced.</summary>
+    public void Recount() => IncompleteBatches = CountIncomplete();
+
+    public int CountIncomplete()
+    {
+        int count = 0;
+        for (SeqNum seq = machine.LastCommitted.Next; seq <= core.Marks.High; seq = seq.Next)
+        {
+            count += FindIncomplete(seq) is null ? 0 : 1;
+        }
+        return count;
+    }
+
+    private LogEntry? FindIncomplete(SeqNum seq) =>
+        core.EntryInView(seq) is { HasPrePrepare: true, PrePrepared: false } entry ? entry : null;
+
+    private void OnProposal(LogEntry entry, in PrePrepare prePrepare)
+    {
+        bool other = entry.HasPrePrepare && entry.Digest != prePrepare.Digest;
+        bool reproposed = (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
+        if (entry.Unconfirmed && !other)
+        {
+            entry.Unconfirmed = false;
+            Advance(entry);
+            return;
+        }
+        if (entry.PrePrepared || (other && !reproposed))
+        {
+            core.Inbox.Drop(other ? DropReason.Conflicting : DropReason.Duplicate, prePrepare.Primary);
+            if (other && !reproposed && !entry.Anew)
+            {
+                core.Events.ConflictingVote(prePrepare.Primary, MessageTag.PrePrepare, entry.View, entry.Seq);
+            }
+            return;
+        }
+        if (other)
+        {
+            // This replica has not prepared the first proposal and now never will (§3.2.2).
+            entry.DropPrePrepare(core.Pool);
+            IncompleteBatches--;
+        }
+        if (entry.HasPrePrepare)
+        {
+            Reauthenticate(entry, prePrepare);
+        }
+        else if (IsTimeAcceptable(entry, prePrepare))
+        {
+            Accept(entry, prePrepare, reproposed);
+        }
+        else
+        {
+            core.Inbox.Drop(DropReason.BadTime, prePrepare.Primary);
+        }
+    }
+
+    /// <summary>The same batch again, perhaps with MACs that are right this time.</summary>
+    private void Reauthenticate(LogEntry entry, in PrePrepare prePrepare)
+    {
+        PrePrepare.EntryReader reader = prePrepare.Entries(core.Format);
+        for (int i = 0; i < entry.ItemCount && reader.Next(); i++)
+        {
+            ref BatchItem item = ref entry.Items[i];
+            if (!item.Authentic && reader.InlineBytes > 0 && reader.Digest == item.Digest
+                && Request.TryParse(prePrepare.Payload.Slice(reader.InlineOffset, reader.InlineBytes), core.Format,
+                    out Request request))
+            {
+                item.Authentic = authenticator.IsAuthenticInBatch(request, item.ClientIndex) && request.DigestIsRight();
+            }
+        }
+        PrepareIfAuthentic(entry);
+    }
+
+    /// <summary>
+    /// The proposed time must agree with this replica's clocks (§5.4, pitfall 11). A batch with f+1 votes satisfied a
+    /// correct replica when it was new, and may be older by now.
+    /// </summary>
+    private bool IsTimeAcceptable(LogEntry entry, in PrePrepare prePrepare) =>
+        time.IsAcceptable(prePrepare.TimeNanos, core.Clock.Now)
+        || entry.Prepares.Count(prePrepare.Digest) >= core.Quorums.Weak
+        || entry.Commits.Count(prePrepare.Digest) >= core.Quorums.Weak;
+
+    private void Accept(LogEntry entry, in PrePrepare prePrepare, bool reproposed)
+    {
+        BfsAssert.That(!entry.HasPrePrepare && !entry.PrePrepared);
+        if (!batches.TryRead(entry, prePrepare))
+        {
+            entry.DropPrePrepare(core.Pool);
+            core.Inbox.Drop(DropReason.Malformed, prePrepare.Primary);
+            return;
+        }
+        if (entry.Seq > machine.LastCommitted)
+        {
+            // A batch that arrives again after its commit says nothing about the primary's clock.
+            time.Accept(prePrepare.TimeNanos, core.Clock.Now);
+        }
+        entry.Anew = reproposed;
+        IncompleteBatches++;
+        awaitingKeys.AddFrom(entry);
+        PrepareIfAuthentic(entry);
+        bodies.Watch(entry);
+    }
+
+    private bool TrySupply(LogEntry entry, in Request request, int requester, bool authentic)
+    {
+        bool found = false;
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            ref BatchItem item = ref entry.Items[i];
+            if (item.Digest != request.Digest || (item.Present && item.Authentic))
+            {
+                continue;
+            }
+            found = true;
+            item.Authentic |= authentic;
+            if (!item.Present)
+            {
+                // No digest covers the client that the PRE-PREPARE names: a faulty primary may vary it per backup.
+                (item.ClientIndex, item.Slot) = (requester, request.Slot);
+                item.Body = core.Pool.Keep(request, requester, authentic);
+            }
+        }
+        return found;
+    }
+
+    /// <summary>
+    /// A backup prepares once the whole batch is here and authentic: each request by condition 1 or 3 of §3.2.2, or all
+    /// by condition 2, because f other backups have prepared it.
+    /// </summary>
+    private void PrepareIfAuthentic(LogEntry entry)
+    {
+        if (!core.View.Accepts(entry.View) || !entry.HasPrePrepare || entry.PrePrepared || core.View.IsPrimary
+            || !entry.Complete || !(entry.ItemsAuthentic || IsVouchedFor(entry))
+            || BatchMessage.HeaderBytes + entry.WholeBytes > MaxBatchBytes)
+        {
+            return;
+        }
+        (entry.PrePrepared, entry.PrePreparedMicros) = (true, core.NowMicros);
+        IncompleteBatches--;
+        awaitingKeys.AddFrom(entry);
+        core.Voter.Cast(Ballot.Prepare, entry);
+        Advance(entry);
+    }
+
+    private bool IsVouchedFor(LogEntry entry) =>
+        entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary) >= core.Quorums.RestOfWeak;
+
+    private LogEntry? AcceptVote(ReadOnlySpan<byte> message, MessageTag tag, out Vote vote)
+    {
+        if (!Vote.TryParse(message, tag, core.Format, out vote))
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return null;
+        }
+        if (!core.View.Accepts(vote.View))
+        {
+            core.Inbox.Drop(DropReason.WrongView, vote.Replica);
+            return null;
+        }
+        return core.Inbox.Verify(vote.Replica, vote.Header, vote.Authenticator)
+            && IsInsideWaterMarks(vote.Seq, vote.Replica) ? core.Log.GetOrAdd(vote.Seq, core.View.Current) : null;
+    }
+
+    private void DropSecondVote(VoteSet votes, MessageTag tag, in Vote vote)
+    {
+        core.Inbox.Drop(DropReason.Duplicate, vote.Replica);
+        if (votes.Contradicts(vote.Replica, vote.Digest))
+        {
+            core.Events.ConflictingVote(vote.Replica, tag, vote.View, vote.Seq);
+        }
+    }
+
+    private bool IsInsideWaterMarks(SeqNum seq, ReplicaId sender)
+    {
+        if (core.Marks.Contain(seq))
+        {
+            return true;
+        }
+        core.Inbox.Drop(DropReason.OutsideWaterMarks, sender);
+        return false;
+    }
+
+    private void DiscardIncompleteCertificates(LogEntry entry)
+    {
+        if (!entry.Prepared)
+        {
+            entry.Prepares.KeepOnly(core.Id);
+            // The PRE-PREPARE is the primary's vote. What a NEW-VIEW decided has a certificate of its own.
+            if (entry.HasPrePrepare && !core.View.IsPrimary && entry.Seq > core.View.DecidedThrough)
+            {
+                entry.Unconfirmed = entry.PrePrepared;
+                if (!entry.PrePrepared)
+                {
+                    entry.DropPrePrepare(core.Pool);
+                    IncompleteBatches--;
+                }
+            }
+        }
+        if (!entry.Committed)
+        {
+            entry.Commits.KeepOnly(core.Id);
+        }
+    }
+}

@@ -1,0 +1,118 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Unpacks a PRE-PREPARE into a log entry, and finds and authenticates its requests.</summary>
+internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, RequestAuthenticator authenticator,
+    OldBatches oldBatches)
+{
+    private readonly BatchDigest _digest = new(core.Config);
+
+    /// <summary>Whether a batch is here whole. One that is in the message log is copied to the old batches.</summary>
+    public bool Has(SeqNum seq, in Digest digest)
+    {
+        if (!oldBatches.Has(seq, digest) && core.Log.Find(seq) is { Complete: true } entry && entry.Digest == digest)
+        {
+            oldBatches.Keep(entry);
+        }
+        return oldBatches.Has(seq, digest);
+    }
+
+    /// <returns>False if the batch contradicts its own digest.</returns>
+    public bool TryRead(LogEntry entry, in PrePrepare prePrepare)
+    {
+        ReadOnlySpan<byte> message = prePrepare.Message;
+        PrePrepare.EntryReader reader = prePrepare.Entries(core.Format);
+        while (reader.Next())
+        {
+            ref BatchItem item = ref entry.AddItem();
+            item.ClientIndex = core.Config.RequesterIndex(reader.Client, reader.Slot);
+            item.Slot = reader.Slot;
+            item.Digest = reader.Digest;
+            if (item.ClientIndex < 0)
+            {
+                return false;
+            }
+            if (reader.InlineBytes == 0)
+            {
+                FindBody(ref item);
+                continue;
+            }
+            item.InlineOffset = PrePrepare.HeaderBytes + reader.InlineOffset;
+            item.InlineBytes = reader.InlineBytes;
+            if (!TryAuthenticateInline(ref item, message))
+            {
+                return false;
+            }
+        }
+        if (!reader.Complete || _digest.Of(entry, prePrepare.TimeNanos) != prePrepare.Digest)
+        {
+            return false;
+        }
+        message.CopyTo(entry.PrePrepareBuffer(message.Length));
+        entry.SetPrePrepare(message.Length, prePrepare.Digest, prePrepare.TimeNanos);
+        return true;
+    }
+
+    /// <summary>Fills an entry with a batch that <see cref="Has"/> has found.</summary>
+    public void Restore(LogEntry entry, in Digest digest)
+    {
+        if (entry.HasPrePrepare && entry.Digest == digest)
+        {
+            return;
+        }
+        entry.DropPrePrepare(core.Pool);
+        if (digest.IsZero)
+        {
+            entry.SetPrePrepare(0, default, 0);
+            return;
+        }
+        OldBatch batch = oldBatches.Find(entry.Seq, digest)!;
+        BfsAssert.That(PrePrepare.TryParse(batch.PrePrepare, core.Format, out PrePrepare prePrepare)
+            && TryRead(entry, prePrepare));
+        RestoreBodies(entry, batch);
+        // What a NEW-VIEW decided is never re-proposed; whoever sent the batch may have made up its header.
+        entry.Anew = entry.Seq > core.View.DecidedThrough && prePrepare.View == core.View.Current
+            && (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
+    }
+
+    private void RestoreBodies(LogEntry entry, OldBatch batch)
+    {
+        int body = 0;
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            ref BatchItem item = ref entry.Items[i];
+            item.Authentic = true;
+            if (item.InlineBytes == 0)
+            {
+                BfsAssert.That(Request.TryParse(batch.Bodies[body++], core.Format, out Request request));
+                // No digest covers the client that the PRE-PREPARE names; one covers the request itself.
+                item.ClientIndex = core.Config.RequesterIndex(request.Client, request.Slot);
+                item.Slot = request.Slot;
+                item.Body ??= core.Pool.Keep(request, item.ClientIndex, authentic: true);
+            }
+        }
+    }
+
+    /// <summary>Conditions 1 and 3 of §3.2.2 for an inlined request; false if its digest is wrong.</summary>
+    private bool TryAuthenticateInline(ref BatchItem item, ReadOnlySpan<byte> message)
+    {
+        if (!Request.TryParse(message.Slice(item.InlineOffset, item.InlineBytes), core.Format, out Request request)
+            || !request.DigestIsRight())
+        {
+            return false;
+        }
+        item.Authentic = pending.At(item.ClientIndex, item.Slot)?.Digest == item.Digest
+            || authenticator.IsAuthenticInBatch(request, item.ClientIndex);
+        return true;
+    }
+
+    private void FindBody(ref BatchItem item)
+    {
+        if (pending.At(item.ClientIndex, item.Slot) is { } received && received.Digest == item.Digest)
+        {
+            RequestPool.AddReference(received);
+            (item.Body, item.Authentic) = (received, true);
+        }
+    }
+}

@@ -1,0 +1,61 @@
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Decides when a backup asks for a large request that a batch names and that has not arrived (§5.1.5). Clients send
+/// those to all replicas, so the client's own copy may still be in flight.
+/// </summary>
+internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
+{
+    /// <summary>How long after the PRE-PREPARE a backup asks.</summary>
+    public const long WaitMicros = 1_000;
+
+    /// <summary>The same if the others do not wait for this backup, and are less than an eighth of the log ahead.</summary>
+    private const long LongWaitMicros = 64_000;
+    private const int LongWaitPartOfLog = 8;
+
+    public long DeadlineMicros { get; private set; } = long.MaxValue;
+
+    public void Watch(LogEntry entry)
+    {
+        if (entry.HasPrePrepare && !entry.Complete)
+        {
+            entry.LackingSinceMicros = core.NowMicros;
+            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + WaitMicros);
+        }
+    }
+
+    public bool MayStillArrive(LogEntry entry) => OthersProceed(entry) || MayBeQueued(entry);
+
+    /// <returns>Whether it is time to ask the primary.</returns>
+    public bool Tick(bool hasIncompleteBatches)
+    {
+        if (core.NowMicros < DeadlineMicros)
+        {
+            return false;
+        }
+        DeadlineMicros = long.MaxValue;
+        for (SeqNum seq = machine.LastCommitted.Next; seq <= core.Marks.High && hasIncompleteBatches; seq = seq.Next)
+        {
+            if (core.EntryInView(seq) is not { HasPrePrepare: true, Complete: false } entry || !core.View.IsActive)
+            {
+                continue;
+            }
+            if (!MayStillArrive(entry))
+            {
+                return true;
+            }
+            DeadlineMicros = core.NowMicros + WaitMicros;
+        }
+        return false;
+    }
+
+    /// <summary>This replica's link is congested: the client's copy is queued there, and a second would be too.</summary>
+    private bool MayBeQueued(LogEntry entry) => core.Links is { AreQueueing: true }
+        && core.NowMicros < entry.LackingSinceMicros + (core.Config.ViewChangeTimeoutMillis * 1000L);
+
+    /// <summary>The batch prepares without this replica, whose path from the client is slower.</summary>
+    private bool OthersProceed(LogEntry entry) =>
+        entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary) >= core.Quorums.Prepares(entry.Anew)
+        && core.NowMicros < entry.LackingSinceMicros + LongWaitMicros
+        && core.Log.Find(entry.Seq + (core.Config.LogSize / LongWaitPartOfLog)) is not { HasPrePrepare: true };
+}

@@ -1,0 +1,129 @@
+using System.Numerics;
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// When backups cannot authenticate a request of a batch, the primary re-proposes the number without it (§3.2.2). No
+/// correct replica is to blame, so the view stays.
+///
+/// A backup prepares one batch per view and number. The first proposal needs 2f of the 3f backups and the second 2f+1,
+/// so both prepare only if more than f backups vote twice. The first proposal stays in the primary's Q.
+/// </summary>
+internal sealed class Reproposals(ReplicaCore core, StateMachine machine, PendingRequests pending,
+    RequestAuthenticator authenticator, ViewChangeSets sets, OldBatches oldBatches, Proposer proposer)
+{
+    /// <summary>How long a client has to sign once a quorum cannot authenticate its request.</summary>
+    private const long GraceMicros = 30_000;
+
+    private readonly List<(SeqNum Seq, Digest Digest)> _abandoned = [];
+
+    /// <summary>First proposals of the current view that were replaced.</summary>
+    public IReadOnlyList<(SeqNum Seq, Digest Digest)> Abandoned => _abandoned;
+
+    /// <summary>A backup's status names the requests that it cannot authenticate.</summary>
+    public void OnStatus(in StatusActive status)
+    {
+        BfsAssert.That(core.View.IsPrimary && core.View.IsActive);
+        for (SeqNum seq = machine.LastCommitted.Next; seq <= proposer.LastProposed; seq = seq.Next)
+        {
+            if (core.EntryInView(seq) is not { PrePrepared: true, Prepared: false } entry)
+            {
+                continue;
+            }
+            for (int i = 0; i < status.MissingCount; i++)
+            {
+                if (status.IsDoubted(i))
+                {
+                    NoteUnauthenticated(entry, status.MissingDigest(i), status.Replica);
+                }
+            }
+            ReproposeIfStuck(entry);
+        }
+    }
+
+    public void Abandon(SeqNum seq, in Digest digest) => _abandoned.Add((seq, digest));
+
+    public void DiscardThrough(SeqNum stable)
+    {
+        for (int i = _abandoned.Count - 1; i >= 0; i--)
+        {
+            if (_abandoned[i].Seq <= stable)
+            {
+                _abandoned.RemoveAt(i);
+            }
+        }
+    }
+
+    public void Clear() => _abandoned.Clear();
+
+    private void NoteUnauthenticated(LogEntry entry, in Digest request, ReplicaId by)
+    {
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            ref BatchItem item = ref entry.Items[i];
+            if (item.Digest != request)
+            {
+                continue;
+            }
+            item.DoubtedBy |= 1UL << by.Value;
+            if (BitOperations.PopCount(item.DoubtedBy) >= core.Quorums.Weak
+                && entry.TryGetRequest(item, core.Format, out Request doubted))
+            {
+                authenticator.Suspect(item.ClientIndex, doubted);
+            }
+        }
+    }
+
+    private void ReproposeIfStuck(LogEntry entry)
+    {
+        ulong backups = 0;
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            backups |= entry.Items[i].DoubtedBy;
+        }
+        if (BitOperations.PopCount(backups) < core.Quorums.Prepares(reproposed: true))
+        {
+            return;
+        }
+        if (entry.DoubtedSinceMicros == 0)
+        {
+            entry.DoubtedSinceMicros = core.NowMicros;
+        }
+        else if (core.NowMicros - entry.DoubtedSinceMicros >= GraceMicros)
+        {
+            sets.Add(entry);
+            oldBatches.Keep(entry);
+            Abandon(entry.Seq, entry.Digest);
+            proposer.Repropose(entry, SiftRequests(entry));
+        }
+    }
+
+    /// <returns>The requests that stay in the batch. The others are queued again or dropped.</returns>
+    private List<StoredRequest> SiftRequests(LogEntry entry)
+    {
+        var staying = new List<StoredRequest>();
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            ref BatchItem item = ref entry.Items[i];
+            if (pending.At(item.ClientIndex, item.Slot) is not { } waiting || waiting.Digest != item.Digest)
+            {
+                continue;
+            }
+            if (item.DoubtedBy == 0 || waiting.Proven)
+            {
+                staying.Add(waiting);
+            }
+            else if (authenticator.MayOrder(waiting))
+            {
+                // Too few backups complain to blame its client.
+                pending.Requeue(waiting);
+            }
+            else
+            {
+                pending.Remove(waiting);
+            }
+        }
+        return staying;
+    }
+}

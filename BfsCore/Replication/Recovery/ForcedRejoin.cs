@@ -1,0 +1,49 @@
+namespace BfsCore.Replication;
+
+/// <summary>
+/// An operator has told a non-voting replica to vote anyway. It first listens, and learns whatever any other replica
+/// has committed, until nothing new has come for a while.
+/// </summary>
+internal sealed class ForcedRejoin(ReplicaCore core, StateMachine machine, RetainedBatches retained, CatchUp catchUp)
+{
+    private const long QuietMicros = 2_000_000;
+
+    /// <summary>For a blank replica that has not heard from all: the one with the data may be starting.</summary>
+    private const long QuietWithAbsentMicros = 60_000_000;
+
+    private (SeqNum Committed, long Micros) _lastProgress;
+
+    /// <summary>The replicas that have sent their status, and those that are ahead; one bit each.</summary>
+    private ulong _heard;
+    private ulong _ahead;
+
+    public void Start()
+    {
+        // What it has retained may be all that is left.
+        catchUp.ExecuteLogged(retained, retained.Last);
+        _lastProgress = (machine.LastCommitted, core.NowMicros);
+    }
+
+    public void NoteStatus(ReplicaId replica, SeqNum committed)
+    {
+        if (core.Mode.IsListening)
+        {
+            ulong bit = 1UL << replica.Value;
+            _heard |= bit;
+            _ahead = committed > machine.LastCommitted ? _ahead | bit : _ahead & ~bit;
+        }
+    }
+
+    /// <returns>Whether it has listened enough. A blank replica would outvote one that is ahead, so it waits.</returns>
+    public bool Tick()
+    {
+        bool blank = core.Mode.IsBlank;
+        if (machine.LastCommitted != _lastProgress.Committed || !machine.IsReady || (blank && _ahead != 0))
+        {
+            _lastProgress = (machine.LastCommitted, core.NowMicros);
+            return false;
+        }
+        bool absent = blank && (_heard | (1UL << core.Id.Value)) != (1UL << core.N) - 1;
+        return core.NowMicros - _lastProgress.Micros >= (absent ? QuietWithAbsentMicros : QuietMicros);
+    }
+}

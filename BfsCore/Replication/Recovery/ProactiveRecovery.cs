@@ -1,0 +1,172 @@
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// This replica's own proactive recovery (§4.3.2). Its monitor has restarted it with correct code, but its state, log and
+/// view may be an attacker's. It estimates how far the others can be, has a recovery request ordered, and has recovered
+/// when the checkpoint at the recovery point is stable. Meanwhile it takes part: it may be correct, and needed.
+/// </summary>
+internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, ViewChangeSets sets,
+    Agreement agreement, StatusSchedule schedule, OwnViewChange ownViewChange, ViewExit exit, StableQueries queries,
+    OwnRecoveryRequest request)
+{
+    private const long RetryMicros = 100_000;
+
+    private readonly RecoveryReplies _replies = new(core.N);
+    private RecoveryReport _report;
+    private long _phaseStartMicros;
+
+    public long DeadlineMicros { get; private set; } = long.MaxValue;
+
+    public RecoveryReport Report => _report with
+    {
+        Phase = Phase,
+        ViewAfter = Phase == RecoveryPhase.Recovered ? _report.ViewAfter : core.View.Current,
+    };
+
+    private RecoveryPhase Phase => core.Mode.Recovery;
+
+    /// <summary>The messages that a recovering replica handles before it knows how far the others can be.</summary>
+    public static bool ServesEstimation(MessageTag tag) =>
+        tag is MessageTag.NewKey or MessageTag.KeyRequest or MessageTag.QueryStable or MessageTag.ReplyStable
+            or MessageTag.StatusActive or MessageTag.StatusPending or MessageTag.Member or MessageTag.MemberQuery;
+
+    public void Start()
+    {
+        if (core.Mode.IsEstimating)
+        {
+            _report = _report with { ViewBefore = core.View.Current };
+            _phaseStartMicros = core.NowMicros;
+            core.Keys.DistrustClientKeys();
+            queries.Start();
+        }
+    }
+
+    /// <summary>c_M is known: nothing above H_M = c_M + L can be right.</summary>
+    public void OnEstimated(SeqNum checkpoint)
+    {
+        BfsAssert.That(core.Mode.IsEstimating);
+        SeqNum bound = checkpoint + core.Config.LogSize;
+        DiscardAbove(bound);
+        core.Marks.Bound(bound);
+        request.Write(bound);
+        _report = _report with { Bound = bound, EstimationMicros = Enter(RecoveryPhase.Request) };
+        _replies.Clear();
+        DeadlineMicros = core.NowMicros;
+    }
+
+    public void OnReply(ReadOnlySpan<byte> message)
+    {
+        if (!Reply.TryParse(message, core.Format, out Reply reply) || reply.Replica.Value >= core.N
+            || reply.Client.Value != core.Id.Value)
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        if (Phase != RecoveryPhase.Request || reply.Replica == core.Id || reply.Timestamp != request.Counter
+            || !reply.HasResult || reply.Result.Length != sizeof(long))
+        {
+            core.Inbox.Drop(DropReason.Stale, reply.Replica);
+            return;
+        }
+        // The digest under the MAC covers the result.
+        if (core.Inbox.VerifyDirect(reply.Replica, reply.Header, reply.Proof)
+            && ContentDigest.Of(reply.Result) == reply.Digest)
+        {
+            Collect(reply.Replica, new SeqNum(BitConverter.ToInt64(reply.Result)), reply.View);
+        }
+    }
+
+    public void Tick()
+    {
+        if (Phase == RecoveryPhase.Request && request.Executed is { } own)
+        {
+            Collect(core.Id, new SeqNum(own.Seq), core.View.Current);
+        }
+        if (core.NowMicros >= DeadlineMicros)
+        {
+            DeadlineMicros = core.NowMicros + RetryMicros;
+            request.Send();
+        }
+        if (Phase == RecoveryPhase.CheckAndFetch && machine.IsWhole && core.Marks.Stable >= _report.Point)
+        {
+            Complete();
+        }
+    }
+
+    /// <returns>How long the previous phase took.</returns>
+    private long Enter(RecoveryPhase phase)
+    {
+        long took = core.NowMicros - _phaseStartMicros;
+        _phaseStartMicros = core.NowMicros;
+        core.Mode.Enter(phase);
+        return took;
+    }
+
+    /// <summary>A correct replica has nothing there, but this one may have been an attacker's.</summary>
+    private void DiscardAbove(SeqNum bound)
+    {
+        if (core.Marks.Low > bound || machine.LastExecuted > bound)
+        {
+            // The state claims a checkpoint that nobody can have: all of it is compared with the others'.
+            machine.Distrust();
+            core.Marks.Reset();
+            core.Host.StateDistrusted?.Invoke();
+            schedule.Reset();
+        }
+        core.Log.ForgetAbove(bound);
+        machine.ForgetCommitted(bound.Next, new SeqNum(Limits.MaxNumber));
+        agreement.Recount();
+        if (sets.DiscardAbove(bound) && !core.View.IsActive)
+        {
+            ownViewChange.Announce();
+        }
+    }
+
+    private void Collect(ReplicaId replica, SeqNum executedAt, View view)
+    {
+        _replies.Add(replica, executedAt, view);
+        if (!_replies.TryFind(core.Quorums.Quorum, out SeqNum seq))
+        {
+            return;
+        }
+        _report = _report with
+        {
+            RequestSeq = seq,
+            Point = SeqNum.Max(_report.Bound, core.Marks.RecoveryPoint(seq)),
+            RequestMicros = Enter(RecoveryPhase.CheckAndFetch),
+        };
+        DeadlineMicros = long.MaxValue;
+        ValidateView(seq);
+        schedule.Reset();
+    }
+
+    /// <summary>
+    /// A view that too few others have reached may be an attacker's doing, and is left for one that a correct replica has
+    /// reached. A nearby one is not: the others follow there if they need this replica, which then can still vote.
+    /// </summary>
+    private void ValidateView(SeqNum request)
+    {
+        View view = core.View.Current;
+        if (view == _report.ViewBefore && _replies.CountFrom(view, except: core.Id, request) < core.Quorums.Weak
+            && _replies.Median(request) is var median && view.Value > median.Value + core.N)
+        {
+            exit.Retreat(median, _report.Point);
+        }
+    }
+
+    /// <summary>
+    /// This replica no longer counts as faulty, and another one may. So nothing that an attacker may have left is
+    /// repeated to replicas that lag behind.
+    /// </summary>
+    private void Complete()
+    {
+        core.Marks.LiftBound();
+        machine.ForgetReadsBeforeStart();
+        core.Log.ForgetThrough(core.Marks.Stable);
+        machine.ForgetCommitted(default, core.Marks.Stable);
+        _report = _report with { CheckAndFetchMicros = Enter(RecoveryPhase.Recovered), ViewAfter = core.View.Current };
+    }
+}

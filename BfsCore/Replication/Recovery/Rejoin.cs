@@ -1,0 +1,174 @@
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Ends the non-voting mode of a replica that may have lost votes (pitfall 33). It resumes when a checkpoint is stable
+/// above everything that it can have voted for, H_M = c_M + L (§4.3.2); or in a cold restart, when no quorum is left.
+/// </summary>
+internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement agreement, DurableReplies durable,
+    OwnViewChange ownViewChange, StableQueries queries, OwnRecoveryRequest request, ProactiveRecovery recovery,
+    ForcedRejoin forced)
+{
+    /// <summary>A batch has prepared here, as far as it remembers.</summary>
+    public bool HasHistory => queries.OwnProgress().Prepared.Value > 0;
+
+    /// <summary>
+    /// Until a replica has executed a replacement, it may count votes of the predecessor. None of those is above this
+    /// number, and the successor votes for none below.
+    /// </summary>
+    private SeqNum ReplacedThrough =>
+        machine.Replies.Members is { Number: > 0 } state ? core.Marks.RecoveryPoint(new SeqNum(state.Seq)) : default;
+
+    public void Start()
+    {
+        if (core.Mode.IsListening)
+        {
+            forced.Start();
+        }
+        else if (!core.Mode.IsVoting)
+        {
+            queries.Start();
+        }
+    }
+
+    public void Tick()
+    {
+        if (core.Mode.IsListening)
+        {
+            if (forced.Tick())
+            {
+                RestartCold();
+            }
+            return;
+        }
+        if (!core.Mode.IsEstimating)
+        {
+            ResumeIfSafe();
+        }
+        if (!queries.TryBeginRound())
+        {
+            return;
+        }
+        if (!core.Mode.IsVoting && !core.Mode.IsEstimating && !queries.HasBound && queries.HasBackedOffFully)
+        {
+            FindBoundByRequest();
+        }
+        queries.Send();
+    }
+
+    public void OnReplyStable(ReadOnlySpan<byte> message)
+    {
+        if (queries.OnReply(message) is not { } others)
+        {
+            return;
+        }
+        if (!core.Mode.IsVoting && IsQuorumLost(others))
+        {
+            OnQuorumLost(others);
+        }
+        else if (!queries.HasBound && (core.Mode.IsVoting || others.MostRemember)
+            && others.TryFind(out SeqNum checkpoint))
+        {
+            queries.Pause();
+            if (core.Mode.IsEstimating)
+            {
+                recovery.OnEstimated(checkpoint);
+            }
+            if (!core.Mode.IsVoting)
+            {
+                OnBoundFound(SeqNum.Max(checkpoint, core.Marks.Low) + core.Config.LogSize);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Replicas that lost the end of their logs still have all that was durable. Blank ones do not: they take part only
+    /// in the first start of a cluster.
+    /// </summary>
+    private bool IsQuorumLost(StableEstimate others) =>
+        (!core.Mode.IsBlank && others.MostForgot) || (others.NoneHasHistory && !(HasHistory && others.AnyIsBlank));
+
+    private void OnQuorumLost(StableEstimate others)
+    {
+        bool firstStart = others.AllAreBlank && !HasHistory && core.View.Current.Value == 0;
+        if (core.Mode.IsEstimating)
+        {
+            recovery.OnEstimated(queries.OwnProgress().Checkpoint);
+        }
+        if (firstStart)
+        {
+            core.Mode.Enter(ColdRestart.AwaitingCommit);
+            Resume();
+        }
+        else
+        {
+            RestartCold();
+        }
+    }
+
+    /// <summary>In another view: in this one a batch may have prepared that even its primary has lost.</summary>
+    private void RestartCold()
+    {
+        core.Mode.Enter(ColdRestart.LeavingView);
+        core.Mode.ResumeVoting();
+        queries.Stop();
+        core.Agenda.PostLeave(core.View.Current.Next, ViewChangeReason.Forgotten);
+    }
+
+    private void OnBoundFound(SeqNum bound)
+    {
+        queries.NoteBound();
+        core.Mode.StopVoting(bound);
+        core.Wal.Mark(VoteRecordKind.NonVotingThrough, bound);
+        ResumeIfSafe();
+    }
+
+    /// <summary>
+    /// A liar that names a far checkpoint can keep the answers from ever giving a bound. Then a recovery request gives
+    /// one: it was made after this start, so all earlier votes are at most L above the checkpoint before it.
+    /// </summary>
+    private void FindBoundByRequest()
+    {
+        if (request.Executed is { } own && own.Seq <= machine.LastCommitted.Value)
+        {
+            OnBoundFound(new SeqNum(own.Point));
+            return;
+        }
+        if (request.Counter == 0)
+        {
+            request.Write(bound: default);
+        }
+        request.Send();
+    }
+
+    /// <summary>
+    /// Runs on a tick, and not when the checkpoint becomes stable: a replica that votes again may enter a view and fetch
+    /// another state before its host has begun to save this one.
+    /// </summary>
+    private void ResumeIfSafe()
+    {
+        SeqNum bound = core.Mode.NonVotingThrough, stable = core.Marks.Stable;
+        if (!core.Mode.IsVoting && bound.Value > 0 && stable >= bound && machine.IsWhole && stable >= ReplacedThrough)
+        {
+            Resume();
+        }
+    }
+
+    private void Resume()
+    {
+        bool wasBlank = core.Mode.IsBlank;
+        core.Mode.ResumeVoting();
+        queries.Stop();
+        // It may have followed others into this view without a VIEW-CHANGE.
+        core.Ports.Store.SaveView(core.View.Current);
+        core.Wal.Mark(core.Mode.IsAfterColdRestart ? VoteRecordKind.ColdRestart : VoteRecordKind.Voting,
+            core.Marks.Stable);
+        if (wasBlank)
+        {
+            // After a power failure it may be needed for a cold restart.
+            core.Ports.Log.RequestSync();
+        }
+        durable.Report(urgent: true);
+        agreement.VoteForFollowedBatches();
+        ownViewChange.AnnounceIfHeldBack();
+    }
+}

@@ -1,0 +1,177 @@
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Builds the components of one replica, lowest layer first: a component is given only what was built before it.
+/// docs/architecture.md describes the layers.
+/// </summary>
+internal sealed class ReplicaComponents
+{
+    /// <param name="supported">The latest protocol version that it supports.</param>
+    public ReplicaComponents(ReplicaId id, ClusterConfig config, PagedState pages, IService service, ReplicaPorts ports,
+        int supported)
+    {
+        ReplicaCore core = Core = new(id, config, ports, pages.LastCheckpoint);
+        var sets = new ViewChangeSets(config.F);
+        var oldBatches = new OldBatches(config);
+        var retained = new RetainedBatches();
+        var checkpointVotes = new CheckpointVotes(config);
+        var certificates = new StableCertificates(core.Format, core.Marks);
+
+        // StateMachine
+        Members = new(config);
+        var leases = new LeaseTable(config.Clients.Count, config.Clients.Count * config.SlotsPerClient, ports.Entropy,
+            new GrantSender(core).Send);
+        StateMachine machine = Machine = new(id, config, pages, service, leases, Members, ports.Observer, supported);
+
+        // Requests
+        PendingRequests pending = Pending = new(core);
+        var relay = new RequestRelay(core, pending);
+        var replies = new ReplySender(core, machine);
+        Authenticator = new(core, pending, replies);
+
+        // Ordering
+        var time = new AgreedTime(config.MaxClockSkewMillis * 1_000_000L);
+        var batches = new BatchReader(core, pending, Authenticator, oldBatches);
+        AwaitingKeys = new(core, Authenticator);
+        Bodies = new(core, machine);
+        Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies);
+        Proposer = new(core, machine, pending, Authenticator, time, Agreement);
+        var reproposals = new Reproposals(core, machine, pending, Authenticator, sets, oldBatches, Proposer);
+        Decided = new(core, oldBatches, batches, Agreement);
+
+        // Status
+        Backlog = new(core, pages, machine, pending, Proposer, Decided, checkpointVotes);
+        Schedule = new(core);
+        Status = new(core, machine, certificates, checkpointVotes, Bodies, Agreement);
+
+        // Durability
+        var disk = new DiskProgress(id, config, ports.Log);
+        Mark = new(core, machine, disk);
+        var diskReports = new DiskReports(core, disk);
+        Durable = new(core, machine, leases, replies, disk, Mark, diskReports);
+        Sync = new(core, machine, disk, Mark, diskReports, Durable);
+
+        // SystemOperations
+        var systemRequests = new SystemRequests(core, pending, relay);
+        Recoveries = new(core, machine, systemRequests, Proposer);
+        Space = new(core, machine, leases, systemRequests, Proposer);
+        Versions = new(core, machine, Members, systemRequests, supported);
+        MemberChanges = new(core, machine, Members, leases, pending, systemRequests, Recoveries);
+        Confirmation = new(core, machine, Members, pending, disk, Durable, Versions);
+        var system = new SystemOperations(core, machine, [Recoveries, Space, MemberChanges, Versions]);
+
+        // Clients
+        var ordered = new OrderedRequests(core, machine, leases, pending, Authenticator, relay, replies, Durable);
+        var reads = new ReadOnlyRequests(core, machine, leases, replies);
+        Router = new(core, Authenticator, Agreement, ordered, reads, system);
+        Leases = new(core, leases, Durable);
+
+        // Checkpoints
+        FetchAnswers = new(core, pages, machine);
+        Fetch = new(core, pages, machine, checkpointVotes);
+        var provisional = new ProvisionalCheckpoint(core, machine, Sync);
+        var stable = new StableCheckpoints(core, pages, machine, checkpointVotes, certificates, sets, oldBatches,
+            reproposals, Decided, Status, provisional, FetchAnswers);
+        Checkpoints = new(core, pages, machine, checkpointVotes, certificates, Sync, stable);
+        Scrubber = new(core, pages, machine, Schedule, Status);
+        var installer = new StateInstaller(core, machine, pending, Proposer, Agreement, Durable, Sync, Recoveries,
+            Leases, provisional, stable);
+        Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer);
+
+        // Execution
+        var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system);
+        Executor = new(core, pages, machine, retained, batches, disk, Mark, reads, requests, Checkpoints, Scrubber);
+        CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor);
+
+        // ViewChange
+        var proofs = new ViewChangeProofs(core);
+        ViewChangeStore store = ViewChanges = new(core, proofs);
+        var history = new VoteHistory(core, machine, sets, oldBatches, retained, batches, reproposals, Mark);
+        OwnViewChange = new(core, pages, machine, sets, retained, certificates, Sync, store);
+        ViewChangeReport = new(core);
+        var pendingStatus = new ViewChangeStatus(core, Decided, Status, store);
+        ViewExit = new(core, certificates, Agreement, Decided, Schedule, Sync, proofs, store, history, OwnViewChange,
+            pendingStatus, ViewChangeReport);
+        var rollback = new HistoryRollback(core, pages, machine, leases, sets, checkpointVotes, Mark, Sync, provisional,
+            Executor, CatchUp.Claims);
+        var start = new ViewStart(core, pages, machine, retained, checkpointVotes, Sync, provisional, Transfers,
+            CatchUp, store, rollback);
+        var entry = new ViewEntry(core, machine, sets, pending, relay, Agreement, Proposer, Decided, Schedule, Sync,
+            store, pendingStatus, ViewChangeReport, rollback, start);
+        NewViews = new(core, oldBatches, Decided, proofs, store, pendingStatus, start, entry);
+        ViewTimer = new(core, machine, pending, Authenticator, relay, Proposer, CatchUp, store);
+
+        // Recovery
+        Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
+        Queries = new(core, pages, machine, sets, retained, Proposer);
+        var request = new OwnRecoveryRequest(core, machine, systemRequests, Router);
+        Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request);
+        var forced = new ForcedRejoin(core, machine, retained, CatchUp);
+        Rejoin = new(core, machine, Agreement, Durable, OwnViewChange, Queries, request, Recovery, forced);
+
+        // Restart
+        Rotation = new(core, pages, machine, Members, oldBatches, retained, certificates, batches, reproposals, Mark,
+            Sync, OwnViewChange, entry);
+        var votes = new VoteReplay(core, machine, sets, oldBatches, certificates, batches, Proposer, reproposals, store,
+            history, ViewExit);
+        Replay = new(core, pages, machine, retained, certificates, Decided, Mark, MemberChanges, stable, Executor,
+            CatchUp, votes);
+
+        // Retransmission
+        var sender = new BatchSender(core);
+        ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, forced,
+            new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender));
+        PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, sender);
+        StatusTimer = new(core, machine, relay, Decided, Backlog, Schedule, Status, Transfers, OwnViewChange,
+            pendingStatus);
+    }
+
+    // The components that inputs reach, or that the facade reports on.
+    public ReplicaCore Core { get; }
+    public Members Members { get; }
+    public StateMachine Machine { get; }
+    public PendingRequests Pending { get; }
+    public RequestAuthenticator Authenticator { get; }
+    public RequestsAwaitingKeys AwaitingKeys { get; }
+    public MissingBodies Bodies { get; }
+    public Agreement Agreement { get; }
+    public Proposer Proposer { get; }
+    public DecidedBatches Decided { get; }
+    public Backlog Backlog { get; }
+    public StatusSchedule Schedule { get; }
+    public StatusSender Status { get; }
+    public DurabilityMark Mark { get; }
+    public DurableReplies Durable { get; }
+    public LogSync Sync { get; }
+    public RecoveryOperation Recoveries { get; }
+    public SpaceOperation Space { get; }
+    public VersionOperation Versions { get; }
+    public MemberOperation MemberChanges { get; }
+    public MemberConfirmation Confirmation { get; }
+    public RequestRouter Router { get; }
+    public ClientLeases Leases { get; }
+    public FetchAnswers FetchAnswers { get; }
+    public StateFetch Fetch { get; }
+    public CheckpointAgreement Checkpoints { get; }
+    public Scrubber Scrubber { get; }
+    public StateTransfers Transfers { get; }
+    public BatchExecutor Executor { get; }
+    public CatchUp CatchUp { get; }
+    public ViewChangeStore ViewChanges { get; }
+    public OwnViewChange OwnViewChange { get; }
+    public ViewChangeReport ViewChangeReport { get; }
+    public ViewExit ViewExit { get; }
+    public NewViews NewViews { get; }
+    public ViewTimer ViewTimer { get; }
+    public SessionKeys Keys { get; }
+    public StableQueries Queries { get; }
+    public ProactiveRecovery Recovery { get; }
+    public Rejoin Rejoin { get; }
+    public WalRotation Rotation { get; }
+    public LogReplay Replay { get; }
+    public ActiveStatusHandler ActiveStatus { get; }
+    public PendingStatusHandler PendingStatus { get; }
+    public StatusTimer StatusTimer { get; }
+}

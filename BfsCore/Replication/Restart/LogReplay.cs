@@ -1,0 +1,206 @@
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Replays the write-ahead log at a start. Committed batches are executed again from the saved image on. If the log may
+/// have lost its end, other replicas may have lost more: then the batches after the last stable checkpoint are only
+/// retained, in case a new view wants them.
+/// </summary>
+internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
+    StableCertificates certificates, DecidedBatches decided, DurabilityMark mark, MemberOperation members,
+    StableCheckpoints stable, BatchExecutor executor, CatchUp catchUp, VoteReplay votes)
+{
+    /// <summary>Committed batches that have been read and not executed yet.</summary>
+    private readonly RetainedBatches _committed = new();
+
+    /// <returns>What is wrong with the log, or null. Damaged records are skipped and counted.</returns>
+    public string? Run()
+    {
+        (bool lostVotes, bool blank) = (!core.Mode.IsVoting, core.Mode.IsBlank);
+        SeqNum image = core.Marks.Stable;
+        int damaged = 0, records = 0;
+        core.Mode.BeginReplay();
+        core.Ports.Log.Read(record =>
+        {
+            records++;
+            damaged += VoteRecord.TryParse(record, out VoteRecord parsed) && Apply(parsed) ? 0 : 1;
+        });
+        // A checkpoint is logged as stable before it is saved: a log that lacks the image's is an old copy.
+        if (lostVotes || (records > 0 && core.Marks.Floor < image))
+        {
+            core.Mode.StopVoting();
+            if (blank || records == 0)
+            {
+                core.Mode.BecomeBlank();
+            }
+        }
+        Finish();
+        return damaged > 0 ? $"{damaged} of {records} records of the vote log make no sense" : null;
+    }
+
+    private void Finish()
+    {
+        if (core.Mode.IsVoting)
+        {
+            catchUp.ExecuteLogged(_committed, _committed.Last);
+        }
+        else
+        {
+            retained.Take(_committed);
+            core.Mode.SetProvisional(default);
+        }
+        retained.DropThrough(machine.LastCommitted);
+        // The log may have lost the record that lowered the mark, and earlier builds wrote none.
+        SeqNum known = SeqNum.Max(retained.Last, SeqNum.Max(machine.LastCommitted, core.Marks.Low));
+        mark.Restore(SeqNum.Min(mark.Seq, known), mark.View);
+        votes.FillMessageLog();
+        while (executor.TryAdvance())
+        {
+        }
+        votes.CheckStoredView();
+        core.Mode.EndReplay();
+        if (!core.Mode.IsVoting)
+        {
+            core.Wal.NonVoting();
+        }
+        decided.PrePrepareAll();
+    }
+
+    private bool Apply(in VoteRecord record)
+    {
+        if (record.Kind is VoteRecordKind.Base or VoteRecordKind.Prepared or VoteRecordKind.Committed
+            or VoteRecordKind.Stable)
+        {
+            machine.RaiseReadsFrom(record.Seq);
+        }
+        switch (record.Kind)
+        {
+            case VoteRecordKind.PrePrepared:
+                return votes.OnPrePrepared(record);
+            case VoteRecordKind.OldBatch:
+                return votes.OnOldBatch(record);
+            case VoteRecordKind.Left or VoteRecordKind.HeldBack:
+                return votes.OnLeft(record);
+            case VoteRecordKind.Entered:
+                return votes.OnEntered(record, retained);
+            case VoteRecordKind.Member:
+                return members.Replay(record);
+            default:
+                ApplyMark(record);
+                return true;
+        }
+    }
+
+    private void ApplyMark(in VoteRecord record)
+    {
+        var batch = new ViewChangeEntry(record.Seq, record.Digest, record.View);
+        switch (record.Kind)
+        {
+            case VoteRecordKind.Base:
+                OnBase(record);
+                break;
+            case VoteRecordKind.Prepared:
+                votes.OnPrepared(record);
+                break;
+            case VoteRecordKind.Retreated:
+                votes.OnRetreated(record.View);
+                break;
+            case VoteRecordKind.LastEntered:
+                core.View.RestoreLastEntered(record.View);
+                break;
+            case VoteRecordKind.Committed:
+                _committed.Add(batch);
+                break;
+            case VoteRecordKind.Retained:
+                retained.Add(batch);
+                break;
+            case VoteRecordKind.Undone:
+                _committed.DropAbove(record.Seq);
+                break;
+            case VoteRecordKind.Checkpoint:
+                (_committed.TryFind(record.Seq, out _) ? _committed : retained).AddCheckpoint(record.Seq, record.Digest);
+                break;
+            case VoteRecordKind.Stable:
+                OnStable(record);
+                break;
+            case VoteRecordKind.Durable:
+                mark.Restore(record.Seq, record.View);
+                break;
+            default:
+                ApplyMode(record);
+                break;
+        }
+    }
+
+    private void ApplyMode(in VoteRecord record)
+    {
+        switch (record.Kind)
+        {
+            case VoteRecordKind.Blank:
+                core.Mode.BecomeBlank();
+                break;
+            case VoteRecordKind.NonVoting:
+                retained.Take(_committed);
+                core.Mode.StopVoting(record.Seq);
+                break;
+            case VoteRecordKind.NonVotingThrough:
+                core.Mode.StopVoting(record.Seq);
+                break;
+            case VoteRecordKind.Voting or VoteRecordKind.ColdRestart:
+                core.Mode.ResumeVoting();
+                core.Mode.Enter(record.Kind == VoteRecordKind.Voting ? ColdRestart.None : ColdRestart.AwaitingCommit);
+                break;
+            default:
+                BfsAssert.That(record.Kind == VoteRecordKind.Provisional);
+                core.Mode.SetProvisional(record.Seq);
+                break;
+        }
+    }
+
+    private void OnBase(in VoteRecord record)
+    {
+        SeqNum seq = record.Seq;
+        votes.OnBase(record.View);
+        core.Marks.RaiseFloor(seq);
+        certificates.Replay(record);
+        if (seq == core.Marks.Stable && seq == machine.LastExecuted && seq.Value > 0)
+        {
+            // The log begins with the image's checkpoint, and so says what the image must be.
+            if (!record.Digest.IsZero && record.Digest != pages.CheckpointDigest(seq))
+            {
+                machine.MarkDiverged();
+            }
+        }
+        else if (machine.Diverged && seq.Value == 0)
+        {
+            // The image is unusable, but the log has everything since the initial state, which is all zeros.
+            pages.Blank();
+            machine.BecomeWhole();
+        }
+    }
+
+    private void OnStable(in VoteRecord record)
+    {
+        SeqNum seq = record.Seq;
+        certificates.Replay(record);
+        core.Marks.RaiseFloor(seq);
+        catchUp.ExecuteLogged(_committed, seq);
+        _committed.DropThrough(seq);
+        retained.DropThrough(seq);
+        votes.OnStable(seq);
+        if (seq <= core.Marks.Stable || seq > machine.LastCommitted || !pages.HasCheckpoint(seq))
+        {
+            return;
+        }
+        if (pages.CheckpointDigest(seq) == record.Digest)
+        {
+            stable.MakeStable(seq);
+        }
+        else
+        {
+            machine.MarkDiverged();
+        }
+    }
+}

@@ -1,0 +1,211 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// The part of <see cref="LogReplay"/> that restores views and votes, so that they hold as if the process had never
+/// ended. Its methods return false for a record that is damaged.
+/// </summary>
+internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewChangeSets sets, OldBatches oldBatches,
+    StableCertificates certificates, BatchReader batches, Proposer proposer, Reproposals reproposals,
+    ViewChangeStore store, VoteHistory history, ViewExit exit)
+{
+    /// <summary>The votes of the current view, by number.</summary>
+    private readonly SortedDictionary<long, Voted> _votes = [];
+
+    /// <summary>Numbers whose re-proposal was a null batch, which has no message to carry the flag.</summary>
+    private readonly SortedSet<long> _nullReproposals = [];
+
+    /// <param name="Certificate">Proves that it prepared (BFT-PK).</param>
+    private readonly record struct Voted(Digest Digest, bool Prepared, byte[] Certificate);
+
+    /// <summary>Every view but the first is entered by a record of its own.</summary>
+    public void OnBase(View view)
+    {
+        core.View.LeaveFor(view);
+        core.View.RestoreLastEntered(view);
+        if (view.Value == 0)
+        {
+            core.View.Enter();
+        }
+    }
+
+    public bool OnPrePrepared(in VoteRecord record)
+    {
+        long seq = record.Seq.Value;
+        if (_votes.TryGetValue(seq, out Voted first) && first.Digest != record.Digest)
+        {
+            // The primary re-proposed: both batches belong to Q.
+            sets.AddPrePrepared(new ViewChangeEntry(record.Seq, first.Digest, record.View));
+            reproposals.Abandon(record.Seq, first.Digest);
+        }
+        _votes[seq] = new Voted(record.Digest, false, []);
+        _ = record.Digest.IsZero && IsReproposal(record) ? _nullReproposals.Add(seq) : _nullReproposals.Remove(seq);
+        return record.Digest.IsZero || oldBatches.TryKeep(record.Seq, record.Digest, record.Parts);
+    }
+
+    public void OnPrepared(in VoteRecord record) => _votes[record.Seq.Value] = new Voted(record.Digest, true,
+        core.Format.Signed ? record.Proof(Certificate.PreparedBytes(core.Format)) : []);
+
+    public bool OnOldBatch(in VoteRecord record)
+    {
+        if (core.Format.Signed)
+        {
+            sets.AddPrePrepared(new ViewChangeEntry(record.Seq, record.Digest, record.View));
+        }
+        return oldBatches.TryKeep(record.Seq, record.Digest, record.Parts);
+    }
+
+    public void OnStable(SeqNum seq)
+    {
+        while (_votes.Count > 0 && _votes.First().Key <= seq.Value)
+        {
+            _votes.Remove(_votes.First().Key);
+        }
+        oldBatches.DiscardThrough(seq);
+    }
+
+    public void OnRetreated(View view)
+    {
+        ForgetVotesOfView();
+        exit.GoBackTo(view);
+    }
+
+    public bool OnLeft(in VoteRecord record)
+    {
+        ReadOnlySpan<byte> parts = record.Parts;
+        if (!BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> message)
+            || !ViewChange.TryParse(message, core.Config, out ViewChange own) || own.Replica != core.Id
+            || own.View != record.View)
+        {
+            return false;
+        }
+        core.View.LeaveFor(record.View);
+        core.Marks.RaiseFloor(own.StableCheckpoint);
+        sets.Replace(ViewChangeFacts.From(own));
+        for (int i = 0; i < own.PreparedCount; i++)
+        {
+            // The log may begin here, and have no other record of it.
+            machine.RaiseReadsFrom(own.Prepared(i).Seq);
+        }
+        if (core.Format.Signed)
+        {
+            RestoreCertificates(own);
+        }
+        ForgetVotesOfView();
+        if (record.Kind == VoteRecordKind.Left)
+        {
+            store.Own.Set(own, message.ToArray());
+        }
+        return true;
+    }
+
+    /// <param name="retained">Loses what the view has decided otherwise.</param>
+    public bool OnEntered(in VoteRecord record, RetainedBatches retained)
+    {
+        ReadOnlySpan<byte> parts = record.Parts;
+        if (record.View < core.View.Current || !BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> message)
+            || !NewView.TryParse(message, core.Config, out NewView newView) || newView.View != record.View)
+        {
+            return false;
+        }
+        if (record.View > core.View.Current)
+        {
+            // It left the previous view while non-voting, without a VIEW-CHANGE.
+            core.View.LeaveFor(record.View);
+            ForgetVotesOfView();
+        }
+        retained.HoldTo(newView);
+        sets.HoldTo(newView);
+        core.View.SetNewView(message.ToArray());
+        core.View.TakeOver(newView);
+        core.View.Enter();
+        machine.ExpectNothingAbove(core.View.DecidedThrough);
+        while (BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> other)
+            && ViewChange.TryParse(other, core.Config, out ViewChange viewChange))
+        {
+            store[viewChange.Replica.Value].Set(viewChange, other.ToArray());
+        }
+        return true;
+    }
+
+    /// <summary>The log is read: puts the batches of the current view, with own votes, into the message log.</summary>
+    public void FillMessageLog()
+    {
+        if (core.View.IsActive)
+        {
+            foreach ((long seq, Voted voted) in _votes)
+            {
+                RestoreEntry(new SeqNum(seq), voted);
+            }
+            history.DiscardUnnamedBatches();
+        }
+        // A new primary may have ended before it had proposed all that its view decided.
+        proposer.SkipThrough(SeqNum.Max(core.View.DecidedThrough, SeqNum.Max(machine.LastExecuted, core.Marks.Low)));
+    }
+
+    /// <summary>The store outlives the log's end. If it has a later view, votes are lost.</summary>
+    public void CheckStoredView()
+    {
+        View stored = core.Ports.Store.LoadView();
+        if (stored > core.View.Current)
+        {
+            // If the power failed everywhere, what this log has may be all that is left.
+            history.AddVotesOfView();
+            core.View.LeaveFor(stored);
+            core.Mode.StopVoting();
+        }
+    }
+
+    private void RestoreEntry(SeqNum seq, in Voted voted)
+    {
+        if (!core.Marks.Contain(seq) || !oldBatches.Has(seq, voted.Digest))
+        {
+            return;
+        }
+        LogEntry entry = core.Log.GetOrAdd(seq, core.View.Current);
+        batches.Restore(entry, voted.Digest);
+        entry.Anew |= voted.Digest.IsZero && _nullReproposals.Contains(seq.Value);
+        entry.PrePrepared = true;
+        entry.Prepared |= voted.Prepared;
+        entry.Certificate = voted.Certificate;
+        if (!core.View.IsPrimary)
+        {
+            entry.Prepares.Add(core.Id, voted.Digest);
+        }
+        if (entry.Prepared)
+        {
+            entry.Commits.Add(core.Id, voted.Digest);
+        }
+        proposer.SkipThrough(seq);
+    }
+
+    /// <summary>Batches that only pre-prepared are kept too, as others may prove that they prepared.</summary>
+    private void RestoreCertificates(in ViewChange own)
+    {
+        certificates.Learn(own);
+        for (int i = 0; i < own.PreparedCount; i++)
+        {
+            sets.Certify(own.Prepared(i).Seq, own.PreparedCertificate(i, core.Format).ToArray());
+        }
+        foreach ((long seq, Voted voted) in _votes)
+        {
+            sets.AddPrePrepared(new ViewChangeEntry(new SeqNum(seq), voted.Digest, own.View));
+        }
+    }
+
+    private bool IsReproposal(in VoteRecord record)
+    {
+        ReadOnlySpan<byte> parts = record.Parts;
+        return BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> message)
+            && PrePrepare.TryParse(message, core.Format, out PrePrepare prePrepare)
+            && (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
+    }
+
+    private void ForgetVotesOfView()
+    {
+        _votes.Clear();
+        _nullReproposals.Clear();
+        reproposals.Clear();
+    }
+}

@@ -1,0 +1,46 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>When a replica next checks its progress: soon after a change, with backoff while it is stuck.</summary>
+internal sealed class StatusSchedule(ReplicaCore core)
+{
+    private const long MinIntervalMicros = 20_000;
+    private const long MaxIntervalMicros = 320_000;
+
+    /// <summary>An idle replica checks seldom: waking up costs more than checking.</summary>
+    private const long IdleIntervalMicros = 100_000;
+
+    private long _intervalMicros = MinIntervalMicros;
+    private bool _idle;
+
+    public long DeadlineMicros { get; private set; }
+
+    public bool HasBackedOff => _intervalMicros > MinIntervalMicros;
+    public bool HasBackedOffFully => _intervalMicros == MaxIntervalMicros;
+
+    public void Reset() => (_intervalMicros, DeadlineMicros) = (MinIntervalMicros, core.NowMicros + MinIntervalMicros);
+
+    public void NoteProgress() => _intervalMicros = MinIntervalMicros;
+
+    public void BackOff() => _intervalMicros = Math.Min(_intervalMicros * 2, MaxIntervalMicros);
+
+    /// <summary>On a congested link what is missing is queued, and asking for it would take its bandwidth.</summary>
+    public void ScheduleNext(bool idle)
+    {
+        _idle = idle;
+        DeadlineMicros = core.NowMicros + (idle ? Math.Max(IdleIntervalMicros, _intervalMicros)
+            : core.View.IsActive && core.Links is { AreQueueing: true } ? MaxIntervalMicros : _intervalMicros);
+    }
+
+    /// <summary>A message that may bring work ends idleness.</summary>
+    public void NoteMessage(MessageTag tag)
+    {
+        if (_idle && tag is not (MessageTag.StatusActive or MessageTag.Lease or MessageTag.NewKey
+            or MessageTag.KeyRequest or MessageTag.MemberQuery))
+        {
+            _idle = false;
+            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + _intervalMicros);
+        }
+    }
+}

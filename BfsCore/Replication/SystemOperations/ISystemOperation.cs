@@ -1,0 +1,51 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>An operation that replicas request, and that changes the library's part of the replicated state.</summary>
+internal interface ISystemOperation
+{
+    /// <summary>Whether the operation is of this kind. A magic number keeps the kinds apart.</summary>
+    bool Matches(ReadOnlySpan<byte> operation);
+
+    /// <summary>Queues a request with a right signature for ordering, or drops it.</summary>
+    void Admit(in Request request, ReplicaId from);
+
+    /// <summary>Must depend on the replicated state and the batch alone.</summary>
+    /// <param name="timeNanos">The batch's agreed wall-clock time.</param>
+    void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos);
+}
+
+/// <summary>Hands the requests of replicas to their operations.</summary>
+internal sealed class SystemOperations(ReplicaCore core, StateMachine machine, ISystemOperation[] operations)
+{
+    public void Admit(in Request request, ReplicaId from, bool proven)
+    {
+        if (proven && !request.ReadOnly && Find(request.Operation) is { } operation)
+        {
+            operation.Admit(request, from);
+            return;
+        }
+        core.Inbox.Drop(proven ? DropReason.Malformed : DropReason.BadSignature, from);
+    }
+
+    public void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos)
+    {
+        if (machine.IsOfMember(from, request))
+        {
+            Find(request.Operation)?.Execute(request, from, seq, timeNanos);
+        }
+    }
+
+    private ISystemOperation? Find(ReadOnlySpan<byte> operation)
+    {
+        foreach (ISystemOperation candidate in operations)
+        {
+            if (candidate.Matches(operation))
+            {
+                return candidate;
+            }
+        }
+        return null;
+    }
+}

@@ -1,0 +1,101 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Makes the state's last member change durable, and only then confirms it and applies it to keys, addresses and the
+/// host's files. Also applies the chain of changes that other replicas confirm.
+/// </summary>
+internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine, Members members,
+    PendingRequests pending, DiskProgress disk, DurableReplies durable, VersionOperation versions)
+{
+    private readonly MemberFollower _follower = new(core.Id, core.Config, core.Keys, core.Outbox);
+    private readonly MemberAnswers _answers = new(core.Id, core.Config, core.Keys, core.Outbox);
+
+    /// <summary>The last change of the state that is known to be durable.</summary>
+    private MemberChange? _confirmed;
+    private Digest _confirmedDigest;
+
+    /// <summary>How many changes of which chain are known to be applied.</summary>
+    private (Digest Chain, long Number) _appliedThrough;
+
+    public void FollowState()
+    {
+        if (members.Last == _confirmedDigest || !machine.IsReady)
+        {
+            return;
+        }
+        ReplyTable.MemberState state = machine.Replies.Members;
+        var seq = new SeqNum(state.Seq);
+        if (state.Number == 0 || (seq <= machine.LastCommitted && seq <= disk.Durable))
+        {
+            (_confirmed, _confirmedDigest) = (members.Find(state.Digest), state.Digest);
+            ApplyThrough(state.Number);
+            return;
+        }
+        // The administrator signs a change only when the one before is confirmed. And once a checkpoint is stable, the
+        // water marks pass the numbers for which a replaced replica's votes may count.
+        ApplyThrough(seq <= core.Marks.Stable && !core.Mode.IsProvisional ? state.Number : state.Number - 1);
+        durable.AwaitMemberChange(seq);
+    }
+
+    public void Tick() => _follower.Tick(core.NowMicros);
+
+    public void OnQuery(ReadOnlySpan<byte> message)
+    {
+        if (!MemberQuery.TryParse(message, out Digest wanted))
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        _answers.Answer(message, core.Inbox.Source, _confirmed, wanted.IsZero ? _confirmed : members.Find(wanted));
+    }
+
+    /// <summary>A chain that the others confirm is applied, unless the state has another one.</summary>
+    public void OnAnswer(in MemberMessage answer)
+    {
+        IReadOnlyList<MemberChange> chain = _follower.Hear(answer, core.NowMicros);
+        if (chain.Zip(members.InForce.Changes).Any(pair => pair.First.Digest != pair.Second.Digest))
+        {
+            _follower.Reset(core.Peers.Applied);
+            return;
+        }
+        for (int i = 0; i < chain.Count; i++)
+        {
+            Apply(chain[i]);
+        }
+    }
+
+    private void ApplyThrough(long number)
+    {
+        if (_appliedThrough == (members.Last, number))
+        {
+            return;
+        }
+        _appliedThrough = (members.Last, number);
+        foreach (MemberChange change in members.InForce.Changes)
+        {
+            if (change.Number <= number)
+            {
+                Apply(change);
+            }
+        }
+    }
+
+    private void Apply(MemberChange change)
+    {
+        if (core.Peers.IsApplied(change))
+        {
+            return;
+        }
+        foreach (ReplicaId replaced in core.Peers.Apply(change))
+        {
+            versions.NoteReplaced(replaced);
+            pending.Remove(pending.Of(replaced));
+            // The predecessor's votes count only in certificates that are complete.
+            core.Agenda.PostKeyRefresh();
+        }
+        _follower.Reset(core.Peers.Applied);
+        core.Host.MembersChanged?.Invoke(change);
+    }
+}

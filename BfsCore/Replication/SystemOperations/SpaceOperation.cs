@@ -1,0 +1,130 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// What the hosts' disks can hold is an agreed value (docs/protocol.md, "Space"): a replica has a request ordered when
+/// its own limit has changed much. These requests also drive the service's background work, which no client asks for.
+/// </summary>
+internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, LeaseTable leases, SystemRequests requests,
+    Proposer proposer) : ISystemOperation
+{
+    /// <summary>A change is reported if it exceeds both so many bytes and an eighth of the free space.</summary>
+    private const long MinChangeBytes = 4 << 20;
+    private const int MinChangePart = 8;
+
+    /// <summary>With less free space than this the log must grow slowly.</summary>
+    private const long ShortOfSpaceBytes = 256 << 20;
+
+    private const long RetryMicros = 200_000;
+
+    /// <summary>Between one replica's requests for background work, which so takes a few percent of the time.</summary>
+    private const long BackgroundWorkMicros = 50_000;
+
+    /// <summary>No client made the change, so all are notified.</summary>
+    private const int NoClient = -1;
+
+    private (ulong Counter, byte[] Message) _request = (0, []);
+    private long _requestedLimitBytes;
+
+    public long DeadlineMicros { get; private set; } = long.MaxValue;
+
+    public long? Used => machine.TryRead(static m => m.SpaceUsed);
+
+    public long? Limit => machine.IsWhole ? machine.Replies.SpaceLimit : null;
+
+    /// <summary>See <see cref="Replica.HasLeastSpace"/>.</summary>
+    public bool HasLeast => machine.IsWhole && machine.Replies.SpaceOf(core.Id) is { Counter: > 0 } own
+        && !(machine.Replies.SpaceLimit <= own.LimitBytes);
+
+    private bool HasBackgroundWork => machine.TryRead(static m => m.HasBackgroundWork);
+
+    /// <summary>Whether a limit differs enough from the last reported one.</summary>
+    /// <param name="reported">Null if there is none: then there is room for the whole state.</param>
+    /// <param name="limitBytes">Is clamped to the size of the state.</param>
+    public static bool IsWorthReporting(long? reported, ref long limitBytes, long used, long stateBytes)
+    {
+        limitBytes = Math.Clamp(limitBytes, 0, stateBytes);
+        long before = reported ?? stateBytes;
+        long free = Math.Max(0, Math.Min(limitBytes, before) - used);
+        return Math.Abs(limitBytes - before)
+            > Math.Max(Math.Min(MinChangeBytes, stateBytes / 64), free / MinChangePart);
+    }
+
+    /// <summary>The host's present limit.</summary>
+    public void SetOwnLimit(long limitBytes)
+    {
+        if (Used is not { } used)
+        {
+            return;
+        }
+        proposer.SetShortOfSpace(Limit - used < ShortOfSpaceBytes);
+        long? reported = DeadlineMicros < long.MaxValue && _request.Counter > 0 ? _requestedLimitBytes
+            : machine.Replies.SpaceOf(core.Id) is { Counter: > 0 } last ? last.LimitBytes : null;
+        bool changed = IsWorthReporting(reported, ref limitBytes, used, core.Config.ServiceStateBytes);
+        if (requests.MayWrite && (changed || (DeadlineMicros == long.MaxValue && HasBackgroundWork)))
+        {
+            WriteRequest(limitBytes);
+        }
+    }
+
+    /// <returns>A request to submit, or null.</returns>
+    public byte[]? Tick()
+    {
+        if (core.NowMicros < DeadlineMicros)
+        {
+            return null;
+        }
+        if (machine.IsWhole && machine.Replies.SpaceOf(core.Id).Counter >= _request.Counter)
+        {
+            DeadlineMicros = long.MaxValue;
+            // This process may not have reported yet, but the state has what its predecessor reported.
+            if (!requests.MayWrite || !HasBackgroundWork
+                || machine.Replies.SpaceOf(core.Id) is not { Counter: > 0 } last)
+            {
+                return null;
+            }
+            WriteRequest(last.LimitBytes);
+        }
+        DeadlineMicros = core.NowMicros + RetryMicros;
+        // Replaying a request of an earlier process starts the timer too.
+        return _request.Counter > 0 ? _request.Message : null;
+    }
+
+    public bool Matches(ReadOnlySpan<byte> operation) => SpaceRequest.TryParse(operation, out _);
+
+    public void Admit(in Request request, ReplicaId from)
+    {
+        if (machine.IsWhole && request.Timestamp <= machine.Replies.SpaceOf(from).Counter)
+        {
+            core.Inbox.Drop(DropReason.Stale, from);
+            return;
+        }
+        requests.Queue(request, from);
+    }
+
+    public void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos)
+    {
+        if (request.Timestamp <= machine.Replies.SpaceOf(from).Counter)
+        {
+            return;
+        }
+        BfsAssert.That(SpaceRequest.TryParse(request.Operation, out long limitBytes));
+        machine.Replies.StoreSpace(from, new ReplyTable.Space(request.Timestamp, limitBytes));
+        if (machine.DoBackgroundWork())
+        {
+            leases.Executed(NoClient);
+        }
+        if (from == core.Id)
+        {
+            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + BackgroundWorkMicros);
+        }
+    }
+
+    private void WriteRequest(long limitBytes)
+    {
+        Span<byte> operation = stackalloc byte[SpaceRequest.SizeBytes];
+        SpaceRequest.Write(operation, limitBytes);
+        (_request, _requestedLimitBytes, DeadlineMicros) = (requests.Write(operation), limitBytes, core.NowMicros);
+    }
+}

@@ -1,0 +1,34 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Writes this replica's own requests, and queues those of all replicas: one of each at a time.</summary>
+internal sealed class SystemRequests(ReplicaCore core, PendingRequests pending, RequestRelay relay)
+{
+    /// <summary>A later request replaces an earlier one, and none may replace the one that a recovery needs.</summary>
+    public bool MayWrite => core.Config.CanRecover && core.Mode.IsVoting
+        && core.Mode.Recovery is not (RecoveryPhase.Estimation or RecoveryPhase.Request);
+
+    /// <summary>A signed request, whose timestamp is the key holder's next counter value.</summary>
+    public (ulong Counter, byte[] Message) Write(ReadOnlySpan<byte> operation)
+    {
+        ulong counter = core.Keys.NextCounter();
+        byte[] request = new byte[Request.SizeFor(operation.Length, core.Format) + Request.SignatureBytes];
+        int size = Request.Write(request, core.Format, new ClientId(core.Id.Value), 0, readOnly: false,
+            Peers.Incarnation(core.Peers.Applied, core.Id), counter, Request.AllReplicas, RequestFlags.None, operation);
+        Request.MarkSigned(request, size);
+        core.Keys.SignRequest(request);
+        return (counter, request);
+    }
+
+    public void Queue(in Request request, ReplicaId from)
+    {
+        if (pending.Of(from) is { } waiting && waiting.Timestamp >= request.Timestamp)
+        {
+            relay.Offer(request, waiting, retransmitted: true);
+            core.Inbox.Drop(DropReason.Duplicate, from);
+            return;
+        }
+        relay.Offer(request, pending.Add(request, core.RequesterOf(from), proven: true), retransmitted: true);
+    }
+}

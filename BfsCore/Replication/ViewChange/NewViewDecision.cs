@@ -1,0 +1,170 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// The decision procedure of Figure 3-3, as a pure function of the set S of view-changes. The primary computes the
+/// decision; backups check that it is one that S supports.
+/// </summary>
+public static class NewViewDecision
+{
+    /// <summary>
+    /// The checkpoint to start from: the highest that f+1 messages name, with 2f+1 messages (counted over all of S,
+    /// pitfall 17) whose own h is not above it.
+    /// </summary>
+    public static bool TryChooseCheckpoint(IReadOnlyList<ViewChangeFacts> s, int f, out SeqNum seq, out Digest digest)
+    {
+        (seq, digest) = (new SeqNum(-1), default);
+        foreach (ViewChangeFacts m in s)
+        {
+            foreach (ViewChangeEntry c in m.Checkpoints)
+            {
+                if (c.Seq > seq && Count(s, o => o.StableCheckpoint <= c.Seq) >= Quorum(f)
+                    && Count(s, o => Names(o.Checkpoints, c)) >= Weak(f))
+                {
+                    (seq, digest) = (c.Seq, c.Digest);
+                }
+            }
+        }
+        return seq.Value >= 0;
+    }
+
+    private static bool Names(IReadOnlyList<ViewChangeEntry> checkpoints, ViewChangeEntry wanted)
+    {
+        foreach (ViewChangeEntry c in checkpoints)
+        {
+            if (c.Seq == wanted.Seq && c.Digest == wanted.Digest)
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// <summary>
+    /// The highest number that some message's P names: above it everything is null and need not be said (pitfall 16).
+    /// At most L above the checkpoint, as in the figure: a liar's own h may be anywhere, and nothing committed higher
+    /// (f+1 correct replicas would have their h above the checkpoint, and it could not have been chosen).
+    /// </summary>
+    /// <param name="f">
+    /// What f+1 messages say pre-prepared counts too (<see cref="TryFindVouched"/>); by default nothing does.
+    /// </param>
+    public static SeqNum HighestUseful(IReadOnlyList<ViewChangeFacts> s, SeqNum checkpoint, int logSize,
+        int f = int.MaxValue)
+    {
+        SeqNum highest = checkpoint;
+        foreach (ViewChangeFacts m in s)
+        {
+            for (int i = m.PrePrepared.Count - 1; i >= 0 && m.PrePrepared[i].Seq > highest; i--)
+            {
+                SeqNum seq = m.PrePrepared[i].Seq;
+                highest = seq - checkpoint <= logSize && TryFindVouched(s, f, seq, out _) ? seq : highest;
+            }
+            foreach (ViewChangeEntry p in m.Prepared)
+            {
+                highest = p.Seq > highest && p.Seq - checkpoint <= logSize ? p.Seq : highest;
+            }
+        }
+        return highest;
+    }
+
+    /// <summary>
+    /// What the primary selects for a number: a batch by condition A (the caller tells whether it has it, A3), else,
+    /// by condition B, one that f+1 vouch for, or null; false while neither holds.
+    /// </summary>
+    public static bool TryChoose(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq,
+        Func<SeqNum, Digest, bool> hasBatch,
+        out Digest digest)
+    {
+        foreach (ViewChangeFacts m in s)
+        {
+            if (m.TryGetPrepared(seq, out ViewChangeEntry p) && HoldsA(s, f, p) && hasBatch(seq, p.Digest))
+            {
+                digest = p.Digest;
+                return true;
+            }
+        }
+        digest = default;
+        return HoldsB(s, f, seq) && (!TryFindVouched(s, f, seq, out digest) || hasBatch(seq, digest));
+    }
+
+    /// <summary>
+    /// Where nothing binds (B), what f+1 say pre-prepared there is kept: one of them is correct, so its requests are
+    /// authentic. After a power failure of all it may be what a client was told is durable (docs/protocol.md, "After a
+    /// power failure"). Of several the one that pre-prepared in the latest view, as f+1 say.
+    /// </summary>
+    public static bool TryFindVouched(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, out Digest digest)
+    {
+        digest = default;
+        View latest = default;
+        bool found = false;
+        foreach (ViewChangeFacts m in s)
+        {
+            foreach (ViewChangeEntry q in m.PrePreparedAt(seq))
+            {
+                if (Count(s, o => o.SaysPrePrepared(q)) > f && (!found || q.View > latest
+                    || (q.View == latest && string.CompareOrdinal(q.Digest.ToString(), digest.ToString()) > 0)))
+                {
+                    (found, latest, digest) = (true, q.View, q.Digest);
+                }
+            }
+        }
+        return found && !digest.IsZero;
+    }
+
+    /// <summary>The batch that conditions A1 and A2 allow for a number though it may be missing here.</summary>
+    public static bool TryFindWanted(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, out Digest digest)
+    {
+        return TryChoose(s, f, seq, static (_, _) => true, out digest) && !digest.IsZero;
+    }
+
+    /// <summary>Whether S supports a decision: a batch by A1 and A2, or null by B.</summary>
+    public static bool Supports(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, in Digest digest)
+    {
+        if (HoldsAWith(s, f, seq, digest))
+        {
+            return true;
+        }
+        _ = TryFindVouched(s, f, seq, out Digest vouched);
+        return vouched == digest && HoldsB(s, f, seq);
+    }
+
+    private static bool HoldsAWith(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, Digest digest)
+    {
+        foreach (ViewChangeFacts m in s)
+        {
+            if (m.TryGetPrepared(seq, out ViewChangeEntry p) && p.Digest == digest && HoldsA(s, f, p))
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// <summary>
+    /// A1: 2f+1 messages do not contradict the choice: h below the number and nothing prepared there, or in an earlier
+    /// view, or the same batch. A2: f+1 messages say that they pre-prepared it in that view or a later one.
+    /// </summary>
+    private static bool HoldsA(IReadOnlyList<ViewChangeFacts> s, int f, ViewChangeEntry p) =>
+        Count(s, m => m.StableCheckpoint < p.Seq && (!m.TryGetPrepared(p.Seq, out ViewChangeEntry other)
+            || other.View < p.View || other.Digest == p.Digest)) >= Quorum(f)
+        && Count(s, m => m.SaysPrePrepared(p)) >= Weak(f);
+
+    /// <summary>B: 2f+1 messages whose h is below the number have nothing prepared there.</summary>
+    private static bool HoldsB(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq) =>
+        Count(s, m => m.StableCheckpoint < seq && !m.TryGetPrepared(seq, out _)) >= Quorum(f);
+
+    private static int Quorum(int f) => Quorums.Byzantine(f).Quorum;
+
+    private static int Weak(int f) => Quorums.Byzantine(f).Weak;
+
+    private static int Count(IReadOnlyList<ViewChangeFacts> s, Func<ViewChangeFacts, bool> holds)
+    {
+        int count = 0;
+        foreach (ViewChangeFacts m in s)
+        {
+            count += holds(m) ? 1 : 0;
+        }
+        return count;
+    }
+}

@@ -1,0 +1,95 @@
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>Writes and sends this replica's VIEW-CHANGE: its checkpoints C, and the sets P and Q (§3.2.4).</summary>
+internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMachine machine, ViewChangeSets sets,
+    RetainedBatches retained, StableCertificates certificates, LogSync sync, ViewChangeStore store)
+{
+    /// <summary>The view was left while the replica was non-voting, or could not prove its checkpoint.</summary>
+    public bool IsHeldBack => !core.View.IsActive && store.Own.View != core.View.Current;
+
+    /// <summary>The message that was sent for the current view; null if there is none.</summary>
+    public byte[]? Sent =>
+        store.Own is { Message.Length: > 0 } own && own.View == core.View.Current ? own.Message : null;
+
+    public void Announce()
+    {
+        if (!core.Mode.IsVoting || !certificates.CanProveLowMark)
+        {
+            return;
+        }
+        byte[] message = Write();
+        BfsAssert.That(ViewChange.TryParse(message, core.Config, out ViewChange parsed));
+        store.Own.Set(parsed, message);
+        core.Voter.CastViewChange(message);
+    }
+
+    public void AnnounceIfHeldBack()
+    {
+        if (IsHeldBack)
+        {
+            Announce();
+            core.Agenda.PostViewChangeInput();
+        }
+    }
+
+    public void Repeat()
+    {
+        if (core.Mode.IsVoting && Sent is { } message)
+        {
+            core.Outbox.Multicast(message, ViewChange.HeaderBytes);
+        }
+    }
+
+    /// <summary>A replica in an earlier view needs f+1 VIEW-CHANGEs to join this one.</summary>
+    public void Resend(ReplicaId to)
+    {
+        if (Sent is { } message)
+        {
+            core.Outbox.Resend(to, message, ViewChange.HeaderBytes);
+            core.Counters.Retransmitted++;
+        }
+    }
+
+    /// <summary>The message for the current view, without its authenticator.</summary>
+    public byte[] Write()
+    {
+        bool signed = core.Format.Signed;
+        sets.DiscardThrough(core.Marks.Low);
+        IReadOnlyList<ViewChangeEntry> prepared = sets.Prepared, prePrepared = signed ? [] : sets.PrePrepared;
+        (List<ViewChangeEntry> checkpoints, byte[] proofs) = signed ? ProvenFacts(prepared) : (ClaimedCheckpoints(), []);
+        byte[] message =
+            new byte[ViewChange.SizeFor(checkpoints.Count, prepared.Count, prePrepared.Count, core.Format)];
+        ViewChange.Write(message, core.Format, core.View.Current, core.Marks.Low, core.Id, checkpoints, prepared,
+            prePrepared, proofs);
+        return message;
+    }
+
+    /// <summary>Only those that the log on disk leads to: what a view begins with must be on disks.</summary>
+    private List<ViewChangeEntry> ClaimedCheckpoints()
+    {
+        var checkpoints = new List<ViewChangeEntry>();
+        SeqNum low = core.Marks.Low, last = SeqNum.Min(machine.LastCommitted, SeqNum.Max(sync.Own, low));
+        for (int i = 0; i < pages.CheckpointCount; i++)
+        {
+            SeqNum seq = pages.CheckpointAt(i);
+            if (seq >= low && seq <= last && !machine.Diverged)
+            {
+                checkpoints.Add(new ViewChangeEntry(seq, pages.CheckpointDigest(seq), default));
+            }
+        }
+        checkpoints.AddRange(retained.Checkpoints.Where(c =>
+            c.Seq > machine.LastCommitted && c.Seq >= low && c.Seq <= core.Marks.High));
+        return checkpoints;
+    }
+
+    /// <summary>BFT-PK: the stable checkpoint, and the certificates of that and of P.</summary>
+    private (List<ViewChangeEntry> Checkpoints, byte[] Proofs) ProvenFacts(IReadOnlyList<ViewChangeEntry> prepared)
+    {
+        (Digest digest, byte[]? stable) = certificates.Find(core.Marks.Low);
+        return (stable is null ? [] : [new ViewChangeEntry(core.Marks.Low, digest, default)],
+            [.. stable ?? [], .. prepared.SelectMany(p => sets.CertificateOf(p.Seq))]);
+    }
+}

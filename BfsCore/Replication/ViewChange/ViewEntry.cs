@@ -1,0 +1,52 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Enters a view that is decided: takes over its checkpoint and batches, and resumes ordering (§3.2.4).</summary>
+internal sealed class ViewEntry(ReplicaCore core, StateMachine machine, ViewChangeSets sets, PendingRequests pending,
+    RequestRelay relay, Agreement agreement, Proposer proposer, DecidedBatches decided, StatusSchedule schedule,
+    LogSync sync, ViewChangeStore store, ViewChangeStatus status, ViewChangeReport report, HistoryRollback rollback,
+    ViewStart start)
+{
+    /// <param name="s">The VIEW-CHANGEs that the decision rests on.</param>
+    public void Enter(in NewView newView, List<ViewChangeFacts> s)
+    {
+        BfsAssert.That(!core.View.IsActive && newView.View == core.View.Current);
+        core.View.Enter();
+        report.NoteEntered();
+        core.Timeouts.Enter(core.View.Current, core.NowMicros);
+        rollback.UndoCommitted(newView);
+        Log();
+        rollback.UndoProvisional(newView);
+        sync.EnterView();
+        start.Reach(newView);
+        sets.HoldTo(newView);
+        start.FetchIfMissing(newView, s);
+        ResumeOrdering(newView);
+    }
+
+    /// <summary>Logs the decision and what it rests on: others may need help into the view after a restart.</summary>
+    public void Log() => core.Wal.Messages(VoteRecordKind.Entered, [core.View.NewViewMessage!, .. store.OthersForView]);
+
+    private void ResumeOrdering(in NewView newView)
+    {
+        decided.WantNothing();
+        core.View.TakeOver(newView);
+        SeqNum last = core.View.DecidedThrough;
+        machine.ExpectNothingAbove(last);
+        core.DeferredReads.ExpectNothingAbove(last);
+        decided.PrePrepareAll();
+        status.RequestMissingBatches();
+        proposer.ContinueAfter(SeqNum.Max(last, SeqNum.Max(core.Marks.Stable, machine.LastCommitted)));
+        pending.ForgetOrder();
+        schedule.Reset();
+        relay.HandOver();
+        for (SeqNum seq = newView.Checkpoint.Next; seq <= last; seq = seq.Next)
+        {
+            if (core.EntryInView(seq) is { } entry)
+            {
+                agreement.Advance(entry);
+            }
+        }
+    }
+}

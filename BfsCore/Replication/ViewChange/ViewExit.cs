@@ -1,0 +1,180 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// The first half of a view change (§2.3.5, §3.2.4): leaves the view, and collects and acknowledges the VIEW-CHANGEs of
+/// the others. <see cref="NewViews"/> is the second half.
+/// </summary>
+internal sealed class ViewExit(ReplicaCore core, StableCertificates certificates, Agreement agreement,
+    DecidedBatches decided, StatusSchedule schedule, LogSync sync, ViewChangeProofs proofs, ViewChangeStore store,
+    VoteHistory history, OwnViewChange own, ViewChangeStatus status, ViewChangeReport report)
+{
+    /// <summary>Stops taking part in the current view and tells the others (Figure 3-2).</summary>
+    public void LeaveFor(View view, ViewChangeReason reason)
+    {
+        if (view <= core.View.Current)
+        {
+            return;
+        }
+        core.Counters.ViewChanges++;
+        report.NoteLeaving(view, reason);
+        core.Voter.FlushCommits();
+        history.AddVotesOfView();
+        bool cold = core.Mode.ColdRestart == ColdRestart.LeavingView;
+        if (cold)
+        {
+            core.Mode.Enter(ColdRestart.AwaitingCommit);
+            history.WeakenForColdRestart();
+        }
+        history.AddExecutedBatches();
+
+        sync.LeaveView();
+        core.View.LeaveFor(view);
+        decided.WantNothing();
+        status.LeaveView();
+        agreement.LeaveView();
+        core.Timeouts.Leave();
+        store.ClearAcks();
+
+        own.Announce();
+        if (cold)
+        {
+            // Only now: the VIEW-CHANGE is in the log, and with it what was retained.
+            core.Wal.Mark(VoteRecordKind.ColdRestart, core.Marks.Stable);
+        }
+        for (int j = 0; j < core.N; j++)
+        {
+            Acknowledge(new ReplicaId(j));
+        }
+        schedule.Reset();
+        core.Agenda.PostViewChangeInput();
+    }
+
+    /// <summary>
+    /// A recovery goes back to an earlier view (§4.3.2). The replica may have voted there before, so it is non-voting
+    /// until it has recovered.
+    /// </summary>
+    public void Retreat(View view, SeqNum recoveryPoint)
+    {
+        report.NoteLeaving(view, ViewChangeReason.Recovery);
+        core.Mode.StopVoting(recoveryPoint);
+        core.Wal.Mark(VoteRecordKind.NonVoting, recoveryPoint);
+        GoBackTo(view);
+        core.Wal.Mark(VoteRecordKind.Retreated, recoveryPoint);
+        decided.WantNothing();
+        core.Timeouts.Leave();
+        core.Ports.Store.SaveView(view);
+        agreement.Recount();
+    }
+
+    /// <summary>The part of a retreat that its replay repeats.</summary>
+    public void GoBackTo(View view)
+    {
+        core.View.RetreatTo(view);
+        sync.LeaveView();
+        store.Own.Withdraw();
+    }
+
+    public void OnViewChange(ReadOnlySpan<byte> message)
+    {
+        if (!ViewChange.TryParse(message, core.Config, out ViewChange viewChange))
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        if (!IsNewAndAuthentic(viewChange))
+        {
+            return;
+        }
+        if (!proofs.ProvesItsFacts(viewChange))
+        {
+            core.Inbox.Drop(DropReason.BadCertificate, viewChange.Replica);
+            return;
+        }
+        if (certificates.Learn(viewChange))
+        {
+            own.AnnounceIfHeldBack();
+        }
+        store[viewChange.Replica.Value].Set(viewChange, message.ToArray());
+        if (core.View.IsActive && viewChange.Replica == core.View.Primary && viewChange.View == core.View.Current.Next)
+        {
+            // A faulty primary may say so too, and is as well replaced (§4.3.2). No timeout has passed (pitfall 39).
+            core.Agenda.PostLeave(viewChange.View, ViewChangeReason.PrimaryLeft);
+        }
+        else if (store.ViewToJoin() is { } view)
+        {
+            core.Agenda.PostLeave(view, ViewChangeReason.OthersLeft);
+        }
+        else if (!core.View.IsActive)
+        {
+            Acknowledge(viewChange.Replica);
+            core.Agenda.PostViewChangeInput();
+        }
+    }
+
+    public void OnAck(ReadOnlySpan<byte> message)
+    {
+        if (core.Format.Signed || !ViewChangeAck.TryParse(message, core.Format, out ViewChangeAck ack)
+            || ack.Replica == ack.Subject)
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        if (ack.View != core.View.Current || core.View.IsActive)
+        {
+            core.Inbox.Drop(DropReason.WrongView, ack.Replica);
+            return;
+        }
+        if (core.Inbox.Verify(ack.Replica, ack.Header, ack.Authenticator))
+        {
+            store[ack.Subject.Value].Acks.Add(ack.Replica, ack.Identity);
+            core.Agenda.PostViewChangeInput();
+        }
+    }
+
+    public void ResendAck(ReplicaId to, ReplicaId subject)
+    {
+        if (MayAcknowledge(subject))
+        {
+            core.Outbox.Resend(to, WriteAck(subject), ViewChangeAck.HeaderBytes);
+        }
+    }
+
+    /// <summary>A message that fails here is still stored as unproven, for others to vouch for.</summary>
+    private bool IsNewAndAuthentic(in ViewChange viewChange)
+    {
+        ReplicaId from = viewChange.Replica;
+        ViewChangeRecord known = store[from.Value];
+        if (from != core.Id && (viewChange.View < core.View.Current || viewChange.View < known.View))
+        {
+            core.Inbox.Drop(DropReason.WrongView, from);
+            return false;
+        }
+        if (from != core.Id && core.Inbox.Verify(from, viewChange.Header, viewChange.Authenticator(core.Format)))
+        {
+            if (!known.IsFor(viewChange.View))
+            {
+                return true;
+            }
+            core.Inbox.Drop(known.Identity == viewChange.Identity ? DropReason.Duplicate : DropReason.Conflicting, from);
+        }
+        store.AddUnproven(viewChange);
+        return false;
+    }
+
+    private void Acknowledge(ReplicaId subject)
+    {
+        if (MayAcknowledge(subject))
+        {
+            core.Outbox.Multicast(WriteAck(subject), ViewChangeAck.HeaderBytes);
+        }
+    }
+
+    /// <summary>A signature needs no acknowledgment.</summary>
+    private bool MayAcknowledge(ReplicaId subject) =>
+        subject != core.Id && store[subject.Value].IsFor(core.View.Current) && core.Mode.IsVoting && !core.Format.Signed;
+
+    private Span<byte> WriteAck(ReplicaId subject) => core.Outbox.Buffer.AsSpan(0, ViewChangeAck.Write(
+        core.Outbox.Buffer, core.Format, core.View.Current, core.Id, subject, store[subject.Value].Identity));
+}

@@ -1,0 +1,68 @@
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>Brings the replicated state to where a new view starts: by rollback, from the log, or by transfer.</summary>
+internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
+    CheckpointVotes checkpointVotes, LogSync sync, ProvisionalCheckpoint provisional, StateTransfers transfers,
+    CatchUp catchUp, ViewChangeStore store, HistoryRollback rollback)
+{
+    public void Reach(in NewView newView)
+    {
+        SeqNum start = newView.Checkpoint;
+        if (core.Mode.MayHaveLostVotes)
+        {
+            DistrustLaterCheckpoints(start);
+        }
+        rollback.UndoTentative(newView);
+        if (machine.IsWhole && !machine.IsTentative && retained.LeadsTo(start, newView.CheckpointDigest))
+        {
+            provisional.Adopt(start);
+            catchUp.ExecuteLogged(retained, start);
+            sync.ConfirmRetained();
+        }
+        retained.HoldTo(newView);
+    }
+
+    /// <summary>Fetches the view's checkpoint unless it is here.</summary>
+    public void FetchIfMissing(in NewView newView, List<ViewChangeFacts> s)
+    {
+        SeqNum start = newView.Checkpoint;
+        transfers.ForgetViewStart();
+        // One that is here is not made stable by the f+1 votes that a view needs (§3.2.4): if this replica discarded
+        // what came before, it and the liars among those might be the only ones with the checkpoint.
+        if (start > core.Marks.Stable && !(start <= machine.LastCommitted && pages.HasCheckpoint(start)
+            && pages.CheckpointDigest(start) == newView.CheckpointDigest))
+        {
+            Fetch(s, start, newView.CheckpointDigest);
+        }
+    }
+
+    /// <summary>
+    /// The VIEW-CHANGEs tell who holds this checkpoint. Of others they tell nothing: what one replica retained over a
+    /// power failure, nobody else may have.
+    /// </summary>
+    public void Fetch(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest digest)
+    {
+        var start = new ViewChangeEntry(checkpoint, digest, default);
+        transfers.FetchViewStart(checkpoint, digest, s.Where(m => m.Checkpoints.Contains(start)).Select(m => m.Replica));
+    }
+
+    /// <summary>What replicas announced before they lost votes may never come again.</summary>
+    private void DistrustLaterCheckpoints(SeqNum start)
+    {
+        checkpointVotes.KeepOnly(core.Id);
+        SeqNum reported = store.Own is { Facts: { } facts } own && own.View == core.View.Current
+            ? facts.StableCheckpoint : core.Marks.Low;
+        if (core.Mode.IsAfterColdRestart && start < reported && !core.Format.Signed)
+        {
+            // A quorum has lost what was saved here, and may put something else in its place.
+            machine.MarkDiverged();
+        }
+        if (transfers.Target > start && !machine.Diverged)
+        {
+            transfers.Abandon();
+        }
+    }
+}

@@ -1,0 +1,73 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Fills the sets P and Q, which a VIEW-CHANGE reports, when a view is left (§3.2.4, Figure 3-2).</summary>
+internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewChangeSets sets, OldBatches oldBatches,
+    RetainedBatches retained, BatchReader batches, Reproposals reproposals, DurabilityMark mark)
+{
+    /// <summary>Adds what this replica voted for in the current view.</summary>
+    public void AddVotesOfView()
+    {
+        for (SeqNum seq = core.Marks.Low.Next; seq <= core.Marks.High && core.View.IsActive; seq = seq.Next)
+        {
+            // A non-voting replica's votes are those from before its restart.
+            if (core.EntryInView(seq) is { PrePrepared: true } entry
+                && (core.Mode.IsVoting || core.View.IsPrimary || entry.Prepares.Has(core.Id)))
+            {
+                sets.Add(entry);
+                oldBatches.Keep(entry);
+            }
+        }
+        DiscardUnnamedBatches();
+        reproposals.Clear();
+    }
+
+    public void DiscardUnnamedBatches() => oldBatches.KeepOnly(sets, SeqNum.Max(machine.LastCommitted, retained.Last));
+
+    /// <summary>
+    /// In a cold restart (docs/protocol.md, "After a power failure") a prepared batch binds the new view only if it is
+    /// quorum-durable: otherwise nobody else might vouch for it, and no view could begin. Committed batches are vouched
+    /// for. In BFT-PK P is proven, and stays.
+    /// </summary>
+    public void WeakenForColdRestart()
+    {
+        if (core.Format.Signed)
+        {
+            return;
+        }
+        sets.WeakenAbove(core.Marks.Low);
+        foreach (ViewChangeEntry batch in retained.Batches)
+        {
+            if (batch.Seq > machine.LastCommitted && batch.Seq <= core.Marks.High)
+            {
+                AddCommitted(batch.Seq, batch.Digest);
+            }
+        }
+    }
+
+    /// <summary>A learned batch is on this disk like any other, and clients may count on that.</summary>
+    public void AddExecutedBatches()
+    {
+        for (SeqNum seq = core.Marks.Low.Next; seq <= machine.LastCommitted && !core.Format.Signed; seq = seq.Next)
+        {
+            if (machine.TryFindCommitted(seq, out Digest digest))
+            {
+                AddCommitted(seq, digest);
+            }
+        }
+    }
+
+    /// <summary>
+    /// The batch is named with the last view that was entered. Views that were only left for do not count: the others
+    /// may have gone on without the batch there.
+    /// </summary>
+    private void AddCommitted(SeqNum seq, in Digest digest)
+    {
+        if (batches.Has(seq, digest))
+        {
+            sets.AddCommitted(new ViewChangeEntry(seq, digest, core.View.LastEntered),
+                durableIn: seq <= mark.Seq ? mark.View : null);
+        }
+    }
+}
