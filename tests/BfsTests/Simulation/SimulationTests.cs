@@ -93,6 +93,13 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [Fact]
     public void What_is_damaged_on_a_disk_is_repaired_when_it_is_used() => Run(530519257547);
 
+    /// <summary>The service met a damaged page of a good image when it opened, and the log began at zero.</summary>
+    [Fact]
+    public void A_replica_starts_whose_service_opens_on_a_damaged_page() => Run(30, SimProfiles.FilesName);
+
+    [Fact]
+    public void A_replica_starts_with_a_bad_sector_in_unused_space() => Run(30, SimProfiles.GreedyName);
+
     /// <summary>Two replicas saw a batch commit in one view, and did not prepare it again in a later one.</summary>
     [Fact]
     public void What_committed_in_an_earlier_view_is_told_to_who_has_prepared_it() => Run(464006628948);
