@@ -137,7 +137,9 @@ public sealed class Replica : IServerEngine
     /// <summary>How many bytes the service may use, as the replicas agree; null until one has reported.</summary>
     public long? SpaceLimit => _parts.Space.Limit;
 
-    /// <summary>The agreed limit is above this host's own. That can be so at no more than f replicas at a time.</summary>
+    /// <summary>
+    /// The agreed limit is above this host's own. That can be so at no more than f replicas at a time.
+    /// </summary>
     public bool HasLeastSpace => _parts.Space.HasLeast;
 
     /// <summary>Called when a checkpoint has become stable: the host may save its pages.</summary>
@@ -161,7 +163,9 @@ public sealed class Replica : IServerEngine
         set => _core.Host.DamagedPageFound = value;
     }
 
-    /// <summary>Called when the state turns out to be of no checkpoint: the saved image must not be relied on.</summary>
+    /// <summary>
+    /// Called when the state turns out to be of no checkpoint: the saved image must not be relied on.
+    /// </summary>
     public Action? StateDistrusted
     {
         get => _core.Host.StateDistrusted;
@@ -208,12 +212,14 @@ public sealed class Replica : IServerEngine
 
     /// <summary>
     /// Before <see cref="Start"/>: an operator vouches that more than f replicas have lost votes, so that no quorum is
-    /// left. A non-voting replica then resumes as soon as the others have no more to tell. Until a quorum commits a batch
-    /// it believes any single replica that has gone further, which may be the only one with the last seconds.
+    /// left. A non-voting replica then resumes as soon as the others have no more to tell. Until a quorum commits a
+    /// batch it believes any single replica that has gone further, which may be the only one with the last seconds.
     /// </summary>
     public void VoteAnyway() => _core.Mode.Force();
 
-    /// <summary>Before <see cref="Start"/>: replays the log. The state is the image of a checkpoint, or blank.</summary>
+    /// <summary>
+    /// Before <see cref="Start"/>: replays the log. The state is the image of a checkpoint, or blank.
+    /// </summary>
     /// <returns>What is wrong with the log, or null. Damaged records are skipped and counted.</returns>
     public string? RestoreLog() => _parts.Replay.Run();
 
@@ -242,7 +248,9 @@ public sealed class Replica : IServerEngine
         }
     }
 
-    /// <summary>Before a restart: a primary leaves its view, so that the others get a new one at once (§4.3.2).</summary>
+    /// <summary>
+    /// Before a restart: a primary leaves its view, so that the others get a new one at once (§4.3.2).
+    /// </summary>
     /// <returns>Whether it was the primary.</returns>
     public bool HandOver()
     {
@@ -263,8 +271,8 @@ public sealed class Replica : IServerEngine
     }
 
     /// <summary>
-    /// The host begins to save the image of the stable checkpoint. Until <see cref="EndLog"/>, a log that starts there is
-    /// written beside the present one.
+    /// The host begins to save the image of the stable checkpoint. Until <see cref="EndLog"/>, a log that starts there
+    /// is written beside the present one.
     /// </summary>
     /// <exception cref="IOException">The disk is full; the log goes on as it was, and there is nothing to
     /// end.</exception>
@@ -289,8 +297,8 @@ public sealed class Replica : IServerEngine
     public void TellSpace(long limitBytes) => _parts.Space.SetOwnLimit(limitBytes);
 
     /// <summary>
-    /// Call about once a second. The others are told which protocol version this replica supports: once after its start,
-    /// and as long as they use an earlier one.
+    /// Call about once a second. The others are told which protocol version this replica supports: once after its
+    /// start, and as long as they use an earlier one.
     /// </summary>
     public void TellVersion() => _parts.Versions.ScheduleStatement();
 

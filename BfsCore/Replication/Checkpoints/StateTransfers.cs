@@ -7,7 +7,9 @@ namespace BfsCore.Replication;
 internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointVotes votes,
     StateFetch fetch, ProvisionalCheckpoint provisional, Scrubber scrubber, StateInstaller installer)
 {
-    /// <summary>Where the last new view starts. f+1 replicas named it, so it is right whatever they say later.</summary>
+    /// <summary>
+    /// Where the last new view starts. f+1 replicas named it, so it is right whatever they say later.
+    /// </summary>
     private (SeqNum Seq, Digest Digest) _viewStart;
 
     /// <summary>The checkpoint that is being fetched; zero if none is.</summary>

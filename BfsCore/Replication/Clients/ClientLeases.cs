@@ -17,7 +17,9 @@ internal sealed class ClientLeases(ReplicaCore core, LeaseTable table, DurableRe
     /// </summary>
     private bool AreSafe => core.Config.ReadOnlyOptimization;
 
-    /// <summary>Leases granted before this start are forgotten, and must expire. Without clients there were none.</summary>
+    /// <summary>
+    /// Leases granted before this start are forgotten, and must expire. Without clients there were none.
+    /// </summary>
     public void Start()
     {
         _startMicros = core.NowMicros;

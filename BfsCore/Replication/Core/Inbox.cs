@@ -3,7 +3,9 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>The way into a replica: authenticates messages of other replicas, and accounts for what is dropped.</summary>
+/// <summary>
+/// The way into a replica: authenticates messages of other replicas, and accounts for what is dropped.
+/// </summary>
 internal sealed class Inbox(ReplicaId id, ReplicaClock clock, ReplicaKeys keys, ViewTimeouts timeouts,
     PeerMonitor peers, ReplicaCounters counters, IReplicaEvents events)
 {

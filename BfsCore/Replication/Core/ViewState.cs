@@ -34,7 +34,9 @@ internal sealed class ViewState(ReplicaId id, ClusterConfig config)
     /// <summary>The last number that the NEW-VIEW of the last entered view decided.</summary>
     public SeqNum DecidedThrough { get; private set; }
 
-    /// <summary>A recovery went back to this view. The replica may have decided it before, and must not again.</summary>
+    /// <summary>
+    /// A recovery went back to this view. The replica may have decided it before, and must not again.
+    /// </summary>
     public bool IsRevisited => Current == _revisited;
 
     private View _revisited = new(-1);

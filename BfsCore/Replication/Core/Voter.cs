@@ -18,8 +18,8 @@ internal enum Ballot
 /// Casts this replica's votes: each is logged, then sent, so a restart forgets none that others count on (pitfall 33).
 ///
 /// Commits are piggybacked (§5.1.2). With tentative execution nobody needs the commits of a batch until the next one
-/// executes, so they travel with its PRE-PREPARE or PREPARE. They go alone when a read, a checkpoint or a disk waits for
-/// them, or after a delay.
+/// executes, so they travel with its PRE-PREPARE or PREPARE. They go alone when a read, a checkpoint or a disk waits
+/// for them, or after a delay.
 /// </summary>
 internal sealed class Voter(ReplicaId id, ClusterConfig config, ReplicaPorts ports, ReplicaClock clock, ViewState view,
     ReplicaMode mode, WriteAheadLog wal, Outbox outbox, DeferredReads reads)

@@ -79,7 +79,8 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
     }
 
     /// <summary>Reports this disk to the other replicas.</summary>
-    /// <param name="urgent">Clients cannot expect first replies from all, so the others are asked to report too.</param>
+    /// <param name="urgent">Clients cannot expect first replies from all, so the others are asked to report
+    /// too.</param>
     public void Report(bool urgent) => reports.Send(everything: urgent && _waiting.Count > 0);
 
     /// <summary>A new view may have begun with less than the disks had: all waiting starts again.</summary>
@@ -171,7 +172,8 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
         {
             long deadline = repliedMicros + DurabilityMark.LaggardMicros;
             overdue |= deadline <= core.NowMicros;
-            _reportDeadlineMicros = Math.Min(_reportDeadlineMicros, deadline > core.NowMicros ? deadline : long.MaxValue);
+            _reportDeadlineMicros =
+                Math.Min(_reportDeadlineMicros, deadline > core.NowMicros ? deadline : long.MaxValue);
         }
         if (overdue)
         {

@@ -5,8 +5,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// The one path by which a batch is executed and committed, whether it was ordered here, learned from other replicas or
-/// replayed from the log. A prepared batch executes tentatively when all earlier ones have committed (§5.1.2), so at most
-/// one is tentative; deferred reads run between its commit and the next execution.
+/// replayed from the log. A prepared batch executes tentatively when all earlier ones have committed (§5.1.2), so at
+/// most one is tentative; deferred reads run between its commit and the next execution.
 /// </summary>
 internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
     BatchReader batches, DiskProgress disk, DurabilityMark mark, ReadOnlyRequests reads, RequestExecutor requests,

@@ -4,8 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Executes batches that have no commit certificate here, and votes for none of them (pitfall 13). A replica that left
-/// its view alone, or that a liar starves of commits, believes f+1 COMMITTED claims instead; a restarted one believes its
-/// own log.
+/// its view alone, or that a liar starves of commits, believes f+1 COMMITTED claims instead; a restarted one believes
+/// its own log.
 /// </summary>
 internal sealed class CatchUp(ReplicaCore core, StateMachine machine, OldBatches oldBatches, BatchReader batches,
     Proposer proposer, StatusSender status, BatchExecutor executor)

@@ -2,7 +2,9 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>The three phases (§2.3.3, §3.2.2): accepts PRE-PREPAREs, counts votes, and completes certificates.</summary>
+/// <summary>
+/// The three phases (§2.3.3, §3.2.2): accepts PRE-PREPAREs, counts votes, and completes certificates.
+/// </summary>
 internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestAuthenticator authenticator,
     BatchReader batches, AgreedTime time, RequestsAwaitingKeys awaitingKeys, MissingBodies bodies)
 {

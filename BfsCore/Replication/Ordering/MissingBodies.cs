@@ -9,7 +9,9 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     /// <summary>How long after the PRE-PREPARE a backup asks.</summary>
     public const long WaitMicros = 1_000;
 
-    /// <summary>The same if the others do not wait for this backup, and are less than an eighth of the log ahead.</summary>
+    /// <summary>
+    /// The same if the others do not wait for this backup, and are less than an eighth of the log ahead.
+    /// </summary>
     private const long LongWaitMicros = 64_000;
     private const int LongWaitPartOfLog = 8;
 
@@ -49,7 +51,9 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
         return false;
     }
 
-    /// <summary>This replica's link is congested: the client's copy is queued there, and a second would be too.</summary>
+    /// <summary>
+    /// This replica's link is congested: the client's copy is queued there, and a second would be too.
+    /// </summary>
     private bool MayBeQueued(LogEntry entry) => core.Links is { AreQueueing: true }
         && core.NowMicros < entry.LackingSinceMicros + (core.Config.ViewChangeTimeoutMillis * 1000L);
 

@@ -2,7 +2,9 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>BFT-PK (§2.3.3): the signed PRE-PREPARE and 2f PREPAREs that prove to others that a batch prepared.</summary>
+/// <summary>
+/// BFT-PK (§2.3.3): the signed PRE-PREPARE and 2f PREPAREs that prove to others that a batch prepared.
+/// </summary>
 internal static class PreparedCertificates
 {
     public static byte[] Make(ReplicaCore core, LogEntry entry)

@@ -13,7 +13,9 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
     /// <summary>The same when the hosts' disks are nearly full: one request.</summary>
     private const int FewSeparateBytes = 64 * 1024;
 
-    /// <summary>Suspected clients together get a quarter of a batch; so does any one client while others wait.</summary>
+    /// <summary>
+    /// Suspected clients together get a quarter of a batch; so does any one client while others wait.
+    /// </summary>
     private const int ShareOfBatch = 4;
 
     private readonly int[] _itemsOfClient = new int[core.Config.RequesterCount];

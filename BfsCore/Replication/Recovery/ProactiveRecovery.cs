@@ -4,9 +4,10 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// This replica's own proactive recovery (§4.3.2). Its monitor has restarted it with correct code, but its state, log and
-/// view may be an attacker's. It estimates how far the others can be, has a recovery request ordered, and has recovered
-/// when the checkpoint at the recovery point is stable. Meanwhile it takes part: it may be correct, and needed.
+/// This replica's own proactive recovery (§4.3.2). Its monitor has restarted it with correct code, but its state, log
+/// and view may be an attacker's. It estimates how far the others can be, has a recovery request ordered, and has
+/// recovered when the checkpoint at the recovery point is stable. Meanwhile it takes part: it may be correct, and
+/// needed.
 /// </summary>
 internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, ViewChangeSets sets,
     Agreement agreement, StatusSchedule schedule, OwnViewChange ownViewChange, ViewExit exit, StableQueries queries,
@@ -144,8 +145,8 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
     }
 
     /// <summary>
-    /// A view that too few others have reached may be an attacker's doing, and is left for one that a correct replica has
-    /// reached. A nearby one is not: the others follow there if they need this replica, which then can still vote.
+    /// A view that too few others have reached may be an attacker's doing, and is left for one that a correct replica
+    /// has reached. A nearby one is not: the others follow there if they need this replica, which then can still vote.
     /// </summary>
     private void ValidateView(SeqNum request)
     {

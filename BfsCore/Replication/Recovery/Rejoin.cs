@@ -141,8 +141,8 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
     }
 
     /// <summary>
-    /// Runs on a tick, and not when the checkpoint becomes stable: a replica that votes again may enter a view and fetch
-    /// another state before its host has begun to save this one.
+    /// Runs on a tick, and not when the checkpoint becomes stable: a replica that votes again may enter a view and
+    /// fetch another state before its host has begun to save this one.
     /// </summary>
     private void ResumeIfSafe()
     {

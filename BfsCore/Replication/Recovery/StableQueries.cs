@@ -4,8 +4,8 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// QUERY-STABLE and REPLY-STABLE (§4.3.2): a recovering or non-voting replica asks how far the others are, to bound what
-/// it may have voted for. Also answers the queries of others.
+/// QUERY-STABLE and REPLY-STABLE (§4.3.2): a recovering or non-voting replica asks how far the others are, to bound
+/// what it may have voted for. Also answers the queries of others.
 /// </summary>
 internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMachine machine, ViewChangeSets sets,
     RetainedBatches retained, Proposer proposer)

@@ -1,6 +1,8 @@
 namespace BfsCore.Replication;
 
-/// <summary>What a replica holds against a client. It outlives sessions and keys, which cost a client nothing.</summary>
+/// <summary>
+/// What a replica holds against a client. It outlives sessions and keys, which cost a client nothing.
+/// </summary>
 internal sealed class ClientPenalty
 {
     /// <summary>How long a penalty lasts; doubled each time, up to three hours.</summary>
@@ -77,7 +79,9 @@ internal sealed class ClientPenalty
         }
     }
 
-    /// <summary>A request has arrived. None overtakes a delayed one: a client that relies on order would retry.</summary>
+    /// <summary>
+    /// A request has arrived. None overtakes a delayed one: a client that relies on order would retry.
+    /// </summary>
     /// <returns>When it may be ordered; 0 for at once.</returns>
     public long Delay(bool isLarge, long nowMicros)
     {

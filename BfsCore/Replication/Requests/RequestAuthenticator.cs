@@ -90,7 +90,9 @@ internal sealed class RequestAuthenticator(ReplicaCore core, PendingRequests pen
         return !doubtful || request.Proven || (request.Signed && IsProven(request));
     }
 
-    /// <summary>Asks the client for a signature, at its known address and in fewer bytes than it sent (pitfall 2).</summary>
+    /// <summary>
+    /// Asks the client for a signature, at its known address and in fewer bytes than it sent (pitfall 2).
+    /// </summary>
     public void DemandSignature(in Request request, int client)
     {
         if (core.Format.Signed || core.IsReplica(client) || request.Signed || request.ReadOnly

@@ -120,7 +120,8 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
                 _committed.DropAbove(record.Seq);
                 break;
             case VoteRecordKind.Checkpoint:
-                (_committed.TryFind(record.Seq, out _) ? _committed : retained).AddCheckpoint(record.Seq, record.Digest);
+                (_committed.TryFind(record.Seq, out _) ? _committed : retained)
+                    .AddCheckpoint(record.Seq, record.Digest);
                 break;
             case VoteRecordKind.Stable:
                 OnStable(record);

@@ -9,7 +9,9 @@ internal sealed class BatchRetransmitter(ReplicaCore core, StateMachine machine,
     /// <summary>Bounds what one status message of a liar can make this replica send.</summary>
     private const int MaxBatchesPerAnswer = 32;
 
-    /// <summary>In the same view too: the primary may have kept its PRE-PREPARE from that replica (pitfall 13).</summary>
+    /// <summary>
+    /// In the same view too: the primary may have kept its PRE-PREPARE from that replica (pitfall 13).
+    /// </summary>
     public void ResendCommitted(in StatusActive status)
     {
         SeqNum last = SeqNum.Min(machine.LastCommitted, status.LastExecuted + MaxBatchesPerAnswer);

@@ -1,6 +1,8 @@
 namespace BfsCore.Replication;
 
-/// <summary>Retransmission is driven by the receiver (§5.2): a replica that makes no progress sends its status.</summary>
+/// <summary>
+/// Retransmission is driven by the receiver (§5.2): a replica that makes no progress sends its status.
+/// </summary>
 internal sealed class StatusTimer(ReplicaCore core, StateMachine machine, RequestRelay relay, DecidedBatches decided,
     Backlog backlog, StatusSchedule schedule, StatusSender status, StateTransfers transfers,
     OwnViewChange ownViewChange, ViewChangeStatus viewChangeStatus)

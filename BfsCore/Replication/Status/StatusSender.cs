@@ -28,7 +28,9 @@ internal sealed class StatusSender(ReplicaCore core, StateMachine machine, Stabl
         core.Counters.StatusSent++;
     }
 
-    /// <summary>The primary has every request of its batches. If it does not answer, the next status asks all.</summary>
+    /// <summary>
+    /// The primary has every request of its batches. If it does not answer, the next status asks all.
+    /// </summary>
     public void AskPrimaryForOverdueBodies()
     {
         if (bodies.Tick(agreement.IncompleteBatches > 0))

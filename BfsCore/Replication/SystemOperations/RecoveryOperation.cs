@@ -13,7 +13,9 @@ internal sealed class RecoveryOperation(ReplicaCore core, StateMachine machine, 
     /// <summary>See <see cref="Replica.RecoveryIntervalNanos"/>.</summary>
     public const long IntervalNanos = 2_000_000_000;
 
-    /// <summary>Per replica, the counter of the last recovery that keys were refreshed for, and when that was.</summary>
+    /// <summary>
+    /// Per replica, the counter of the last recovery that keys were refreshed for, and when that was.
+    /// </summary>
     private readonly ulong[] _seen = new ulong[core.N];
     private readonly long[] _sinceMicros = new long[core.N];
 
@@ -61,7 +63,8 @@ internal sealed class RecoveryOperation(ReplicaCore core, StateMachine machine, 
         SeqNum point = core.Marks.RecoveryPoint(seq);
         BfsAssert.That(RecoveryRequest.TryParse(request.Operation, out SeqNum bound));
         // A correct replica's H_M is never that high: its log would end below.
-        if (request.Timestamp <= last.Counter || IsTooSoon(last, timeNanos) || bound > point + (2 * core.Config.LogSize))
+        if (request.Timestamp <= last.Counter || IsTooSoon(last, timeNanos)
+            || bound > point + (2 * core.Config.LogSize))
         {
             return;
         }
@@ -76,8 +79,8 @@ internal sealed class RecoveryOperation(ReplicaCore core, StateMachine machine, 
     }
 
     /// <summary>
-    /// The recoveries in a loaded or fetched state count as executed (pitfall 41). Those of the previous state no longer
-    /// do: an attacker may have left it.
+    /// The recoveries in a loaded or fetched state count as executed (pitfall 41). Those of the previous state no
+    /// longer do: an attacker may have left it.
     /// </summary>
     public void FollowState()
     {

@@ -82,8 +82,8 @@ internal sealed class VersionOperation(ReplicaCore core, StateMachine machine, M
     }
 
     /// <summary>
-    /// The lowest version in the statements; zero unless each is recent and signed with its replica's key in this state.
-    /// A replica that has been downgraded since made its statement too long ago.
+    /// The lowest version in the statements; zero unless each is recent and signed with its replica's key in this
+    /// state. A replica that has been downgraded since made its statement too long ago.
     /// </summary>
     private int SupportedByAll(ReadOnlySpan<byte> operation, long timeNanos)
     {

@@ -3,8 +3,8 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The second half of a view change (§3.2.4): the new primary decides what the view starts with, and backups verify that
-/// decision. Both apply the same pure rule.
+/// The second half of a view change (§3.2.4): the new primary decides what the view starts with, and backups verify
+/// that decision. Both apply the same pure rule.
 /// </summary>
 internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedBatches decided, ViewChangeProofs proofs,
     ViewChangeStore store, ViewChangeStatus status, ViewStart start, ViewEntry entry)
@@ -111,7 +111,9 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
         return decided.Missing.Count == 0 ? batches : null;
     }
 
-    /// <summary>Enters the view when the named VIEW-CHANGEs are here and support the decision; if not, leaves it.</summary>
+    /// <summary>
+    /// Enters the view when the named VIEW-CHANGEs are here and support the decision; if not, leaves it.
+    /// </summary>
     private void TryVerify()
     {
         if (!core.View.TryGetNewView(out NewView newView))

@@ -59,7 +59,8 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
         bool signed = core.Format.Signed;
         sets.DiscardThrough(core.Marks.Low);
         IReadOnlyList<ViewChangeEntry> prepared = sets.Prepared, prePrepared = signed ? [] : sets.PrePrepared;
-        (List<ViewChangeEntry> checkpoints, byte[] proofs) = signed ? ProvenFacts(prepared) : (ClaimedCheckpoints(), []);
+        (List<ViewChangeEntry> checkpoints, byte[] proofs) =
+            signed ? ProvenFacts(prepared) : (ClaimedCheckpoints(), []);
         byte[] message =
             new byte[ViewChange.SizeFor(checkpoints.Count, prepared.Count, prePrepared.Count, core.Format)];
         ViewChange.Write(message, core.Format, core.View.Current, core.Marks.Low, core.Id, checkpoints, prepared,

@@ -2,7 +2,9 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>The last VIEW-CHANGE of one replica, and the acknowledgments for that replica in the current view.</summary>
+/// <summary>
+/// The last VIEW-CHANGE of one replica, and the acknowledgments for that replica in the current view.
+/// </summary>
 internal sealed class ViewChangeRecord(int n)
 {
     public byte[] Message { get; private set; } = [];

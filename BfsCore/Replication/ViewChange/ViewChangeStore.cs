@@ -24,7 +24,9 @@ internal sealed class ViewChangeStore(ReplicaCore core, ViewChangeProofs proofs)
     /// <summary>Replicas that have left for this view, or gone further and so wait for nobody here.</summary>
     public int CountLeft => _records.Count(r => r.Authentic && r.View >= core.View.Current);
 
-    /// <summary>The highest nearby view that a replica has left this one for; the current one if there is none.</summary>
+    /// <summary>
+    /// The highest nearby view that a replica has left this one for; the current one if there is none.
+    /// </summary>
     public View FurthestNearby
     {
         get
@@ -38,7 +40,9 @@ internal sealed class ViewChangeStore(ReplicaCore core, ViewChangeProofs proofs)
         }
     }
 
-    /// <summary>Where to follow a replica that left alone: to another primary, as it has just been slow or worse.</summary>
+    /// <summary>
+    /// Where to follow a replica that left alone: to another primary, as it has just been slow or worse.
+    /// </summary>
     public View ViewBehindLeavers()
     {
         View view = FurthestNearby;
@@ -49,7 +53,9 @@ internal sealed class ViewChangeStore(ReplicaCore core, ViewChangeProofs proofs)
         return view;
     }
 
-    /// <summary>The lowest of the higher views that f+1 other replicas have left for (§2.3.5); null if fewer have.</summary>
+    /// <summary>
+    /// The lowest of the higher views that f+1 other replicas have left for (§2.3.5); null if fewer have.
+    /// </summary>
     public View? ViewToJoin()
     {
         View[] ahead =
@@ -78,8 +84,8 @@ internal sealed class ViewChangeStore(ReplicaCore core, ViewChangeProofs proofs)
     }
 
     /// <summary>
-    /// A VIEW-CHANGE that a NEW-VIEW names, if it is authentic or f backups vouch for it. The primary has vouched in the
-    /// NEW-VIEW already; if it counted again, f liars could make up what others said.
+    /// A VIEW-CHANGE that a NEW-VIEW names, if it is authentic or f backups vouch for it. The primary has vouched in
+    /// the NEW-VIEW already; if it counted again, f liars could make up what others said.
     /// </summary>
     public ViewChangeFacts? FindNamed(ReplicaId replica, in Digest identity)
     {

@@ -2,7 +2,9 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>Enters a view that is decided: takes over its checkpoint and batches, and resumes ordering (§3.2.4).</summary>
+/// <summary>
+/// Enters a view that is decided: takes over its checkpoint and batches, and resumes ordering (§3.2.4).
+/// </summary>
 internal sealed class ViewEntry(ReplicaCore core, StateMachine machine, ViewChangeSets sets, PendingRequests pending,
     RequestRelay relay, Agreement agreement, Proposer proposer, DecidedBatches decided, StatusSchedule schedule,
     LogSync sync, ViewChangeStore store, ViewChangeStatus status, ViewChangeReport report, HistoryRollback rollback,

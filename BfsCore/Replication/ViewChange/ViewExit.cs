@@ -157,7 +157,8 @@ internal sealed class ViewExit(ReplicaCore core, StableCertificates certificates
             {
                 return true;
             }
-            core.Inbox.Drop(known.Identity == viewChange.Identity ? DropReason.Duplicate : DropReason.Conflicting, from);
+            bool same = known.Identity == viewChange.Identity;
+            core.Inbox.Drop(same ? DropReason.Duplicate : DropReason.Conflicting, from);
         }
         store.AddUnproven(viewChange);
         return false;
@@ -172,8 +173,8 @@ internal sealed class ViewExit(ReplicaCore core, StableCertificates certificates
     }
 
     /// <summary>A signature needs no acknowledgment.</summary>
-    private bool MayAcknowledge(ReplicaId subject) =>
-        subject != core.Id && store[subject.Value].IsFor(core.View.Current) && core.Mode.IsVoting && !core.Format.Signed;
+    private bool MayAcknowledge(ReplicaId subject) => subject != core.Id
+        && store[subject.Value].IsFor(core.View.Current) && core.Mode.IsVoting && !core.Format.Signed;
 
     private Span<byte> WriteAck(ReplicaId subject) => core.Outbox.Buffer.AsSpan(0, ViewChangeAck.Write(
         core.Outbox.Buffer, core.Format, core.View.Current, core.Id, subject, store[subject.Value].Identity));

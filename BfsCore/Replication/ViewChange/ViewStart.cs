@@ -3,7 +3,9 @@ using BfsCore.State;
 
 namespace BfsCore.Replication;
 
-/// <summary>Brings the replicated state to where a new view starts: by rollback, from the log, or by transfer.</summary>
+/// <summary>
+/// Brings the replicated state to where a new view starts: by rollback, from the log, or by transfer.
+/// </summary>
 internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
     CheckpointVotes checkpointVotes, LogSync sync, ProvisionalCheckpoint provisional, StateTransfers transfers,
     CatchUp catchUp, ViewChangeStore store, HistoryRollback rollback)
@@ -46,7 +48,8 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
     public void Fetch(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest digest)
     {
         var start = new ViewChangeEntry(checkpoint, digest, default);
-        transfers.FetchViewStart(checkpoint, digest, s.Where(m => m.Checkpoints.Contains(start)).Select(m => m.Replica));
+        transfers.FetchViewStart(checkpoint, digest,
+            s.Where(m => m.Checkpoints.Contains(start)).Select(m => m.Replica));
     }
 
     /// <summary>What replicas announced before they lost votes may never come again.</summary>

@@ -1,6 +1,8 @@
 namespace BfsCore.Replication;
 
-/// <summary>Where a view change starts: tells <see cref="ViewTimeouts"/> what is overdue, and acts on its verdict.</summary>
+/// <summary>
+/// Where a view change starts: tells <see cref="ViewTimeouts"/> what is overdue, and acts on its verdict.
+/// </summary>
 internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, PendingRequests pending,
     RequestAuthenticator authenticator, RequestRelay relay, Proposer proposer, CatchUp catchUp, ViewChangeStore store)
 {
