@@ -237,14 +237,6 @@ internal sealed class ReplicaStorage : IDisposable
         Try(_replica!.GoOnWithoutImage);
     }
 
-    /// <summary>A state transfer has completed, and the image was saved.</summary>
-    public void OnTransferred(StateTransferReport report) =>
-        _logger.LogInformation(
-            "state transfer: checkpoint {Checkpoint} is here; {Fetched} pages differed and were fetched, "
-            + "{Cleared} became zeros, in {Millis} ms; {State}", report.Checkpoint, report.Fetched, report.Cleared,
-                report.Micros / 1000,
-            report.Repaired ? "the state is repaired" : "the state is up to date");
-
     /// <summary>
     /// The replica has found that its state matches no checkpoint. The saved one must not prevent saving a correct one.
     /// </summary>

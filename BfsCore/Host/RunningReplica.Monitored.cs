@@ -139,11 +139,7 @@ internal sealed partial class RunningReplica
         }
     }
 
-    private void OnTransferred(StateTransferReport report)
-    {
-        _storage.OnTransferred(report);
-        _damageIsRepaired = _damage is not null;
-    }
+    private void OnTransferred(StateTransferReport report) => _damageIsRepaired = _damage is not null;
 
     /// <summary>Call every second: reports repaired damage once no more has been found for a while.</summary>
     private void ReportDamage()

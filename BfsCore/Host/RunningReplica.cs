@@ -54,6 +54,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
     private readonly UdpTransport _transport;
     private readonly IServerEngine _engine;
     private readonly Replica? _replica;
+    private readonly ReplicaEventLog? _events;
     private readonly ReplicaCounters _counters;
     private readonly KeyCounterAnswers? _keyCounters;
     private readonly long[] _heardMicros;
@@ -118,7 +119,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 _keyCounters = new KeyCounterAnswers(_config, id, store, signer);
                 _replica = new Replica(id, _config, _storage.Pages, service.Create(_config), _transport,
                     new SystemEntropy(), new KeyExchange(_config, signer), store, _storage.Votes!,
-                    observer: null, _speaks)
+                    observer: null, _speaks, _events = new ReplicaEventLog(_config, logger))
                 {
                     CheckpointBecameStable = _storage.OnStable,
                     HoldsCheckpointsBack = _storage.MustWaitForSave,
@@ -323,6 +324,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         else
         {
             _storage.OnSecond(_replica);
+            _events!.OnSecond();
             _replica.TellVersion();
             ReportDamage();
             RemoveRestoredMark();

@@ -22,14 +22,15 @@ internal sealed class InMemoryCluster : IDisposable
 
     /// <summary>What every replica's monitor reports of every link; null for no monitor.</summary>
     private readonly LinkState? _links;
+    private readonly Func<int, ClusterConfig, IReplicaEvents>? _events;
     private int _restarts;
     private readonly long _start = 1_700_000_000_000_000_000;
 
     public InMemoryCluster(Func<ClusterConfig, ClusterConfig>? adjust = null, int n = 4, int clients = 2,
         Func<int, IService>? service = null, int speaks = 1, INetwork? clientNetwork = null,
-        LinkState? links = null)
+        LinkState? links = null, Func<int, ClusterConfig, IReplicaEvents>? events = null)
     {
-        _links = links;
+        (_links, _events) = (links, events);
         ECParameters[] keys = [.. Enumerable.Range(0, n + clients).Select(_ => NewKeyPair())];
         var config = new ClusterConfig
         {
@@ -67,7 +68,7 @@ internal sealed class InMemoryCluster : IDisposable
 
     private Replica NewReplica(int i) => new(new ReplicaId(i), MembersAtStart?.Invoke(i) ?? Config, Pages[i],
         _service(i), new Port(this, i), new TestEntropy((ulong)(i + (1000 * _restarts))), _exchanges[i], Stores[i],
-        Logs[i], Observer, Speaks[i])
+        Logs[i], Observer, Speaks[i], _events?.Invoke(i, Config))
     {
         MembersChanged = change => MembersChanged?.Invoke(i, change),
     };

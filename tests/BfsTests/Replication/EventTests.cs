@@ -1,0 +1,124 @@
+using BfsCore;
+using BfsCore.Hosting.Replicas;
+using BfsCore.Logging;
+using BfsCore.Messages;
+using BfsCore.Replication;
+using Microsoft.Extensions.Logging;
+
+namespace BfsTests.Replication;
+
+/// <summary>What replicas write into their logs when something happens in the cluster.</summary>
+public sealed class EventTests : IDisposable
+{
+    private const long Second = 1_000_000;
+
+    private readonly StringWriter[] _text = [new(), new(), new(), new()];
+    private readonly ReplicaEventLog[] _logs = new ReplicaEventLog[4];
+    private readonly InMemoryCluster _cluster;
+
+    public EventTests()
+    {
+        _cluster = new InMemoryCluster(c => c with { CheckpointPeriod = 4, LogSize = 8 }, events: (i, config) =>
+            _logs[i] = new ReplicaEventLog(config, new TextLogger(_text[i], LogLevel.Information)));
+        _cluster.Start();
+    }
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Fact]
+    public void A_healthy_cluster_logs_nothing()
+    {
+        for (int i = 0; i < 20; i++)
+        {
+            _cluster.Invoke([1]);
+            _cluster.Pass(Second);
+        }
+
+        Assert.All(Enumerable.Range(0, 4), i => Assert.Equal("", LogOf(i)));
+    }
+
+    [Fact]
+    public void A_killed_primary_and_its_return_are_logged()
+    {
+        _cluster.Ended.Add(0);
+        Assert.Null(_cluster.Invoke([1]));
+        _cluster.Pass(8 * Second);
+        _cluster.Restart(0);
+        _cluster.Pass(2 * Second);
+
+        string all = LogOf(1) + LogOf(2) + LogOf(3);
+        Assert.Contains("warning: view change: leaving view 0 for view 1: timeout; the primary, replica 0,", all);
+        Assert.Matches("(?s)leaving view 0.*entered view 1 .* the primary is replica 1", LogOf(2));
+        Assert.Matches("(?s)warning: replica 0 is unreachable: no message for 5 s.*replica 0 is back after", LogOf(2));
+        Assert.DoesNotContain("replica 1 is unreachable", all);
+    }
+
+    [Fact]
+    public void A_state_transfer_is_logged_at_its_start_and_its_end()
+    {
+        _cluster.Ended.Add(3);
+        for (int i = 0; i < 30; i++)
+        {
+            _cluster.Invoke([1]);
+        }
+        _cluster.Restart(3);
+        _cluster.Pass(3 * Second);
+
+        Assert.Matches(@"(?s)fetching checkpoint #\d+, as this replica is behind.*is here; \d+ pages differ", LogOf(3));
+    }
+
+    [Fact]
+    public void Conflicting_votes_name_the_voter_and_repeated_ones_do_not()
+    {
+        Digest first = Digest.Read([.. Enumerable.Repeat((byte)1, Digest.SizeBytes)]);
+        Vote(MessageTag.Commit, first);
+        Vote(MessageTag.Commit, first);
+        Assert.Equal("", LogOf(1));
+
+        Vote(MessageTag.Commit, default);
+
+        Assert.Contains("error: replica 2 sent conflicting COMMIT messages for #1 in view 0", LogOf(1));
+    }
+
+    [Fact]
+    public void A_flood_takes_a_few_lines_that_give_its_size()
+    {
+        Vote(MessageTag.Prepare, Digest.Read([.. Enumerable.Repeat((byte)1, Digest.SizeBytes)]));
+        for (int i = 0; i < 5000; i++)
+        {
+            Vote(MessageTag.Prepare, default);
+            Vote(MessageTag.Prepare, default, authentic: false);
+            _cluster.Replicas[1].Step([1, 2, 3], default);
+        }
+
+        string log = LogOf(1);
+        Assert.Contains("dropped 5000 messages in the name of replica 2: wrong MAC", log);
+        Assert.Contains("dropped 5000 messages in the name of an unknown sender: malformed", log);
+        Assert.Contains($"{5000 - ReplicaEventLog.LinesPerPeriod} more lines of kind conflict", log);
+        Assert.Equal(ReplicaEventLog.LinesPerPeriod + 3, log.Count(c => c == '\n'));
+    }
+
+    /// <summary>Replica 2 sends replica 1 a vote for the first batch.</summary>
+    private void Vote(MessageTag tag, Digest digest, bool authentic = true)
+    {
+        byte[] buffer = new byte[1024];
+        Span<byte> vote = buffer.AsSpan(0, BfsCore.Messages.Vote.Write(buffer, tag, _cluster.Config.Format, default,
+            new SeqNum(1), digest, new ReplicaId(2)));
+        if (authentic)
+        {
+            _cluster.Replicas[2].Keys.Authenticate(vote[..BfsCore.Messages.Vote.HeaderBytes],
+                vote[BfsCore.Messages.Vote.HeaderBytes..]);
+        }
+        _cluster.Replicas[1].Step(vote, default);
+    }
+
+    /// <summary>With the summaries of a period.</summary>
+    private string LogOf(int replica)
+    {
+        for (int i = 0; i < ReplicaEventLog.PeriodSeconds; i++)
+        {
+            _logs[replica].OnSecond();
+        }
+        return _text[replica].ToString();
+    }
+}
