@@ -72,6 +72,12 @@ public sealed class NoRepServer : IServerEngine
         _log = log;
     }
 
+    /// <summary>A server without a log.</summary>
+    public NoRepServer(ClusterConfig config, PagedState pages, IService service, INetwork network, IEntropy entropy)
+        : this(config, pages, service, network, entropy, null)
+    {
+    }
+
     public ReplicaCounters Counters { get; } = new();
 
     public long? SpaceUsed => _service.SpaceUsed;

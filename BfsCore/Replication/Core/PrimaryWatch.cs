@@ -83,6 +83,9 @@ public sealed class PrimaryWatch(int n)
     public static long WindowMicros(long responseMicros) =>
         Math.Clamp(WindowResponses * responseMicros, ShortestWindowMicros, GraceMicros);
 
+    /// <summary>A request of an unspecified client was executed.</summary>
+    public void Executed(int operationBytes) => Executed(operationBytes, 0);
+
     /// <summary>A request of a batch was executed.</summary>
     public void Executed(int operationBytes, int client = 0)
     {

@@ -68,6 +68,10 @@ public static class NewViewDecision
         return highest;
     }
 
+    /// <summary>The same, counting only what prepared.</summary>
+    public static SeqNum HighestUseful(IReadOnlyList<ViewChangeFacts> s, SeqNum checkpoint, int logSize) =>
+        HighestUseful(s, checkpoint, logSize, int.MaxValue);
+
     /// <summary>
     /// What the primary selects for a number: a batch by condition A (the caller tells whether it has it, A3), else,
     /// by condition B, one that f+1 vouch for, or null; false while neither holds.
