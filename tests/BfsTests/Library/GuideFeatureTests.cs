@@ -22,11 +22,10 @@ public sealed class GuideFeatureTests : IAsyncLifetime
 
     private string Cluster => _directory.File("cluster");
 
-    public ValueTask InitializeAsync()
+    public async ValueTask InitializeAsync()
     {
         LocalCluster.Ensure(Cluster, new ClusterPlan { ServiceStateBytes = StateBytes });
-        StartReplicas();
-        return ValueTask.CompletedTask;
+        await StartReplicasAsync();
     }
 
     public async ValueTask DisposeAsync()
@@ -64,6 +63,7 @@ public sealed class GuideFeatureTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Category", "Slow")]
     public async Task A_durable_call_reveals_that_earlier_operations_were_undone()
     {
         await using ServiceClient client = await ServiceClient.ConnectAsync(Cluster);
@@ -71,25 +71,28 @@ public sealed class GuideFeatureTests : IAsyncLifetime
         Assert.Equal(1, Read(await client.InvokeDurableAsync(new[] { Add }).WaitAsync(Timeout)));
         await StopReplicasAsync();
         Run("cp", "-a", Cluster, _directory.File("before"));
-        StartReplicas();
+        await StartReplicasAsync();
         Assert.Equal(2, await CallAsync(client, Add));
         Assert.Equal(0, client.LossesDetected);
 
         // Every disk loses the last operation.
         await StopReplicasAsync();
         Run("sh", "-c", """cp -a "$0"/replica-* "$1" """, _directory.File("before"), Cluster);
-        StartReplicas();
+        await StartReplicasAsync();
         Assert.Equal(2, Read(await client.InvokeDurableAsync(new[] { Add }).WaitAsync(Timeout)));
         Assert.NotEqual(0, client.LossesDetected);
     }
 
-    private void StartReplicas()
+    private async Task StartReplicasAsync()
     {
         _stop.Dispose();
         _stop = new CancellationTokenSource();
         var service = new ServiceDefinition(nameof(Shelf), _ => new Shelf());
-        _replicas = Task.WhenAll(Enumerable.Range(0, 4)
-            .Select(id => ReplicaHost.RunAsync(Cluster, id, service, NullLogger.Instance, _stop.Token)));
+        TaskCompletionSource[] started = [.. Enumerable.Range(0, 4)
+            .Select(_ => new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously))];
+        _replicas = Task.WhenAll(started.Select((source, id) =>
+            ReplicaHost.RunAsync(Cluster, id, service, NullLogger.Instance, () => source.TrySetResult(), _stop.Token)));
+        await Task.WhenAll(started.Select(source => source.Task)).WaitAsync(Timeout);
     }
 
     private async Task StopReplicasAsync()
