@@ -1,5 +1,5 @@
 /*
- * Durable requests, silent replicas and cold restarts (docs/protocol.md, "What is on the disks"), for one sequence
+ * Durable requests, non-voting replicas and cold restarts (docs/protocol.md, "What is on the disks"), for one sequence
  * number and two batches, A and B. docs/models.md says what is abstracted.
  *
  * Three correct replicas have state. The fourth is faulty and has none: every quorum test assumes that it says what
@@ -34,12 +34,12 @@
 #ifndef VARIANT
 #define VARIANT NONE
 #endif
-#define RECOVERY_IN_OLD_VIEW 1 /* A recovering replica ends its silence without a cold restart. */
+#define RECOVERY_IN_OLD_VIEW 1 /* A recovering replica resumes voting without a cold restart. */
 #define STALE_MARK 2           /* The mark stays when its batch goes. */
 #define BLANKS_COUNT 3         /* Blank replicas take part in a cold restart. */
-#define VIEW_AT_START 4        /* Q names a kept batch with the stored view, not the last one entered. */
-#define MARK_OF_OLD_VIEW 5     /* A mark of an earlier view suffices for the reply "safe". */
-#define REPLIES_OF_ANY_VIEW 6  /* The client adds up "safe" replies of different views. */
+#define VIEW_AT_START 4        /* Q names a retained batch with the stored view, not the last one entered. */
+#define MARK_OF_OLD_VIEW 5     /* A mark of an earlier view suffices for the reply "quorum-durable". */
+#define REPLIES_OF_ANY_VIEW 6  /* The client adds up "quorum-durable" replies of different views. */
 #define LEARNED_NOT_NAMED 7    /* Only the VIEW-CHANGE of a cold restart names committed batches. */
 #define LEARNED_AMONG_OTHERS 8 /* Only that of a cold restart removes other batches from Q. */
 #define OLDER_P_STAYS 9        /* A mark does not raise the view of the batch's entry in P. */
@@ -62,16 +62,16 @@ typedef Replica {
   unsigned pView : 3;    /* and in which view. */
   unsigned qA : 3;       /* Q: the last view in which each batch pre-prepared. */
   unsigned qB : 3;
-  unsigned batch : 2;    /* What committed: executed, or kept over a power failure. */
-  unsigned mark : 3;     /* The view in which 2f+1 said that they have the batch on their disks (Assured). */
+  unsigned batch : 2;    /* What committed: executed, or retained across a power failure. */
+  unsigned mark : 3;     /* The view in which 2f+1 said that they have the batch on their disks (record Durable). */
   bit blank;
   /* In memory. */
   bit changing;          /* It has left for its view, and not entered it. */
   bit executed;
-  bit silent;
-  bit forgot;            /* It took part in a cold restart and has seen no quorum commit since. */
+  bit nonVoting;
+  bit lostVotes;         /* It took part in a cold restart and has seen no quorum commit since. */
   bit staleMark;         /* STALE_MARK: it started with a mark. */
-  bit saidSafe           /* REPLIES_OF_ANY_VIEW: the client holds its reply "safe". */
+  bit saidSafe           /* REPLIES_OF_ANY_VIEW: the client holds its reply "quorum-durable". */
 }
 
 Replica R[3];
@@ -89,7 +89,7 @@ hidden Replica spare;
 #define Q(j, x) (x == A -> R[j].qA : R[j].qB)
 
 /* NewViewDecision: what a primary can justify with the correct replicas' VIEW-CHANGEs and any one of the faulty. */
-#define Sent(j, v) (R[j].view == v && R[j].changing && !R[j].silent)
+#define Sent(j, v) (R[j].view == v && R[j].changing && !R[j].nonVoting)
 #define Joined(j) Sent(j, view)
 #define Allows(j, x, v) (Joined(j) && (R[j].pView < v || R[j].p == x))
 #define A1(x, v) (Allows(0, x, v) + Allows(1, x, v) + Allows(2, x, v))
@@ -104,18 +104,18 @@ hidden Replica spare;
 #define Binds(j) (R[j].p && A1(R[j].p, R[j].pView) == 3 && A2(R[j].p, R[j].pView) >= 2)
 #define Decidable (Count(Unbound) == 3 || Count(Binds) > 0)
 
-/* Replica.IsColdRestart. */
+/* The condition for a cold restart (Rejoin). */
 #define Blank(j) R[j].blank
 #define HasLog(j) (!R[j].blank || Is(BLANKS_COUNT))
-#define Forgot(j) (R[j].silent || R[j].forgot)
-#define OtherForgot(j) (j != r && HasLog(j) && Forgot(j))
+#define LostVotes(j) (R[j].nonVoting || R[j].lostVotes)
+#define OtherLostVotes(j) (j != r && HasLog(j) && LostVotes(j))
 #define History(j) (R[j].batch || R[j].p)
-#define IsColdRestart (R[r].silent && ((HasLog(r) && Count(OtherForgot) > 0) \
+#define IsColdRestart (R[r].nonVoting && ((HasLog(r) && Count(OtherLostVotes) > 0) \
   || (Count(History) == History(r) && !(History(r) && Count(Blank) > Blank(r)))))
 
-#define Silent(j) R[j].silent
-#define Remembers(j) (!Forgot(j) && !R[j].executed)
-#define NotBehind(j) (j != r && !R[j].silent && R[j].view >= R[r].view)
+#define NonVoting(j) R[j].nonVoting
+#define Remembers(j) (!LostVotes(j) && !R[j].executed)
+#define NotBehind(j) (j != r && !R[j].nonVoting && R[j].view >= R[r].view)
 #define Voter(j) In(voters, j)
 #define Preparer(j) In(preparers, j)
 #define Executed(j, x) (R[j].executed && R[j].batch == x)
@@ -124,21 +124,22 @@ hidden Replica spare;
 #define Dropped(j) (R[j].mark && R[j].batch != decision)
 
 /* ON-DISK as replica r counts it, and the replies to a durable request in A. */
-#define Claims(j) (In(entrants, j) && R[j].executed && (j == r || !R[j].silent))
+#define Claims(j) (In(entrants, j) && R[j].executed && (j == r || !R[j].nonVoting))
 #define Marked(j) (R[j].mark == view || (R[j].mark && Is(MARK_OF_OLD_VIEW)))
-#define OnDisk(j) (Executed(j, A) && !R[j].silent && R[j].view == view)
+#define OnDisk(j) (Executed(j, A) && !R[j].nonVoting && R[j].view == view)
 #define Safe(j) ((OnDisk(j) && (Marked(j) || Is(NO_MARK))) || (R[j].staleMark && Preparer(j) && certified == A))
 #define SaidSafe(j) (Safe(j) || R[j].saidSafe)
 
 /* Replicas are interchangeable: sorting them after each step leaves a sixth of the states. */
 #define Views(j) ((((R[j].view * 8 + R[j].entered) * 8 + R[j].pView) * 8 + R[j].qA) * 8 + R[j].qB)
-#define Flags(j) (((R[j].blank * 2 + R[j].changing) * 2 + R[j].executed) * 4 + R[j].silent * 2 + R[j].forgot)
+#define Flags(j) (((R[j].blank * 2 + R[j].changing) * 2 + R[j].executed) * 4 + R[j].nonVoting * 2 + R[j].lostVotes)
 #define Key(j) ((((Views(j) * 4 + R[j].p) * 4 + R[j].batch) * 8 + R[j].mark) * 32 + Flags(j))
 
 inline copy(to, from) {
   to.view = from.view; to.entered = from.entered; to.p = from.p; to.pView = from.pView; to.qA = from.qA;
   to.qB = from.qB; to.batch = from.batch; to.mark = from.mark; to.blank = from.blank; to.changing = from.changing;
-  to.executed = from.executed; to.silent = from.silent; to.forgot = from.forgot; to.staleMark = from.staleMark;
+  to.executed = from.executed; to.nonVoting = from.nonVoting; to.lostVotes = from.lostVotes;
+  to.staleMark = from.staleMark;
   to.saidSafe = from.saidSafe
 }
 
@@ -150,8 +151,8 @@ inline order(j, k) {
 }
 
 inline endStep() {
-  /* A replica may have to stay silent only if it started after the others had committed something without it. */
-  can_continue = (!CHECKS_PROGRESS || FAILURES == SUBSETS || Count(Blank) > 0 || Count(Silent) == 0
+  /* A replica may have to stay non-voting only if it started after the others had committed something without it. */
+  can_continue = (!CHECKS_PROGRESS || FAILURES == SUBSETS || Count(Blank) > 0 || Count(NonVoting) == 0
     || Count(Remembers) == 0);
   assert(can_continue);
 #ifndef TRACE
@@ -160,10 +161,10 @@ inline endStep() {
   r = 0; view = 0; certified = 0; failing = 0; entrants = 0; voters = 0; preparers = 0; mayA = 0; mayB = 0; mayOpen = 0
 }
 
-/* Replica.RestoreLog after a power failure: the batch that committed is only kept. */
+/* Log replay after a power failure: the batch that committed is only retained. */
 inline losePower(j) {
   printf("replica %d loses its power\n", j);
-  R[j].changing = 1; R[j].executed = 0; R[j].silent = 1; R[j].forgot = 0;
+  R[j].changing = 1; R[j].executed = 0; R[j].nonVoting = 1; R[j].lostVotes = 0;
   R[j].entered = (Is(VIEW_AT_START) -> R[j].view : R[j].entered);
   R[j].staleMark = Is(STALE_MARK) && R[j].mark
 }
@@ -177,7 +178,7 @@ inline loseDisk() {
 /* ViewChangeSets.AddCommitted: the batch is all that Q names, and a mark puts it into P. */
 inline nameBatch() {
   if
-  :: PRUNES_Q && (R[r].silent || !Is(LEARNED_AMONG_OTHERS)) ->
+  :: PRUNES_Q && (R[r].nonVoting || !Is(LEARNED_AMONG_OTHERS)) ->
      R[r].qA = 0; R[r].qB = 0;
      R[r].pView = (R[r].p == R[r].batch -> R[r].pView : 0); R[r].p = (R[r].pView -> R[r].p : NONE)
   :: else
@@ -201,7 +202,7 @@ inline leaveView() {
   R[r].view++; R[r].changing = 1
 }
 
-/* Replica.GoOnWithOthers and DoubtVotes. */
+/* A cold restart: Rejoin and VoteHistory.WeakenForColdRestart. */
 inline restartCold() {
   printf("replica %d restarts cold, for view %d\n", r, R[r].view + 1);
   if
@@ -215,14 +216,14 @@ inline restartCold() {
   :: R[r].batch -> nameBatch()
   :: else
   fi;
-  R[r].silent = 0; R[r].blank = 0; R[r].forgot = 1; R[r].view++
+  R[r].nonVoting = 0; R[r].blank = 0; R[r].lostVotes = 1; R[r].view++
 }
 
 inline dropBatch() {
   R[r].batch = NONE; R[r].executed = 0; R[r].mark = (Is(STALE_MARK) -> R[r].mark : 0)
 }
 
-/* Replica.Enter and GiveUpUndone. */
+/* ViewEntry.Enter and HistoryRollback.UndoCommitted. */
 inline enter() {
   printf("replica %d enters view %d with batch %d\n", r, view, decision);
   denied = denied || (TRACKS_DENIAL && Count(Dropped) > 0);
@@ -249,7 +250,7 @@ inline commit(x) {
   :: R[r].batch != x -> dropBatch()
   :: else
   fi;
-  R[r].batch = x; R[r].executed = 1; R[r].forgot = R[r].forgot && !Preparer(r)
+  R[r].batch = x; R[r].executed = 1; R[r].lostVotes = R[r].lostVotes && !Preparer(r)
 }
 
 /*
@@ -271,7 +272,7 @@ inline runView() {
   for (r : 0 .. 2) {
     if
     :: voters = voters | ((Joined(r) && In(failing, r)) << r)
-    :: Joined(r) || (R[r].silent && R[r].view < view) ->
+    :: Joined(r) || (R[r].nonVoting && R[r].view < view) ->
        /* An open number allows all that a decided one does, but for keeping the batch. */
        if
        :: mayOpen -> decision = NONE
@@ -280,9 +281,9 @@ inline runView() {
        fi;
        d_step { enter() };
        if
-       :: d_step { !R[r].silent && decision != B -> vote(A); decision = NONE }
-       :: d_step { !R[r].silent && decision != A -> vote(B); decision = NONE }
-       :: d_step { voters = voters | ((!R[r].silent && In(failing, r)) << r); decision = NONE }
+       :: d_step { !R[r].nonVoting && decision != B -> vote(A); decision = NONE }
+       :: d_step { !R[r].nonVoting && decision != A -> vote(B); decision = NONE }
+       :: d_step { voters = voters | ((!R[r].nonVoting && In(failing, r)) << r); decision = NONE }
        fi;
        skip
     fi
@@ -360,14 +361,14 @@ end:
           :: else -> d_step { endStep() }
           fi
        /* A timeout. A replica that is between views goes on only if another one has come as far. */
-       :: !R[r].silent && R[r].view < VIEWS && (!R[r].changing || Count(NotBehind) > 0) ->
+       :: !R[r].nonVoting && R[r].view < VIEWS && (!R[r].changing || Count(NotBehind) > 0) ->
           d_step { leaveView(); endStep() }
        :: IsColdRestart && R[r].view < VIEWS -> d_step { restartCold(); endStep() }
        :: IsColdRestart && Is(RECOVERY_IN_OLD_VIEW) ->
-          d_step { printf("replica %d recovers\n", r); R[r].silent = 0; R[r].changing = 0; endStep() }
+          d_step { printf("replica %d recovers\n", r); R[r].nonVoting = 0; R[r].changing = 0; endStep() }
        :: r == 0 -> d_step { losePower(0); losePower(1); losePower(2); endStep() }
        :: FAILURES == SUBSETS -> d_step { losePower(r); endStep() }
-       :: Count(Silent) == 3 && Count(Blank) < BLANKS -> d_step { loseDisk(); endStep() }
+       :: Count(NonVoting) == 3 && Count(Blank) < BLANKS -> d_step { loseDisk(); endStep() }
        :: else -> r = 0
        fi;
        skip

@@ -77,7 +77,7 @@ byte r, other, choice;      /* Of the step under way; zero between steps. */
 hidden byte i, batch, everybody, same_state, never_undone, next_works;
 
 #define Knows(j, c) ((R[j].known & Changes(c)) == Changes(c))
-#define Ready(j) Knows(j, R[j].state.change) /* Execution.IsReady */
+#define Ready(j) Knows(j, R[j].state.change) /* StateMachine.IsReady */
 #define Legacy(c) (UPGRADED && c == REVOKE)
 
 inline copy(to, from) { to.change = from.change; to.changeSeq = from.changeSeq; to.writes = from.writes }
@@ -119,7 +119,7 @@ inline order() {
 /* Members.Follow. */
 inline follow(j) { R[j].inForce = (Ready(j) -> R[j].state.change : R[j].inForce) }
 
-/* Replica.ApplyMembers: a change displaces another one with its number, and those that followed it. */
+/* MemberConfirmation.Apply: a change displaces another one with its number, and those that followed it. */
 inline apply(newest) {
   if
   :: (Is(COMPARED_BY_NUMBER) -> Number(newest) > Number(R[r].applied) : !Includes(R[r].applied, newest)) ->
@@ -208,7 +208,7 @@ end:
             printf("replica %d saves checkpoint %d\n", r, R[r].seq);
             R[r].image = R[r].seq; R[r].synced = R[r].known;
             endStep() }
-       /* Replica.FollowMembers, when the state's last change is known to be durable, */
+       /* MemberConfirmation.FollowState, when the state's last change is known to be durable, */
        :: d_step { Ready(r) && (R[r].state.changeSeq <= durable || Is(CONFIRMED_BEFORE_DURABLE)) ->
             printf("replica %d confirms change %d\n", r, R[r].state.change);
             apply(R[r].state.change);
