@@ -45,7 +45,7 @@ public readonly record struct MountResult(string Error)
 public sealed class Relay : IDisposable
 {
     /// <summary>A drive can be unmounted while the replicas are away, if they have all its changes.</summary>
-    private static readonly TimeSpan s_diskPatience = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_syncTimeout = TimeSpan.FromSeconds(5);
 
     private readonly EventLoop _loop;
     private readonly RelayOptions _options;
@@ -65,7 +65,7 @@ public sealed class Relay : IDisposable
             // As when root mounts the drive for somebody.
             self = new Caller(options.Users[0], self.Gid);
         }
-        MountParts parts = new(invoker, options.Mount, self, () => _loop.Now.MonotonicMicros, _loop.AddTimer,
+        MountStack parts = new(invoker, options.Mount, self, () => _loop.Now.MonotonicMicros, _loop.AddTimer,
             line => Warn?.Invoke(line));
         (_drive, _files) = (parts.Drive, parts.Files);
         _drive.Rights = options.Rights;
@@ -142,19 +142,19 @@ public sealed class Relay : IDisposable
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.DrainMillis), () => late = true);
         // Data may still wait for more to join it.
-        while ((_files.BackgroundOperations > 0 || _files.UnwrittenBytes > 0) && !late)
+        while ((_files.BackgroundOperations > 0 || _files.DirtyBytes > 0) && !late)
         {
             _loop.RunOnce();
         }
-        AwaitDisks();
+        AwaitSync();
         ValueTask closing = _drive.CloseAsync();
         while (!closing.IsCompleted && !late)
         {
             _loop.RunOnce();
         }
-        if (_files.UnwrittenBytes > 0)
+        if (_files.DirtyBytes > 0)
         {
-            return new MountResult($"the replicas did not confirm the last {_files.UnwrittenBytes} bytes written");
+            return new MountResult($"the replicas did not confirm the last {_files.DirtyBytes} bytes written");
         }
         return new MountResult(closing.IsCompleted ? _front!.Failure : "the replicas did not confirm the last changes");
     }
@@ -185,10 +185,10 @@ public sealed class Relay : IDisposable
     }
 
     /// <summary>Who has unmounted a drive may switch the machines off.</summary>
-    private void AwaitDisks()
+    private void AwaitSync()
     {
         bool late = false;
-        _loop.AddTimer(s_diskPatience, () => late = true);
+        _loop.AddTimer(s_syncTimeout, () => late = true);
         ValueTask<Errno> syncing = _files.WriteBackAsync();
         while (!syncing.IsCompleted && !late)
         {

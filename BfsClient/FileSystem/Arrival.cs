@@ -4,16 +4,16 @@ namespace BfsClient.FileSystem;
 /// Something that several wait for on the loop's thread, where all of them go on. Of those who await one Task only the
 /// first does; the others go on elsewhere.
 /// </summary>
-internal sealed class Arrival
+internal sealed class Latch
 {
     private readonly List<Signal> _waiting = [];
 
-    public bool HasCome { get; private set; }
+    public bool IsSet { get; private set; }
 
     /// <summary>Completes when it comes, or at once if it has.</summary>
     public ValueTask WaitAsync()
     {
-        if (HasCome)
+        if (IsSet)
         {
             return default;
         }
@@ -22,9 +22,9 @@ internal sealed class Arrival
         return signal.Task;
     }
 
-    public void Come()
+    public void Set()
     {
-        HasCome = true;
+        IsSet = true;
         _waiting.ForEach(s => s.Set());
     }
 }

@@ -4,7 +4,7 @@ namespace BfsClient.FileSystem;
 
 /// <summary>Who asks, as every operation says it.</summary>
 /// <param name="Groups">Supplementary groups.</param>
-internal readonly record struct Asker(uint Uid, uint Gid, uint[] Groups)
+internal readonly record struct Credentials(uint Uid, uint Gid, uint[] Groups)
 {
     /// <summary>What an operation of who has no supplementary groups begins with.</summary>
     private const int HeadBytes = (2 * sizeof(ushort)) + (2 * sizeof(uint));
@@ -33,7 +33,7 @@ internal readonly record struct Asker(uint Uid, uint Gid, uint[] Groups)
         return operation;
     }
 
-    public bool IsIn(uint group) => group == Gid || Groups.AsSpan().Contains(group);
+    public bool IsInGroup(uint group) => group == Gid || Groups.AsSpan().Contains(group);
 
     /// <summary>
     /// Whether a file's mode grants read (4), write (2) and execute or search (1), as asked. False where the mode does
@@ -41,9 +41,9 @@ internal readonly record struct Asker(uint Uid, uint Gid, uint[] Groups)
     /// </summary>
     public bool IsGranted(in FileAttributes file, uint wanted) =>
         (Uid == 0 || Uid == file.Uid || (file.Flags & AttributeFlags.HasAccessList) == 0)
-            && ModeBits.Grant(file.Mode, file.Uid, Uid, IsIn(file.Gid), wanted);
+            && ModeBits.Grant(file.Mode, file.Uid, Uid, IsInGroup(file.Gid), wanted);
 
-    public bool Equals(Asker other) =>
+    public bool Equals(Credentials other) =>
         (Uid, Gid) == (other.Uid, other.Gid) && Groups.AsSpan().SequenceEqual(other.Groups);
 
     public override int GetHashCode() => HashCode.Combine(Uid, Gid, Groups.Length);

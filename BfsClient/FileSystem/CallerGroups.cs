@@ -8,10 +8,10 @@ namespace BfsClient.FileSystem;
 /// </summary>
 internal sealed class CallerGroups
 {
-    private const long KeepMicros = 250_000;
-    private const int MaxKept = 256;
+    private const long TtlMicros = 250_000;
+    private const int MaxEntries = 256;
 
-    private readonly Dictionary<(uint Pid, uint Uid, uint Gid), (uint[] Groups, long UntilMicros)> _kept = [];
+    private readonly Dictionary<(uint Pid, uint Uid, uint Gid), (uint[] Groups, long UntilMicros)> _cache = [];
 
     /// <summary>At most <see cref="FileLimits.MaxGroups"/> groups; none if the process cannot be seen.</summary>
     public uint[] Of(in Caller caller, long nowMicros)
@@ -21,16 +21,16 @@ internal sealed class CallerGroups
             return [];
         }
         (uint, uint, uint) key = (caller.Pid, caller.Uid, caller.Gid);
-        if (_kept.TryGetValue(key, out (uint[] Groups, long UntilMicros) kept) && nowMicros < kept.UntilMicros)
+        if (_cache.TryGetValue(key, out (uint[] Groups, long UntilMicros) kept) && nowMicros < kept.UntilMicros)
         {
             return kept.Groups;
         }
-        if (_kept.Count >= MaxKept)
+        if (_cache.Count >= MaxEntries)
         {
-            _kept.Clear();
+            _cache.Clear();
         }
         uint[] groups = [.. ProcessStatus.Groups(caller.Pid).Take(FileLimits.MaxGroups)];
-        _kept[key] = (groups, nowMicros + KeepMicros);
+        _cache[key] = (groups, nowMicros + TtlMicros);
         return groups;
     }
 }

@@ -8,13 +8,13 @@ namespace BfsClient.FileSystem;
 /// <param name="op">What it is for the replicas.</param>
 /// <param name="by">Who asks for it.</param>
 /// <param name="file">The file that it names first, or the directory.</param>
-internal abstract class Change(FileOp op, Asker by, FileHandle file)
+internal abstract class Mutation(FileOp op, Credentials by, FileHandle file)
 {
     /// <summary>What a <see cref="Fence"/> adds: itself and the operation's number.</summary>
     public const int FenceBytes = LockFence.WireBytes + sizeof(ushort);
 
     public FileOp Op => op;
-    public Asker By => by;
+    public Credentials Credentials => by;
     public FileHandle File => file;
 
     /// <summary>The directory that it names second; zero if there is none.</summary>
@@ -24,7 +24,7 @@ internal abstract class Change(FileOp op, Asker by, FileHandle file)
     public virtual bool Reshapes => false;
 
     /// <summary>What became of it, once it was made or is foreseen.</summary>
-    public ChangeResult Result { get; set; }
+    public MutationResult Result { get; set; }
 
     /// <summary>The locks that it relies on; zero if none.</summary>
     public LockFence Fence { get; set; }
@@ -33,7 +33,7 @@ internal abstract class Change(FileOp op, Asker by, FileHandle file)
     public int EncodedBytes => HeadBytes + ArgumentBytes;
 
     /// <summary>What comes before the arguments.</summary>
-    public int HeadBytes => By.EncodedBytes + (Fence == default ? 0 : FenceBytes) + FileHandle.SizeBytes;
+    public int HeadBytes => Credentials.EncodedBytes + (Fence == default ? 0 : FenceBytes) + FileHandle.SizeBytes;
 
     protected abstract int ArgumentBytes { get; }
 
@@ -47,7 +47,7 @@ internal abstract class Change(FileOp op, Asker by, FileHandle file)
 
     public void WriteHead(ref WireWriter writer)
     {
-        By.Write(ref writer, Fence == default ? Op : FileOp.Fenced);
+        Credentials.Write(ref writer, Fence == default ? Op : FileOp.Fenced);
         if (Fence != default)
         {
             Fence.Write(ref writer);
@@ -59,7 +59,7 @@ internal abstract class Change(FileOp op, Asker by, FileHandle file)
     /// <summary>The operation, which stays as it is until the buffer is used again.</summary>
     public virtual ReadOnlyMemory<byte> Encode(OpBuffer buffer)
     {
-        WireWriter writer = new(buffer.Room);
+        WireWriter writer = new(buffer.Request);
         Write(ref writer);
         return buffer.Written(writer).Operation;
     }
@@ -72,8 +72,8 @@ internal abstract class Change(FileOp op, Asker by, FileHandle file)
 /// <param name="mode">With the type where the operation has one.</param>
 /// <param name="target">Of a symbolic link.</param>
 /// <param name="mayExist">Whoever finds a file there opens that.</param>
-internal sealed class NewFile(FileOp op, Asker by, FileHandle directory, byte[] name, uint mode, uint rdev = 0,
-    byte[]? target = null, bool mayExist = false) : Change(op, by, directory)
+internal sealed class CreateMutation(FileOp op, Credentials by, FileHandle directory, byte[] name, uint mode, uint rdev = 0,
+    byte[]? target = null, bool mayExist = false) : Mutation(op, by, directory)
 {
     public byte[] Name => name;
     public byte[] Target { get; } = target ?? [];
@@ -111,13 +111,13 @@ internal sealed class NewFile(FileOp op, Asker by, FileHandle directory, byte[] 
 
 /// <summary>Unlink or Rmdir.</summary>
 /// <param name="inUse">What is open here stays until it is released.</param>
-internal sealed class NameRemoval(FileOp op, Asker by, FileHandle directory, byte[] name, ICollection<ulong> inUse)
-    : Change(op, by, directory)
+internal sealed class RemoveMutation(FileOp op, Credentials by, FileHandle directory, byte[] name, ICollection<ulong> inUse)
+    : Mutation(op, by, directory)
 {
     public byte[] Name => name;
     public ICollection<ulong> InUse => inUse;
 
-    protected override int ArgumentBytes => BytesOf(name) + FilesInUse.MostBytes;
+    protected override int ArgumentBytes => BytesOf(name) + FilesInUse.MaxBytes;
 
     protected override void WriteArguments(ref WireWriter writer)
     {
@@ -127,9 +127,9 @@ internal sealed class NameRemoval(FileOp op, Asker by, FileHandle directory, byt
 }
 
 /// <summary>Rename.</summary>
-/// <param name="inUse">As for <see cref="NameRemoval"/>.</param>
-internal sealed class Renaming(Asker by, FileHandle directory, byte[] name, FileHandle newDirectory, byte[] newName,
-    RenameFlags flags, ICollection<ulong> inUse) : Change(FileOp.Rename, by, directory)
+/// <param name="inUse">As for <see cref="RemoveMutation"/>.</param>
+internal sealed class RenameMutation(Credentials by, FileHandle directory, byte[] name, FileHandle newDirectory, byte[] newName,
+    RenameFlags flags, ICollection<ulong> inUse) : Mutation(FileOp.Rename, by, directory)
 {
     public byte[] Name => name;
     public override FileHandle SecondDirectory => newDirectory;
@@ -138,7 +138,7 @@ internal sealed class Renaming(Asker by, FileHandle directory, byte[] name, File
     public ICollection<ulong> InUse => inUse;
 
     protected override int ArgumentBytes =>
-        BytesOf(name) + FileHandle.SizeBytes + BytesOf(newName) + sizeof(uint) + FilesInUse.MostBytes;
+        BytesOf(name) + FileHandle.SizeBytes + BytesOf(newName) + sizeof(uint) + FilesInUse.MaxBytes;
 
     protected override void WriteArguments(ref WireWriter writer)
     {
@@ -151,8 +151,8 @@ internal sealed class Renaming(Asker by, FileHandle directory, byte[] name, File
 }
 
 /// <summary>Link.</summary>
-internal sealed class Linking(Asker by, FileHandle file, FileHandle directory, byte[] name)
-    : Change(FileOp.Link, by, file)
+internal sealed class LinkMutation(Credentials by, FileHandle file, FileHandle directory, byte[] name)
+    : Mutation(FileOp.Link, by, file)
 {
     public override FileHandle SecondDirectory => directory;
     public byte[] Name => name;
@@ -167,10 +167,10 @@ internal sealed class Linking(Asker by, FileHandle file, FileHandle directory, b
 }
 
 /// <summary>SetAttr.</summary>
-internal sealed class AttributeSetting(Asker by, FileHandle file, AttributeChange change)
-    : Change(FileOp.SetAttr, by, file)
+internal sealed class SetAttrMutation(Credentials by, FileHandle file, AttributeChange change)
+    : Mutation(FileOp.SetAttr, by, file)
 {
-    public AttributeChange What => change;
+    public AttributeChange Attributes => change;
     public override bool Reshapes => (change.Mask & SetAttrMask.Size) != 0;
 
     protected override int ArgumentBytes => (4 * sizeof(uint)) + (3 * sizeof(ulong));
@@ -188,7 +188,7 @@ internal sealed class AttributeSetting(Asker by, FileHandle file, AttributeChang
 }
 
 /// <summary>Write, or WriteParts if it is several stretches of a file.</summary>
-internal sealed class DataWriting(WriteBundle bundle) : Change(bundle.Pieces.Count == 1 ? FileOp.Write
+internal sealed class WriteMutation(WriteBundle bundle) : Mutation(bundle.Pieces.Count == 1 ? FileOp.Write
     : FileOp.WriteParts, bundle.File.Opener, bundle.File.Handle)
 {
     public WriteBundle Bundle => bundle;
@@ -206,7 +206,7 @@ internal sealed class DataWriting(WriteBundle bundle) : Change(bundle.Pieces.Cou
 /// SetQuota; and ReleaseOrphan.
 /// </summary>
 /// <param name="arguments">What follows the file, as it is encoded.</param>
-internal sealed class OtherChange(FileOp op, Asker by, FileHandle file, byte[] arguments) : Change(op, by, file)
+internal sealed class OpaqueMutation(FileOp op, Credentials by, FileHandle file, byte[] arguments) : Mutation(op, by, file)
 {
     public override bool Reshapes => Op is FileOp.Allocate or FileOp.Copy;
 

@@ -5,15 +5,15 @@ using BfsCore.FileProtocol;
 namespace BfsClient.FileSystem;
 
 /// <summary>What became of a change whose result was not foreseen: who made it waits.</summary>
-internal sealed class AwaitedChange
+internal sealed class AwaitedMutation
 {
     public Errno Status { get; set; }
-    public bool IsPromised { get; set; }
+    public bool IsLeased { get; set; }
 }
 
 /// <summary>Changes that go to the replicas in one operation, with the results that were foreseen.</summary>
 /// <param name="head">What the operation begins with.</param>
-internal sealed class ChangeBatch(byte[] head)
+internal sealed class MutationBatch(byte[] head)
 {
     /// <summary>Time, inode and length of each operation, bytes.</summary>
     private const int HeadBytes = sizeof(long) + FileHandle.SizeBytes + sizeof(uint);
@@ -21,11 +21,11 @@ internal sealed class ChangeBatch(byte[] head)
     private readonly int _start = head.Length + sizeof(ulong);
     private readonly byte[] _operation = [.. head, .. new byte[Limits.MaxOperationBytes - head.Length]];
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
-    private readonly List<(Change Change, FileHandle Made, AwaitedChange? Awaited)> _changes = [];
+    private readonly List<(Mutation Change, FileHandle Made, AwaitedMutation? Awaited)> _mutations = [];
     private int _operationBytes = head.Length + sizeof(ulong);
 
     /// <summary>Another one when it is used again.</summary>
-    public long Life { get; private set; }
+    public long Generation { get; private set; }
 
     /// <summary>It waits for no others.</summary>
     public bool IsDue { get; set; }
@@ -34,11 +34,11 @@ internal sealed class ChangeBatch(byte[] head)
     public bool IsLate { get; set; }
 
     /// <summary>It waits for others that may want the disks too.</summary>
-    public bool WaitsForOthers { get; set; }
+    public bool WaitsForGroup { get; set; }
 
-    public bool IsFull => _changes.Count == FileLimits.MaxChanges;
+    public bool IsFull => _mutations.Count == FileLimits.MaxChanges;
 
-    public int Count => _changes.Count;
+    public int Count => _mutations.Count;
 
     /// <summary>The number of its first change.</summary>
     public long First { get; private set; }
@@ -50,19 +50,19 @@ internal sealed class ChangeBatch(byte[] head)
     public bool IsDurable { get; set; }
 
     /// <summary>Who waits for its result.</summary>
-    public List<Signal> Waiting { get; } = [];
+    public List<Signal> Waiters { get; } = [];
 
     /// <summary>How many batches before it have left it to this one to ask for the disks.</summary>
-    public int Followed { get; private set; }
+    public int HandOffs { get; private set; }
 
     /// <summary>What came back; null while it is under way, or waits.</summary>
     public InvokeResult? Result { get; set; }
 
     /// <summary>How often it reached the replicas before what has to come first.</summary>
-    public int Overtakings { get; set; }
+    public int Retries { get; set; }
 
     /// <summary>It was sent.</summary>
-    public bool IsUnderWay { get; set; }
+    public bool IsInFlight { get; set; }
 
     /// <summary>
     /// How many changes of this delegation come before these; <see cref="FileLimits.AnyTurn"/> if that does not matter.
@@ -81,7 +81,7 @@ internal sealed class ChangeBatch(byte[] head)
     /// <param name="made">The inode that it makes something of; zero if none.</param>
     /// <param name="awaited">Told what became of it if that was not foreseen.</param>
     /// <returns>Whether there was room for it.</returns>
-    public bool TryAdd(long number, long timeNanos, FileHandle made, Change change, AwaitedChange? awaited)
+    public bool TryAdd(long number, long timeNanos, FileHandle made, Mutation change, AwaitedMutation? awaited)
     {
         int room = (Count == 0 ? _operation.Length : FileLimits.MaxTransferBytes) - _operationBytes;
         if (IsFull || HeadBytes + change.EncodedBytes > room)
@@ -97,16 +97,16 @@ internal sealed class ChangeBatch(byte[] head)
         change.Write(ref writer);
         BinaryPrimitives.WriteInt32LittleEndian(length, writer.Length - start);
         _operationBytes = writer.Length;
-        _changes.Add((change, made, awaited));
+        _mutations.Add((change, made, awaited));
         return true;
     }
 
     /// <summary>It asks for the disks in place of the one before, which was not sent yet.</summary>
-    public void TakeOverWaiting(ChangeBatch before)
+    public void TakeOverWaiters(MutationBatch before)
     {
-        Waiting.AddRange(before.Waiting);
-        before.Waiting.Clear();
-        (IsDurable, IsDue, Followed, before.IsDurable) = (true, true, before.Followed + 1, false);
+        Waiters.AddRange(before.Waiters);
+        before.Waiters.Clear();
+        (IsDurable, IsDue, HandOffs, before.IsDurable) = (true, true, before.HandOffs + 1, false);
     }
 
     /// <summary>Tells of what is not as it was foreseen, or may not be kept.</summary>
@@ -116,22 +116,22 @@ internal sealed class ChangeBatch(byte[] head)
         InvokeResult result = Result!.Value;
         WireReader reader = new(_body.AsSpan(0, result.BodyBytes));
         ulong available = reader.U64();
-        foreach ((Change change, FileHandle made, AwaitedChange? awaited) in _changes)
+        foreach ((Mutation change, FileHandle made, AwaitedMutation? awaited) in _mutations)
         {
             Errno status = result.Status != Errno.Ok ? result.Status : (Errno)reader.I32();
             WireReader body = new(reader.Name());
-            ChangeResult became = status == Errno.Ok ? ChangeResult.Read(change.Op, ref body) : default;
+            MutationResult became = status == Errno.Ok ? MutationResult.Read(change.Op, ref body) : default;
             status = status == Errno.Ok && !(reader.Ok && body.Ok) ? Errno.EIO : status;
             if (awaited is not null)
             {
                 change.Result = became;
-                (awaited.Status, awaited.IsPromised) = (status, result.MayBeKept);
+                (awaited.Status, awaited.IsLeased) = (status, result.IsLeased);
                 continue;
             }
             bool isSame = status == Errno.Ok && became.IsSameAs(change.Result);
             // What was found in the place of a file that was made here is another one. Else other times may be all.
             status = status == Errno.Ok && became.Existed ? Errno.EIO : status;
-            if (!isSame || !result.MayBeKept)
+            if (!isSame || !result.IsLeased)
             {
                 settled(change, made, status, isSame);
             }
@@ -141,11 +141,11 @@ internal sealed class ChangeBatch(byte[] head)
 
     public void Clear()
     {
-        Life++;
-        (IsDue, IsLate, IsDurable, IsUnderWay, Overtakings, Result) = (false, false, false, false, 0, null);
-        (WaitsForOthers, Followed) = (false, 0);
-        Waiting.Clear();
-        _changes.Clear();
+        Generation++;
+        (IsDue, IsLate, IsDurable, IsInFlight, Retries, Result) = (false, false, false, false, 0, null);
+        (WaitsForGroup, HandOffs) = (false, 0);
+        Waiters.Clear();
+        _mutations.Clear();
         _operationBytes = _start;
     }
 }

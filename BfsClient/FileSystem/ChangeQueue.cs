@@ -13,57 +13,57 @@ namespace BfsClient.FileSystem;
 /// <param name="settled">Told of changes whose results are not what was foreseen, or may not be kept.</param>
 /// <param name="late">Told when changes may come after others' that did not wait for them.</param>
 /// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled settled, Action late,
+internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSettled settled, Action late,
     Action<TimeSpan, Action> after)
 {
     /// <summary>How long a change waits for others to go with it, unless somebody waits for it.</summary>
-    private static readonly TimeSpan s_gatherTime = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(5);
 
     /// <summary>Who waits for others that synced lately goes on when none has come for so long.</summary>
-    private static readonly TimeSpan s_patience = TimeSpan.FromMicroseconds(500);
+    private static readonly TimeSpan s_groupCommitWindow = TimeSpan.FromMicroseconds(500);
 
-    private const int MostUnderWay = 8;
+    private const int MaxInFlight = 8;
 
     /// <summary>Beyond so many, who makes a change waits until the first has its result.</summary>
-    private const int MostBatches = 16;
-    private const int MostChanges = 8 * FileLimits.MaxChanges;
+    private const int MaxBatches = 16;
+    private const int MaxMutations = 8 * FileLimits.MaxChanges;
 
     /// <summary>How often a batch is sent again before it waits for all that come before it.</summary>
-    private const int MostOvertakings = 3;
+    private const int MaxRetries = 3;
 
     /// <summary>Who asks for the disks waits for so many later batches at most.</summary>
-    private const int MostFollowed = 4;
+    private const int MaxHandOffs = 4;
 
     private readonly byte[] _head = caller.Encode(FileOp.Changes);
-    private readonly Queue<ChangeBatch> _batches = new();
-    private readonly Stack<ChangeBatch> _pool = new();
-    private readonly Queue<Signal> _waitingForRoom = new();
+    private readonly Queue<MutationBatch> _batches = new();
+    private readonly Stack<MutationBatch> _pool = new();
+    private readonly Queue<Signal> _throttled = new();
     private readonly BackgroundWork _work = new();
 
     // The last one, and whether it takes more.
-    private ChangeBatch? _last;
-    private bool _gathers;
+    private MutationBatch? _last;
+    private bool _isCoalescing;
 
-    private readonly Queue<ChangeBatch> _toSend = new();
-    private int _underWay;
+    private readonly Queue<MutationBatch> _toSend = new();
+    private int _inFlight;
 
     // The last change that is known to be on the disks.
-    private long _onDisks;
+    private long _lastDurable;
 
     // How many waited for the disks when they had last written.
-    private int _together;
+    private int _groupSize;
 
     // Changes sent under the present delegation.
     private ulong _sent;
 
     // When that was given, on the agreed clock.
-    private long _givenNanos;
+    private long _grantedNanos;
 
     /// <summary>All have their results.</summary>
     public bool IsEmpty => _batches.Count == 0;
 
     /// <summary>The number of the first change without a result; none is as high if there is none.</summary>
-    public long First => _batches.TryPeek(out ChangeBatch? batch) ? batch.First : long.MaxValue;
+    public long First => _batches.TryPeek(out MutationBatch? batch) ? batch.First : long.MaxValue;
 
     /// <summary>Changes without a result.</summary>
     public int Count { get; private set; }
@@ -78,21 +78,21 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
     /// <param name="timeNanos">When the change was made.</param>
     /// <param name="made">The inode that it makes something of; zero if none.</param>
     /// <param name="change">With the result that is foreseen. It is encoded at once.</param>
-    public void Add(long number, long timeNanos, FileHandle made, Change change) =>
+    public void Add(long number, long timeNanos, FileHandle made, Mutation change) =>
         Add(number, timeNanos, made, change, awaited: null);
 
     /// <summary>The same where the result is not foreseen, and has to be waited for.</summary>
-    public async ValueTask<(Errno Status, bool IsPromised)> AddAndWaitAsync(long number, long timeNanos, Change change)
+    public async ValueTask<(Errno Status, bool IsPromised)> AddAndWaitAsync(long number, long timeNanos, Mutation change)
     {
-        AwaitedChange awaited = new();
+        AwaitedMutation awaited = new();
         Add(number, timeNanos, made: default, change, awaited);
-        await DrainAsync();
-        return (awaited.Status, awaited.IsPromised);
+        await FlushAsync();
+        return (awaited.Status, awaited.IsLeased);
     }
 
-    private void Add(long number, long timeNanos, FileHandle made, Change change, AwaitedChange? awaited)
+    private void Add(long number, long timeNanos, FileHandle made, Mutation change, AwaitedMutation? awaited)
     {
-        if (!_gathers || !_last!.TryAdd(number, timeNanos, made, change, awaited))
+        if (!_isCoalescing || !_last!.TryAdd(number, timeNanos, made, change, awaited))
         {
             BeginBatch();
             BfsAssert.That(_last!.TryAdd(number, timeNanos, made, change, awaited));
@@ -103,22 +103,22 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
 
     private void BeginBatch()
     {
-        if (!_pool.TryPop(out ChangeBatch? batch))
+        if (!_pool.TryPop(out MutationBatch? batch))
         {
-            batch = new ChangeBatch(_head);
+            batch = new MutationBatch(_head);
         }
-        if (_gathers && _last is { IsDurable: true, IsLate: false, Followed: < MostFollowed })
+        if (_isCoalescing && _last is { IsDurable: true, IsLate: false, HandOffs: < MaxHandOffs })
         {
             // It has no room for all who sync together, and one write to the disks has.
-            batch.TakeOverWaiting(_last);
+            batch.TakeOverWaiters(_last);
         }
         _batches.Enqueue(batch);
-        (_last, _gathers) = (batch, true);
-        long life = batch.Life;
-        after(s_gatherTime, () =>
+        (_last, _isCoalescing) = (batch, true);
+        long life = batch.Generation;
+        after(s_coalesceTime, () =>
         {
-            batch.IsLate |= batch.Life == life;
-            Urge(batch, life);
+            batch.IsLate |= batch.Generation == life;
+            MarkDue(batch, life);
         });
     }
 
@@ -127,14 +127,14 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
     public void Begin(long givenNanos)
     {
         BfsAssert.That(IsEmpty);
-        (_sent, _givenNanos) = (0, givenNanos);
+        (_sent, _grantedNanos) = (0, givenNanos);
     }
 
     /// <summary>
     /// The state in which the delegation was given may be undone, so its time says nothing about what others changed
     /// since: late changes are refused for every file that another mount changed last.
     /// </summary>
-    public void NoteRollback() => _givenNanos = 0;
+    public void NoteRollback() => _grantedNanos = 0;
 
     /// <summary>A result tells how many blocks are free.</summary>
     public void NoteAvailable(ulong blocks) => (BlocksAvailable, KnowsBlocksAvailable) = (blocks, true);
@@ -143,22 +143,22 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
     public void NoteTaken(ulong blocks) =>
         (BlocksAvailable, KnowsBlocksAvailable) = (BlocksAvailable - Math.Min(blocks, BlocksAvailable), false);
 
-    private bool HasRoom => _batches.Count <= MostBatches && Count <= MostChanges;
+    private bool HasCapacity => _batches.Count <= MaxBatches && Count <= MaxMutations;
 
     /// <summary>Waits until there is room for more.</summary>
-    public ValueTask WhenRoomAsync()
+    public ValueTask ThrottleAsync()
     {
-        if (HasRoom)
+        if (HasCapacity)
         {
             return default;
         }
         var signal = Signal.Rent();
-        _waitingForRoom.Enqueue(signal);
+        _throttled.Enqueue(signal);
         return signal.Task;
     }
 
     /// <summary>Waits until all changes made so far have their results.</summary>
-    public ValueTask DrainAsync()
+    public ValueTask FlushAsync()
     {
         if (IsEmpty)
         {
@@ -166,8 +166,8 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
         }
         var signal = Signal.Rent();
         ValueTask done = signal.Task;
-        _last!.Waiting.Add(signal);
-        Urge(_last, _last.Life);
+        _last!.Waiters.Add(signal);
+        MarkDue(_last, _last.Generation);
         return done;
     }
 
@@ -183,14 +183,14 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
             return false;
         }
         long last = _last!.Last;
-        _last.IsDurable |= !_last.IsUnderWay;
-        await DrainAsync();
-        return _onDisks >= last;
+        _last.IsDurable |= !_last.IsInFlight;
+        await FlushAsync();
+        return _lastDurable >= last;
     }
 
-    private void Urge(ChangeBatch batch, long life)
+    private void MarkDue(MutationBatch batch, long life)
     {
-        if (batch.Life == life)
+        if (batch.Generation == life)
         {
             batch.IsDue = true;
             Send();
@@ -201,38 +201,38 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
     /// Who asks for the disks while they are busy with others' changes shares the next write with all who do so
     /// meanwhile.
     /// </summary>
-    private bool MayWaitForDisks(ChangeBatch batch) =>
-        batch is { IsDurable: true, IsLate: false } && _batches.Any(b => b is { IsDurable: true, IsUnderWay: true });
+    private bool WaitsForDurableBatch(MutationBatch batch) =>
+        batch is { IsDurable: true, IsLate: false } && _batches.Any(b => b is { IsDurable: true, IsInFlight: true });
 
     /// <summary>
     /// Programs that sync at the same time come back at the same time: one write for all takes no longer than for some.
     /// </summary>
-    private bool MayWaitForOthers(ChangeBatch batch)
+    private bool WaitsForGroupCommit(MutationBatch batch)
     {
-        if (batch is not { IsDurable: true, IsLate: false } || WaitingForDisks() >= _together)
+        if (batch is not { IsDurable: true, IsLate: false } || CountSyncWaiters() >= _groupSize)
         {
             return false;
         }
-        if (!batch.WaitsForOthers)
+        if (!batch.WaitsForGroup)
         {
-            batch.WaitsForOthers = true;
-            GoOnWhenAlone(batch, batch.Life);
+            batch.WaitsForGroup = true;
+            ArmGroupCommitTimer(batch, batch.Generation);
         }
         return true;
     }
 
-    private void GoOnWhenAlone(ChangeBatch batch, long life)
+    private void ArmGroupCommitTimer(MutationBatch batch, long life)
     {
-        int waiting = batch.Waiting.Count;
-        after(s_patience, () =>
+        int waiting = batch.Waiters.Count;
+        after(s_groupCommitWindow, () =>
         {
-            if (batch.Life != life || batch.IsUnderWay)
+            if (batch.Generation != life || batch.IsInFlight)
             {
                 return;
             }
-            if (batch.Waiting.Count > waiting)
+            if (batch.Waiters.Count > waiting)
             {
-                GoOnWhenAlone(batch, life);
+                ArmGroupCommitTimer(batch, life);
                 return;
             }
             batch.IsLate = true;
@@ -240,61 +240,61 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
         });
     }
 
-    private int WaitingForDisks() => _batches.Sum(b => b.IsDurable ? b.Waiting.Count : 0);
+    private int CountSyncWaiters() => _batches.Sum(b => b.IsDurable ? b.Waiters.Count : 0);
 
     private void Send()
     {
-        foreach (ChangeBatch batch in _batches)
+        foreach (MutationBatch batch in _batches)
         {
-            if (batch.Overtakings > 0)
+            if (batch.Retries > 0)
             {
                 // New ones would overtake those that are sent again, and so on for ever.
                 break;
             }
-            if (batch.IsUnderWay)
+            if (batch.IsInFlight)
             {
                 continue;
             }
             // What others have followed waits for nothing more.
             bool isDue = batch != _last || batch.IsFull
-                || (batch.IsDue && !MayWaitForDisks(batch) && !MayWaitForOthers(batch));
-            if (_underWay == MostUnderWay || !isDue)
+                || (batch.IsDue && !WaitsForDurableBatch(batch) && !WaitsForGroupCommit(batch));
+            if (_inFlight == MaxInFlight || !isDue)
             {
                 break;
             }
-            _gathers &= batch != _last;
+            _isCoalescing &= batch != _last;
             batch.Before = _sent;
             _sent += (ulong)batch.Count;
-            batch.IsUnderWay = true;
-            _underWay++;
+            batch.IsInFlight = true;
+            _inFlight++;
             _toSend.Enqueue(batch);
         }
-        while (_toSend.TryDequeue(out ChangeBatch? next))
+        while (_toSend.TryDequeue(out MutationBatch? next))
         {
             _work.Start(SendAsync(next));
         }
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask SendAsync(ChangeBatch batch)
+    private async ValueTask SendAsync(MutationBatch batch)
     {
-        CallToken? call = batch.IsDurable ? CallToken.Durable : batch.Waiting.Count > 0 ? null : CallToken.Nobody;
+        CallToken? call = batch.IsDurable ? CallToken.Durable : batch.Waiters.Count > 0 ? null : CallToken.Background;
         InvokeResult answer = await inner.InvokeAsync(batch.Operation, readOnly: false, batch.Body, call);
-        if (answer.Status == Errno.EAGAIN && batch != _batches.Peek() && batch.Overtakings++ < MostOvertakings)
+        if (answer.Status == Errno.EAGAIN && batch != _batches.Peek() && batch.Retries++ < MaxRetries)
         {
             // What it overtook arrives meanwhile.
             _work.Start(SendAsync(batch));
             return;
         }
         batch.Result = answer;
-        while (_batches.TryPeek(out ChangeBatch? first) && first.Result is { } result)
+        while (_batches.TryPeek(out MutationBatch? first) && first.Result is { } result)
         {
             if (result.Status == Errno.EAGAIN)
             {
                 // It came before its turn, or after the delegation had ended. Now it is its turn, whatever the replicas
                 // count; but what others have changed since then stays.
                 late();
-                (first.Result, first.Before) = (null, FileLimits.Late + (ulong)_givenNanos);
+                (first.Result, first.Before) = (null, FileLimits.Late + (ulong)_grantedNanos);
                 _work.Start(SendAsync(first));
                 return;
             }
@@ -302,26 +302,26 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
         }
     }
 
-    private void Settle(ChangeBatch batch)
+    private void Settle(MutationBatch batch)
     {
-        _together = batch.IsDurable ? WaitingForDisks() : _together;
+        _groupSize = batch.IsDurable ? CountSyncWaiters() : _groupSize;
         _batches.Dequeue();
-        _underWay--;
+        _inFlight--;
         Count -= batch.Count;
-        _onDisks = batch is { IsDurable: true, Result.Status: Errno.Ok } ? batch.Last : _onDisks;
+        _lastDurable = batch is { IsDurable: true, Result.Status: Errno.Ok } ? batch.Last : _lastDurable;
         if (batch.Settle(settled) is { } available)
         {
             NoteAvailable(available);
         }
         Send();
-        Signal[] waiting = [.. batch.Waiting];
+        Signal[] waiting = [.. batch.Waiters];
         batch.Clear();
         _pool.Push(batch);
         foreach (Signal signal in waiting)
         {
             signal.Set();
         }
-        while (HasRoom && _waitingForRoom.TryDequeue(out Signal? room))
+        while (HasCapacity && _throttled.TryDequeue(out Signal? room))
         {
             room.Set();
         }
@@ -332,4 +332,4 @@ internal sealed class ChangeQueue(IInvoker inner, Asker caller, ChangeSettled se
 /// <param name="made">The inode that it was to make something of.</param>
 /// <param name="status">What became of it.</param>
 /// <param name="isForeseen">The result is what was foreseen.</param>
-internal delegate void ChangeSettled(Change change, FileHandle made, Errno status, bool isForeseen);
+internal delegate void ChangeSettled(Mutation change, FileHandle made, Errno status, bool isForeseen);

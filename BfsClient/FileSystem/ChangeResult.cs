@@ -4,12 +4,12 @@ using BfsCore.FileProtocol;
 namespace BfsClient.FileSystem;
 
 /// <summary>What the result of a successful change tells of inodes.</summary>
-/// <param name="Made">What was made, or found in its place.</param>
-/// <param name="Lost">What lost a name.</param>
+/// <param name="Created">What was made, or found in its place.</param>
+/// <param name="Unlinked">What lost a name.</param>
 /// <param name="IsOrphaned">It lost its last name, and stays for this mount until it is released.</param>
 /// <param name="First">Of the file or directory that the change names first; of what it is made in.</param>
 /// <param name="Second">Of the directory that it names second.</param>
-internal readonly record struct ChangeResult(FileAttributes Made, FileHandle Lost, bool IsOrphaned,
+internal readonly record struct MutationResult(FileAttributes Created, FileHandle Unlinked, bool IsOrphaned,
     FileAttributes First, FileAttributes Second)
 {
     /// <summary>What was to be made was there before.</summary>
@@ -18,26 +18,26 @@ internal readonly record struct ChangeResult(FileAttributes Made, FileHandle Los
     /// <summary>Bytes that a Copy has copied.</summary>
     public uint Copied { get; private init; }
 
-    public static ChangeResult Read(FileOp op, ref WireReader body)
+    public static MutationResult Read(FileOp op, ref WireReader body)
     {
         bool existed = op == FileOp.Create && body.U8() != 0;
         switch (op)
         {
             case FileOp.Create or FileOp.CreateUnnamed or FileOp.Mkdir or FileOp.Mknod or FileOp.Symlink:
-                return new ChangeResult(body.Attributes(), default, false, body.Attributes(),
+                return new MutationResult(body.Attributes(), default, false, body.Attributes(),
                     default)
                 { Existed = existed };
             case FileOp.Unlink or FileOp.Rmdir or FileOp.Rename:
                 bool isOrphaned = body.U8() != 0;
-                return new ChangeResult(default, body.Handle(), isOrphaned, body.Attributes(), body.Remaining > 0
+                return new MutationResult(default, body.Handle(), isOrphaned, body.Attributes(), body.Remaining > 0
                     ? body.Attributes() : default);
             case FileOp.Link:
-                return new ChangeResult(default, default, false, body.Attributes(), body.Attributes());
+                return new MutationResult(default, default, false, body.Attributes(), body.Attributes());
             case FileOp.Copy:
-                return new ChangeResult(default, default, false, body.Attributes(), default) { Copied = body.U32() };
+                return new MutationResult(default, default, false, body.Attributes(), default) { Copied = body.U32() };
             case FileOp.SetAttr or FileOp.Write or FileOp.WriteParts or FileOp.SetExtended
                 or FileOp.Allocate or FileOp.Protect or FileOp.SetQuota:
-                return new ChangeResult(default, default, false, body.Attributes(), default);
+                return new MutationResult(default, default, false, body.Attributes(), default);
             default:
                 return default;
         }
@@ -50,9 +50,9 @@ internal readonly record struct ChangeResult(FileAttributes Made, FileHandle Los
         handle == default ? null : First.Handle == handle ? First : Second.Handle == handle ? Second : null;
 
     /// <summary>Whether two say the same of everything.</summary>
-    public bool IsSameAs(in ChangeResult other) =>
-        (Lost, IsOrphaned, Existed, Copied) == (other.Lost, other.IsOrphaned, other.Existed, other.Copied)
-            && IsSame(Made, other.Made) && IsSame(First, other.First) && IsSame(Second, other.Second);
+    public bool IsSameAs(in MutationResult other) =>
+        (Unlinked, IsOrphaned, Existed, Copied) == (other.Unlinked, other.IsOrphaned, other.Existed, other.Copied)
+            && IsSame(Created, other.Created) && IsSame(First, other.First) && IsSame(Second, other.Second);
 
     private static bool IsSame(in FileAttributes one, in FileAttributes other) =>
         MemoryMarshal.AsBytes(new ReadOnlySpan<FileAttributes>(in one))

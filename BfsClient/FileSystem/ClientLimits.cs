@@ -10,20 +10,20 @@ namespace BfsClient.FileSystem;
 internal static class ClientLimits
 {
     /// <param name="file">One that the change names.</param>
-    public static bool MayDecide(ClientInfo client, Change change, in FileAttributes file)
+    public static bool MayDecide(ClientInfo client, Mutation change, in FileAttributes file)
     {
         bool isDirectory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory;
         if (!isDirectory && (file.Mode & (ModeBits.SetUid | ModeBits.SetGid)) != 0)
         {
             return client.IsLimited || !client.MayActAs(file.Uid);
         }
-        bool needsForeignGroup = file.Uid != change.By.Uid && change.By.IsIn(file.Gid) && !client.MayUseGroup(file.Gid);
+        bool needsForeignGroup = file.Uid != change.Credentials.Uid && change.Credentials.IsInGroup(file.Gid) && !client.MayUseGroup(file.Gid);
         return needsForeignGroup || (client.IsLimited && change switch
         {
-            NewFile made => (made.Mode & ModeBits.SetGid) != 0
-                || ((file.Mode & ModeBits.SetGid) == 0 && !client.MayUseGroup(change.By.Gid)),
-            Linking => !isDirectory && !client.MayActAs(file.Uid),
-            AttributeSetting { What: var what } =>
+            CreateMutation made => (made.Mode & ModeBits.SetGid) != 0
+                || ((file.Mode & ModeBits.SetGid) == 0 && !client.MayUseGroup(change.Credentials.Gid)),
+            LinkMutation => !isDirectory && !client.MayActAs(file.Uid),
+            SetAttrMutation { Attributes: var what } =>
                 ((what.Mask & SetAttrMask.Gid) != 0 && !client.MayUseGroup(what.Gid))
                     || ((what.Mask & SetAttrMask.Mode) != 0 && (what.Mode & ModeBits.SetGid) != 0),
             _ => false,

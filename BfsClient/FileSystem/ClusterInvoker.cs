@@ -18,10 +18,10 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     private readonly UdpTransport _transport;
 
     // Of the lease, when somebody was told of changes last: it also ends while nothing comes in.
-    private long _toldStamp;
+    private long _postedStamp;
 
     // The client is in the midst of a reply: operations queue until it is done.
-    private bool _isReportingLoss;
+    private bool _isReportingRollback;
 
     /// <param name="transport">Of a client; used, not owned.</param>
     /// <param name="timeoutMicros">After this an operation ends with EIO; 0: it waits for ever.</param>
@@ -32,7 +32,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     {
         (_loop, _config, _transport) = (loop, config, transport);
         _client = new BftClient(id, config, transport, new SystemEntropy(), exchange, this);
-        _client.OperationsLost = ReportLoss;
+        _client.OperationsLost = ReportRollback;
         _client.Start(loop.Now);
         loop.AddReader(transport.Descriptor, () => transport.Receive(this));
         loop.AddClient(this);
@@ -104,9 +104,9 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
             return;
         }
         _client.Step(message, source);
-        if (_toldStamp != _client.Lease.Stamp)
+        if (_postedStamp != _client.Lease.Stamp)
         {
-            _toldStamp = _client.Lease.Stamp;
+            _postedStamp = _client.Lease.Stamp;
             ((IResultLease)this).Changed?.Invoke();
         }
     }
@@ -134,7 +134,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     }
 
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
-        !_isReportingLoss && Failure is null && _client.TryInvoke(operation, kind, tag);
+        !_isReportingRollback && Failure is null && _client.TryInvoke(operation, kind, tag);
 
     /// <summary>The client falls silent: new keys would take the session from the other machine, and so on.</summary>
     private void OnSuperseded(ulong counter)
@@ -144,10 +144,10 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         Superseded?.Invoke(counter);
     }
 
-    private void ReportLoss()
+    private void ReportRollback()
     {
-        _isReportingLoss = true;
+        _isReportingRollback = true;
         OperationsLost?.Invoke();
-        _isReportingLoss = false;
+        _isReportingRollback = false;
     }
 }

@@ -15,14 +15,14 @@ namespace BfsClient.FileSystem;
 /// <param name="late">Told when changes may come after others' that did not wait for them.</param>
 /// <param name="nowMicros">A clock that never goes back.</param>
 /// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker caller, ChangeSettled settled,
+internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials caller, ChangeSettled settled,
     Action late, Func<long> nowMicros, Action<TimeSpan, Action> after)
 {
     /// <summary>There is no inode 0: as a part of the state its number stands for the delegation.</summary>
     private const uint Part = 0;
 
     /// <summary>So many changes have to be made before it is worth asking.</summary>
-    private const int WorthChanges = 4;
+    private const int MinMutations = 4;
 
     /// <summary>Inodes kept ready.</summary>
     private const int WantedInodes = 2 * FileLimits.MaxReserved;
@@ -34,10 +34,10 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     private const ulong SpareBlocks = 8192;
 
     /// <summary>What one change can take at most: the data, and blocks that point to it.</summary>
-    public const int MostBlocks = (FileLimits.MaxTransferBytes / 4096) + 8;
+    public const int MaxBlocks = (FileLimits.MaxTransferBytes / 4096) + 8;
 
     /// <summary>The same if the data does not come with the operation.</summary>
-    private const int MostBlocksWithoutData = (FileLimits.MaxCopyBytes / 4096) + 8;
+    private const int MaxBlocksWithoutData = (FileLimits.MaxCopyBytes / 4096) + 8;
 
     private static readonly TimeSpan s_idleTime = TimeSpan.FromSeconds(5);
 
@@ -54,17 +54,17 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     private readonly Queue<FileHandle> _inodes = new();
     private readonly BackgroundWork _work = new();
     private long _stamp;
-    private bool _isGiven;
+    private bool _isGranted;
 
     // One after the other, since the replicas may take what is under way together in any order.
-    private bool _isAsking;
+    private bool _isRequesting;
     private bool _isReturning;
     private bool _mayBeUndone;
     private bool _isClosed;
-    private int _changes;
+    private int _mutations;
     private int _rollbacks;
     private long _notBeforeMicros = long.MinValue;
-    private long _pauseMicros = UnleasedMicros;
+    private long _backoffMicros = UnleasedMicros;
 
     // The agreed time at some moment, and the last time that was given to a change.
     private long _agreedNanos;
@@ -87,28 +87,28 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     public bool HasFencing { get; private set; }
 
     /// <summary>What the replicas do not know of yet.</summary>
-    public ChangeQueue Changes { get; } = new(inner, caller, settled, late, after);
+    public MutationQueue Queue { get; } = new(inner, caller, settled, late, after);
 
     /// <summary>Changes may be answered before the replicas know of them.</summary>
-    public bool IsHeld => _isGiven && Changes.BlocksAvailable > SpareBlocks && lease.Holds(Part, _stamp);
+    public bool IsHeld => _isGranted && Queue.BlocksAvailable > SpareBlocks && lease.Holds(Part, _stamp);
 
     /// <summary>A change is made: it will be worth having, and inodes are needed.</summary>
     public void Use()
     {
-        _changes++;
-        GiveBackIfLost();
-        if (_isGiven && !_isAsking && Changes.BlocksAvailable <= SpareBlocks)
+        _mutations++;
+        ReturnIfRecalled();
+        if (_isGranted && !_isRequesting && Queue.BlocksAvailable <= SpareBlocks)
         {
             // Maybe more is free than is known here: the next one tells.
             _notBeforeMicros = nowMicros() + RefusedMicros;
-            GiveBack();
+            Return();
         }
-        if (!_isClosed && !_isAsking && !_isReturning && nowMicros() >= _notBeforeMicros
-            && (_isGiven ? _inodes.Count < WantedInodes - FileLimits.MaxReserved : _changes >= WorthChanges
+        if (!_isClosed && !_isRequesting && !_isReturning && nowMicros() >= _notBeforeMicros
+            && (_isGranted ? _inodes.Count < WantedInodes - FileLimits.MaxReserved : _mutations >= MinMutations
             && lease.Holds(Part, lease.TakeStamp())))
         {
-            _isAsking = true;
-            _work.Start(AskAsync());
+            _isRequesting = true;
+            _work.Start(RequestAsync());
         }
     }
 
@@ -122,28 +122,28 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     /// <summary>A change was made that the replicas were asked for: they did not say what is free now.</summary>
     /// <param name="status">What became of it.</param>
     /// <returns>How many blocks it took at most.</returns>
-    public int Made(FileOp op, Errno status)
+    public int NoteUnpredicted(FileOp op, Errno status)
     {
-        int most = op is FileOp.Copy or FileOp.Allocate ? MostBlocksWithoutData : MostBlocks;
-        Changes.NoteTaken(status == Errno.ENOSPC ? ulong.MaxValue : (ulong)most);
+        int most = op is FileOp.Copy or FileOp.Allocate ? MaxBlocksWithoutData : MaxBlocks;
+        Queue.NoteTaken(status == Errno.ENOSPC ? ulong.MaxValue : (ulong)most);
         return most;
     }
 
     /// <summary>A change has happened at this time.</summary>
-    public void Saw(long changeNanos) => _lastNanos = Math.Max(_lastNanos, changeNanos);
+    public void NoteTime(long changeNanos) => _lastNanos = Math.Max(_lastNanos, changeNanos);
 
     /// <summary>Others want it back, or replicas promise nothing any more.</summary>
-    public void GiveBackIfLost()
+    public void ReturnIfRecalled()
     {
-        if (_isGiven && !lease.Holds(Part, _stamp))
+        if (_isGranted && !lease.Holds(Part, _stamp))
         {
-            GiveBack();
+            Return();
         }
     }
 
-    public void GiveBack()
+    public void Return()
     {
-        if (_isGiven)
+        if (_isGranted)
         {
             BeginReturn();
         }
@@ -158,7 +158,7 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
         _inodes.Clear();
         _rollbacks++;
         _mayBeUndone = true;
-        Changes.NoteRollback();
+        Queue.NoteRollback();
         _notBeforeMicros = nowMicros() + RefusedMicros;
         if (!_isReturning)
         {
@@ -168,8 +168,8 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
 
     private void BeginReturn()
     {
-        (_isGiven, _isReturning) = (false, true);
-        if (!_isAsking)
+        (_isGranted, _isReturning) = (false, true);
+        if (!_isRequesting)
         {
             _work.Start(ReturnAsync());
         }
@@ -179,8 +179,8 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     public async ValueTask CloseAsync()
     {
         _isClosed = true;
-        GiveBack();
-        while (_work.Count > 0 || !Changes.IsEmpty)
+        Return();
+        while (_work.Count > 0 || !Queue.IsEmpty)
         {
             // One after the other: what is under way, the changes, the return.
             var signal = Signal.Rent();
@@ -190,7 +190,7 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
         }
     }
 
-    private async ValueTask AskAsync()
+    private async ValueTask RequestAsync()
     {
         // Those of an earlier delegation are still reserved.
         int inodes = Math.Min(FileLimits.MaxReserved, WantedInodes - _inodes.Count);
@@ -200,37 +200,37 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
         byte[] body = new byte[Limits.MaxResultBytes];
         (long stamp, int rollbacks) = (lease.TakeStamp(), _rollbacks);
         // Times predicted under an earlier delegation may be from a clock that has been set back since.
-        _lastNanos = _isGiven ? _lastNanos : 0;
+        _lastNanos = _isGranted ? _lastNanos : 0;
         InvokeResult result = await inner.InvokeAsync(operation, readOnly: false, body);
-        _isAsking = false;
+        _isRequesting = false;
         if (result.Status != Errno.Ok)
         {
             _notBeforeMicros = nowMicros() + RefusedMicros;
         }
-        else if (result.MayBeKept)
+        else if (result.IsLeased)
         {
-            _pauseMicros = UnleasedMicros;
+            _backoffMicros = UnleasedMicros;
         }
         else
         {
             // Without a lease it is of no use, and costs others all that they know.
-            _notBeforeMicros = nowMicros() + _pauseMicros;
-            _pauseMicros = Math.Min(2 * _pauseMicros, RefusedMicros);
+            _notBeforeMicros = nowMicros() + _backoffMicros;
+            _backoffMicros = Math.Min(2 * _backoffMicros, RefusedMicros);
         }
         if (result.Status == Errno.Ok)
         {
-            bool hasQuotas = Learn(new WireReader(body.AsSpan(0, result.BodyBytes)));
+            bool hasQuotas = ReadGrant(new WireReader(body.AsSpan(0, result.BodyBytes)));
             if (rollbacks != _rollbacks)
             {
                 // The reply may be from before the power failure.
                 _inodes.Clear();
             }
-            if (!_isGiven && !_isReturning)
+            if (!_isGranted && !_isReturning)
             {
-                (_isGiven, _stamp) = (true, result.MayBeKept ? stamp : -1);
-                Changes.Begin(_agreedNanos);
+                (_isGranted, _stamp) = (true, result.IsLeased ? stamp : -1);
+                Queue.Begin(_agreedNanos);
                 Given(hasQuotas);
-                GiveBackWhenIdle(_changes);
+                ReturnWhenIdle(_mutations);
             }
         }
         if (_isReturning)
@@ -239,18 +239,18 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
         }
         if (_isClosed)
         {
-            GiveBack();
+            Return();
         }
-        GiveBackIfLost();
+        ReturnIfRecalled();
     }
 
     /// <returns>Whether there are limits.</returns>
-    private bool Learn(WireReader body)
+    private bool ReadGrant(WireReader body)
     {
         (_agreedNanos, _agreedMicros) = (body.I64(), nowMicros());
-        Saw(_agreedNanos);
+        NoteTime(_agreedNanos);
         ulong available = body.U64();
-        Changes.NoteAvailable(available & ~(FileLimits.HasQuotas | FileLimits.HasShift | FileLimits.HasFencing));
+        Queue.NoteAvailable(available & ~(FileLimits.HasQuotas | FileLimits.HasShift | FileLimits.HasFencing));
         HasFencing = (available & FileLimits.HasFencing) != 0;
         ShiftNanos = (available & FileLimits.HasShift) != 0 ? body.I64() : 0;
         while (body.Remaining > 0)
@@ -261,27 +261,27 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Asker calle
     }
 
     /// <summary>Who does nothing need not be asked by others.</summary>
-    private void GiveBackWhenIdle(int changes) => after(s_idleTime, () =>
+    private void ReturnWhenIdle(int changes) => after(s_idleTime, () =>
     {
-        if (_isGiven && _changes != changes)
+        if (_isGranted && _mutations != changes)
         {
-            GiveBackWhenIdle(_changes);
+            ReturnWhenIdle(_mutations);
         }
         else
         {
-            GiveBack();
+            Return();
         }
     });
 
     private async ValueTask ReturnAsync()
     {
-        await Changes.DrainAsync();
+        await Queue.FlushAsync();
         await BeforeReturn();
         InvokeResult result = await inner.InvokeAsync(_return, readOnly: false, default);
         if (result.Status == Errno.ESTALE && !_mayBeUndone)
         {
             Revoked();
         }
-        (_isReturning, _mayBeUndone, _changes) = (false, false, 0);
+        (_isReturning, _mayBeUndone, _mutations) = (false, false, 0);
     }
 }

@@ -20,18 +20,18 @@ internal sealed class DirectoryPage
     public ulong Cookie { get; private set; }
 
     /// <summary>When it was asked for.</summary>
-    public Asked Asked { get; private set; }
+    public CacheStamp Stamp { get; private set; }
 
     /// <summary>It is the beginning of the listing, was fetched before that was asked for, and serves once.</summary>
-    public bool IsAhead { get; set; }
+    public bool IsPrefetched { get; set; }
 
     public bool IsAtEnd => _next == _entries.Count;
 
     /// <summary>Entries from a cookie on follow.</summary>
-    public void Begin(ulong cookie, in Asked asked)
+    public void Begin(ulong cookie, in CacheStamp asked)
     {
         _entries.Clear();
-        (_bytes, _next, Cookie, Asked, IsAhead) = (0, 0, cookie, asked, false);
+        (_bytes, _next, Cookie, Stamp, IsPrefetched) = (0, 0, cookie, asked, false);
     }
 
     /// <param name="mostBytes">What replicas may take for the entries.</param>

@@ -12,7 +12,7 @@ internal static class FilesInUse
     private const ushort Any = 0xFFFF;
 
     /// <summary>What they take in an operation at most.</summary>
-    public const int MostBytes = sizeof(ushort) + (FileLimits.MaxHeldHandles * FileHandle.SizeBytes);
+    public const int MaxBytes = sizeof(ushort) + (FileLimits.MaxHeldHandles * FileHandle.SizeBytes);
 
     public static void Write(ref WireWriter writer, ICollection<ulong> files)
     {

@@ -5,29 +5,29 @@ namespace BfsClient.FileSystem;
 
 /// <summary>The blocks that writes of this mount have left out of a file, a bit for each.</summary>
 /// <param name="CtimeNanos">The file's change time then: with another one they are not known.</param>
-internal sealed record KnownHoles(long CtimeNanos, BigInteger Blocks);
+internal sealed record CachedHoles(long CtimeNanos, BigInteger Blocks);
 
 /// <summary>What writing does to the size of a file and the space that it takes, where that can be foreseen.</summary>
-internal static class Foresight
+internal static class BlockPrediction
 {
     /// <summary>
     /// Longer files are written faster by many operations at a time, which have no order that could be foreseen. And
     /// they may need a second block of pointers.
     /// </summary>
-    private const ulong MostWrittenBytes = 2 << 20;
+    private const ulong MaxWrittenBytes = 2 << 20;
 
     /// <summary>The blocks of longer files are freed by and by.</summary>
-    private const ulong MostShortenedBytes = 256 * 1024;
+    private const ulong MaxTruncatedBytes = 256 * 1024;
 
     private const int SectorsPerBlock = FileRules.BlockBytes / 512;
 
     /// <returns>Whether it is known what writing does.</returns>
-    public static bool TryWrite(ref FileAttributes file, ref KnownHoles? known, ulong offset, int bytes,
+    public static bool TryWrite(ref FileAttributes file, ref CachedHoles? known, ulong offset, int bytes,
         ChangeTime time)
     {
         BigInteger holes = known?.CtimeNanos == file.CtimeNanos ? known.Blocks : 0;
         ulong end = offset + (ulong)bytes;
-        if (bytes == 0 || Math.Max(file.SizeBytes, Math.Max(offset, end)) > MostWrittenBytes || !HasAllBut(holes, file))
+        if (bytes == 0 || Math.Max(file.SizeBytes, Math.Max(offset, end)) > MaxWrittenBytes || !HasAllBut(holes, file))
         {
             return false;
         }
@@ -38,14 +38,14 @@ internal static class Foresight
         file.SizeBytes = Math.Max(file.SizeBytes, end);
         file.Blocks512 = stays ? 0 : SectorsOf(file.SizeBytes, holes);
         time.SetCtimeAndMtime(ref file);
-        known = holes.IsZero ? null : new KnownHoles(time.Nanos, holes);
+        known = holes.IsZero ? null : new CachedHoles(time.Nanos, holes);
         return true;
     }
 
     /// <summary>Makes a file shorter.</summary>
-    public static bool TryShorten(ref FileAttributes file, ulong sizeBytes)
+    public static bool TryTruncate(ref FileAttributes file, ulong sizeBytes)
     {
-        if (sizeBytes > file.SizeBytes || file.SizeBytes > MostShortenedBytes || !HasAllBut(holes: 0, file))
+        if (sizeBytes > file.SizeBytes || file.SizeBytes > MaxTruncatedBytes || !HasAllBut(holes: 0, file))
         {
             return false;
         }

@@ -62,7 +62,7 @@ public readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes attri
 {
     public ulong NextCookie { get; } = nextCookie;
     public FileAttributes Attributes { get; } = attributes;
-    public bool Settled { get; } = settled;
+    public bool HasValidAttributes { get; } = settled;
     public ReadOnlySpan<byte> Name { get; } = name;
 }
 
@@ -96,7 +96,7 @@ public interface IFileOperations
     /// The size of a file that is open, where all that was written through this opening is known here and not all of it
     /// is at the replicas: for who needs the size alone. The other attributes are those before what is on its way.
     /// </summary>
-    bool TryGetOwnSize(OpenFile file, out FileAttributes attributes);
+    bool TryGetDirtySize(OpenFile file, out FileAttributes attributes);
 
     /// <param name="through">The open file by which the size is changed: then its opener's rights count, as they were
     /// at the opening.</param>
@@ -104,13 +104,13 @@ public interface IFileOperations
         OpenFile? through = null);
 
     /// <summary>The bytes of an extended attribute's value; ENODATA if there is none.</summary>
-    ValueTask<Outcome<int>> GetExtendedAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
+    ValueTask<Outcome<int>> GetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
         Memory<byte> value);
 
     /// <summary>The bytes of the names of all, with a zero behind each.</summary>
-    ValueTask<Outcome<int>> ListExtendedAsync(in Caller caller, FileHandle file, Memory<byte> names);
+    ValueTask<Outcome<int>> ListXattrAsync(in Caller caller, FileHandle file, Memory<byte> names);
 
-    ValueTask<Errno> SetExtendedAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name, ExtendedChange change,
+    ValueTask<Errno> SetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name, ExtendedChange change,
         ReadOnlySpan<byte> value);
 
     /// <param name="protection">Those of <see cref="AttributeFlags.Protection"/> that the file has from now on.</param>
@@ -163,7 +163,7 @@ public interface IFileOperations
         OpenMode openMode);
 
     /// <summary>Makes a file without a name, which is gone when it is closed unless it was linked.</summary>
-    ValueTask<Outcome<OpenFile>> CreateUnnamedAsync(in Caller caller, FileHandle parent, uint mode, OpenMode openMode);
+    ValueTask<Outcome<OpenFile>> CreateTmpFileAsync(in Caller caller, FileHandle parent, uint mode, OpenMode openMode);
 
     /// <summary>Bytes read: fewer than asked for at the end of the file.</summary>
     ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call);
@@ -187,7 +187,7 @@ public interface IFileOperations
     ValueTask<Errno> FsyncAsync(OpenFile file);
 
     /// <summary>The same without a file: the error may be that of any write that it has waited for.</summary>
-    ValueTask<Errno> SyncAllAsync();
+    ValueTask<Errno> SyncFsAsync();
 
     /// <summary>
     /// Takes, changes or gives up a lock on a part of a file, or on the whole: EAGAIN if another program, here or on

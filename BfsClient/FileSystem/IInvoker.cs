@@ -6,8 +6,8 @@ namespace BfsClient.FileSystem;
 /// <param name="Status">The agreed status, or EIO after the soft timeout, or EINTR when cancelled before it was
 /// sent.</param>
 /// <param name="BodyBytes">How much of the caller's buffer the result's body fills.</param>
-/// <param name="MayBeKept">It counts until the lease tells of a change.</param>
-public readonly record struct InvokeResult(Errno Status, int BodyBytes, bool MayBeKept = false);
+/// <param name="IsLeased">It counts until the lease tells of a change.</param>
+public readonly record struct InvokeResult(Errno Status, int BodyBytes, bool IsLeased = false);
 
 /// <summary>
 /// One call of a front end, by which its operations are found again when the caller is interrupted. A call may have
@@ -16,7 +16,7 @@ public readonly record struct InvokeResult(Errno Status, int BodyBytes, bool May
 public class CallToken
 {
     /// <summary>Nobody waits for the operation: the relay need not stay awake for its result.</summary>
-    public static readonly CallToken Nobody = new();
+    public static readonly CallToken Background = new();
 
     /// <summary>The result comes when no power failure can take the change any more, nor anything before it.</summary>
     public static readonly CallToken Durable = new();
@@ -34,7 +34,7 @@ public class CallToken
     internal bool EndsWithSignal { get; set; }
 
     /// <summary>Whether it is about a file that the caller gets even if another mount has removed it since.</summary>
-    public bool TakesRemoved { get; set; }
+    public bool AcceptsRemoved { get; set; }
 }
 
 /// <summary>

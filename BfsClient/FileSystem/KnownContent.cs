@@ -4,9 +4,9 @@ namespace BfsClient.FileSystem;
 
 /// <summary>
 /// All that a file held at a change time, with what programs have written here since, whether or not the replicas have
-/// that. Kept by <see cref="KnownContents"/>.
+/// that. Kept by <see cref="DataCache"/>.
 /// </summary>
-internal sealed unsafe class KnownContent(KnownFile file)
+internal sealed unsafe class CachedData(CachedInode file)
 {
     /// <summary>Memory grows by so many bytes; that of a short file by a quarter or more.</summary>
     public const int ChunkBytes = 64 << 10;
@@ -14,13 +14,13 @@ internal sealed unsafe class KnownContent(KnownFile file)
     // Not the garbage collector's, which would copy all contents from each generation to the next.
     private byte* _memory;
 
-    public KnownFile File => file;
+    public CachedInode Inode => file;
 
     /// <summary>Bytes of the file.</summary>
     public int Length { get; private set; }
 
     /// <summary>Since when it counts.</summary>
-    public Asked Asked { get; set; }
+    public CacheStamp Stamp { get; set; }
 
     /// <summary>Change time in the attributes that belong to it, but for what is on its way.</summary>
     public long CtimeNanos { get; set; }
@@ -28,7 +28,7 @@ internal sealed unsafe class KnownContent(KnownFile file)
     /// <summary>
     /// False if others may have changed the file between two changes of ours: the change time does not tell that.
     /// </summary>
-    public bool IsSure { get; set; } = true;
+    public bool IsExact { get; set; } = true;
 
     /// <summary>It has the change time of an unleased local write, which others' writes may precede.</summary>
     public bool MayLackWrites { get; set; }
@@ -48,8 +48,8 @@ internal sealed unsafe class KnownContent(KnownFile file)
     /// </summary>
     public bool IsWrittenOutOfOrder { get; private set; }
 
-    /// <summary>Where <see cref="KnownContents"/> has it.</summary>
-    public LinkedListNode<KnownContent>? Place { get; set; }
+    /// <summary>Where <see cref="DataCache"/> has it.</summary>
+    public LinkedListNode<CachedData>? LruNode { get; set; }
 
     /// <summary>Bytes that there is memory for.</summary>
     public int CapacityBytes { get; private set; }

@@ -6,37 +6,37 @@ namespace BfsClient.FileSystem;
 /// What files hold, as far as it is known: a bounded number of bytes for the whole mount, those that were used last.
 /// </summary>
 /// <param name="mostBytes">Of all contents.</param>
-internal sealed class KnownContents(long mostBytes)
+internal sealed class DataCache(long mostBytes)
 {
     /// <summary>Longer files are read from the replicas, bytes: an opening does not bring more.</summary>
-    public const int MostBytesOfFile = FileLimits.MaxTransferBytes;
+    public const int MaxFileBytes = FileLimits.MaxTransferBytes;
 
     /// <summary>
     /// The same of files that are written and read by the same program, as assemblers and linkers do.
     /// </summary>
-    public const int MostBytesOfOwn = 16 << 20;
+    public const int MaxReadWriteFileBytes = 16 << 20;
 
-    private const long LeastMostBytes = 32 << 20;
-    private const long GreatestMostBytes = 64 << 20;
-    private const int PartOfMemory = 64;
+    private const long MinCapacityBytes = 32 << 20;
+    private const long MaxCapacityBytes = 64 << 20;
+    private const int MemoryDivisor = 64;
 
     /// <summary>Whose use is the longest ago comes first.</summary>
-    private readonly LinkedList<KnownContent> _all = new();
+    private readonly LinkedList<CachedData> _lru = new();
 
     private long _bytes;
 
     /// <summary>What this machine has room for, bytes.</summary>
-    public static long UsualMostBytes { get; } =
-        Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / PartOfMemory, LeastMostBytes, GreatestMostBytes);
+    public static long DefaultCapacityBytes { get; } =
+        Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryDivisor, MinCapacityBytes, MaxCapacityBytes);
 
     /// <summary>This is what the file holds.</summary>
     /// <param name="asked">When that was asked for.</param>
-    public KnownContent Keep(KnownFile file, long ctimeNanos, in Asked asked, ReadOnlySpan<byte> data)
+    public CachedData Store(CachedInode file, long ctimeNanos, in CacheStamp asked, ReadOnlySpan<byte> data)
     {
-        Drop(file);
-        var content = new KnownContent(file) { CtimeNanos = ctimeNanos, Asked = asked };
-        content.Place = _all.AddLast(content);
-        file.Content = content;
+        Invalidate(file);
+        var content = new CachedData(file) { CtimeNanos = ctimeNanos, Stamp = asked };
+        content.LruNode = _lru.AddLast(content);
+        file.Data = content;
         if (Reserve(content, data.Length))
         {
             content.Write(0, data);
@@ -46,11 +46,11 @@ internal sealed class KnownContents(long mostBytes)
 
     /// <summary>Puts data where it belongs, if there is room for it; else the content is not known any more.</summary>
     /// <param name="mostBytesOfFile">A file that grows longer is not kept.</param>
-    public void Write(KnownContent content, ulong offset, ReadOnlySpan<byte> data, int mostBytesOfFile)
+    public void Write(CachedData content, ulong offset, ReadOnlySpan<byte> data, int mostBytesOfFile)
     {
         if (offset + (ulong)data.Length > (ulong)mostBytesOfFile)
         {
-            Drop(content.File);
+            Invalidate(content.Inode);
         }
         else if (data.Length > 0 && Reserve(content, (int)offset + data.Length))
         {
@@ -59,11 +59,11 @@ internal sealed class KnownContents(long mostBytes)
     }
 
     /// <summary>The file was made shorter or longer.</summary>
-    public void Resize(KnownContent content, ulong bytes)
+    public void Resize(CachedData content, ulong bytes)
     {
-        if (bytes > (ulong)Math.Max(content.Length, MostBytesOfFile))
+        if (bytes > (ulong)Math.Max(content.Length, MaxFileBytes))
         {
-            Drop(content.File);
+            Invalidate(content.Inode);
         }
         else if (Reserve(content, (int)bytes))
         {
@@ -72,33 +72,33 @@ internal sealed class KnownContents(long mostBytes)
     }
 
     /// <summary>The file's content was read.</summary>
-    public void Use(KnownContent content)
+    public void Touch(CachedData content)
     {
-        _all.Remove(content.Place!);
-        _all.AddLast(content.Place!);
+        _lru.Remove(content.LruNode!);
+        _lru.AddLast(content.LruNode!);
     }
 
-    public void Drop(KnownFile file)
+    public void Invalidate(CachedInode file)
     {
-        if (file.Content is { } content)
+        if (file.Data is { } content)
         {
-            _all.Remove(content.Place!);
+            _lru.Remove(content.LruNode!);
             _bytes -= content.CapacityBytes;
             content.Release();
-            file.Content = null;
+            file.Data = null;
         }
     }
 
-    public void DropAll()
+    public void InvalidateAll()
     {
-        while (_all.First is { } first)
+        while (_lru.First is { } first)
         {
-            Drop(first.Value.File);
+            Invalidate(first.Value.Inode);
         }
     }
 
     /// <returns>Whether there is room; if not, the content is not known any more.</returns>
-    private bool Reserve(KnownContent content, int bytes)
+    private bool Reserve(CachedData content, int bytes)
     {
         int before = content.CapacityBytes;
         if (bytes > before)
@@ -106,14 +106,14 @@ internal sealed class KnownContents(long mostBytes)
             content.Reserve(bytes);
             _bytes += content.CapacityBytes - before;
         }
-        while (_bytes > mostBytes && _all.First is { } first && first.Value != content)
+        while (_bytes > mostBytes && _lru.First is { } first && first.Value != content)
         {
-            Drop(first.Value.File);
+            Invalidate(first.Value.Inode);
         }
         if (_bytes > mostBytes)
         {
-            Drop(content.File);
+            Invalidate(content.Inode);
         }
-        return content.File.Content == content;
+        return content.Inode.Data == content;
     }
 }

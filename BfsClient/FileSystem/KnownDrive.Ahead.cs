@@ -17,7 +17,7 @@ internal sealed partial class KnownDrive
     private const int ParentsAhead = 3;
 
     /// <summary>Contents and listings that were asked for and have not come yet.</summary>
-    private readonly Dictionary<ulong, Arrival> _coming = new(HandleComparer.Instance);
+    private readonly Dictionary<ulong, Latch> _coming = new(HandleComparer.Instance);
     private readonly BackgroundWork _fetching;
 
     // Files were opened in the order of the listing, in the last directory in which several were.
@@ -27,9 +27,9 @@ internal sealed partial class KnownDrive
     /// Who copies, searches or packs a tree opens files in the order in which they are listed: the next ones are asked
     /// for while the program works on this one.
     /// </summary>
-    private void LookAhead(in Asker by, FileHandle opened)
+    private void LookAhead(in Credentials by, FileHandle opened)
     {
-        if (!_files.TryGetValue(opened.Packed, out KnownFile? file) || file.Directory?.Names is not { } names)
+        if (!_files.TryGetValue(opened.Packed, out CachedInode? file) || file.Directory?.Dentries is not { } names)
         {
             return;
         }
@@ -41,7 +41,7 @@ internal sealed partial class KnownDrive
         }
         List<FileHandle>? wanted = null;
         int known = 0;
-        foreach (KnownNames.Entry entry in names.From(file.Key + 1).Take(FilesAhead))
+        foreach (DentryCache.Entry entry in names.From(file.Key + 1).Take(FilesAhead))
         {
             if (IsWorthAsking(by, entry.Handle))
             {
@@ -62,9 +62,9 @@ internal sealed partial class KnownDrive
     /// Who walks through a tree enters one directory after the other, in whatever order: the small ones beside this one
     /// are listed meanwhile.
     /// </summary>
-    private void LookAround(in Asker by, FileHandle entered)
+    private void LookAround(in Credentials by, FileHandle entered)
     {
-        if (_files.TryGetValue(entered.Packed, out KnownFile? file) && file.Directory?.Names is { } names
+        if (_files.TryGetValue(entered.Packed, out CachedInode? file) && file.Directory?.Dentries is { } names
             && ++names.Entered >= FewEntered)
         {
             ListAhead(by, names, except: entered);
@@ -75,33 +75,33 @@ internal sealed partial class KnownDrive
     /// A program lists a directory that was asked for ahead of it, so it does walk through the tree: it will need what
     /// is in this one and in the next ones.
     /// </summary>
-    private void WalkOn(in Asker by, KnownFile entered)
+    private void WalkOn(in Credentials by, CachedInode entered)
     {
         LookAround(by, entered.Handle);
-        KnownNames[] next = [.. (entered.Directory?.Names?.From(entered.Key) ?? []).Take(KnownNames.FewNames)
-            .Select(entry => _files.GetValueOrDefault(entry.Handle.Packed)?.Names).OfType<KnownNames>()
+        DentryCache[] next = [.. (entered.Directory?.Dentries?.From(entered.Key) ?? []).Take(DentryCache.SmallDirectory)
+            .Select(entry => _files.GetValueOrDefault(entry.Handle.Packed)?.Dentries).OfType<DentryCache>()
             .Take(ParentsAhead)];
-        foreach (KnownNames names in next)
+        foreach (DentryCache names in next)
         {
             ListAhead(by, names, except: default);
         }
     }
 
     /// <summary>Asks for the next directories among some names, several at a time.</summary>
-    private void ListAhead(in Asker by, KnownNames names, FileHandle except)
+    private void ListAhead(in Credentials by, DentryCache names, FileHandle except)
     {
-        if (names.EnteredAhead > names.Entered + (DirectoriesAhead / 2))
+        if (names.Prefetched > names.Entered + (DirectoriesAhead / 2))
         {
             return;
         }
         List<FileHandle> wanted = [];
-        foreach (KnownNames.Entry entry in names.From(names.AheadBelow).Take(KnownNames.FewNames))
+        foreach (DentryCache.Entry entry in names.From(names.PrefetchCursor).Take(DentryCache.SmallDirectory))
         {
-            names.AheadBelow = entry.Key + 1;
+            names.PrefetchCursor = entry.Key + 1;
             if (entry.Handle != except && IsWorthListing(by, entry.Handle))
             {
                 wanted.Add(entry.Handle);
-                if (++names.EnteredAhead == names.Entered + DirectoriesAhead)
+                if (++names.Prefetched == names.Entered + DirectoriesAhead)
                 {
                     break;
                 }
@@ -113,47 +113,47 @@ internal sealed partial class KnownDrive
         }
     }
 
-    private bool IsWorthListing(in Asker by, FileHandle next) =>
-        next != default && _files.TryGetValue(next.Packed, out KnownFile? file)
-            && file.TryGetAttributes(out FileAttributes attributes) && IsDirectory(attributes)
-            && attributes.Names is > 0 and <= KnownNames.FewNames && file.Names is null
+    private bool IsWorthListing(in Credentials by, FileHandle next) =>
+        next != default && _files.TryGetValue(next.Packed, out CachedInode? file)
+            && file.TryGetLeased(out FileAttributes attributes) && IsDirectory(attributes)
+            && attributes.Names is > 0 and <= DentryCache.SmallDirectory && file.Dentries is null
             && by.IsGranted(attributes, ToList) && !_coming.ContainsKey(next.Packed);
 
-    private bool IsWorthAsking(in Asker by, FileHandle next) =>
-        next != default && _files.TryGetValue(next.Packed, out KnownFile? file)
-            && file.TryGetAttributes(out FileAttributes attributes) && IsRegular(attributes)
-            && attributes.Uid == by.Uid && attributes.SizeBytes is > 0 and <= KnownContents.MostBytesOfFile
+    private bool IsWorthAsking(in Credentials by, FileHandle next) =>
+        next != default && _files.TryGetValue(next.Packed, out CachedInode? file)
+            && file.TryGetLeased(out FileAttributes attributes) && IsRegular(attributes)
+            && attributes.Uid == by.Uid && attributes.SizeBytes is > 0 and <= DataCache.MaxFileBytes
             && !HasContent(by, file) && !_coming.ContainsKey(next.Packed);
 
     /// <summary>A file with several names may be wanted several times.</summary>
-    private void Fetch(in Asker by, FileHandle next, bool isDirectory)
+    private void Fetch(in Credentials by, FileHandle next, bool isDirectory)
     {
-        Arrival coming = new();
+        Latch coming = new();
         if (_coming.TryAdd(next.Packed, coming))
         {
             _fetching.Start(FetchAsync(by, next, isDirectory, coming));
         }
     }
 
-    private async ValueTask FetchAsync(Asker by, FileHandle next, bool isDirectory, Arrival coming)
+    private async ValueTask FetchAsync(Credentials by, FileHandle next, bool isDirectory, Latch coming)
     {
         try
         {
             if (isDirectory)
             {
                 await FetchListingAsync(by, next, 0, FileLimits.MaxTransferBytes, new DirectoryPage(),
-                    CallToken.Nobody);
-                _files.GetValueOrDefault(next.Packed)?.Names?.CameAhead = true;
+                    CallToken.Background);
+                _files.GetValueOrDefault(next.Packed)?.Dentries?.WasPrefetched = true;
             }
             else
             {
-                await FetchContentAsync(by, next, CallToken.Nobody);
+                await FetchContentAsync(by, next, CallToken.Background);
             }
         }
         finally
         {
             _coming.Remove(next.Packed);
-            coming.Come();
+            coming.Set();
         }
     }
 }

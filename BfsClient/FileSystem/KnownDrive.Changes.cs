@@ -13,7 +13,7 @@ internal sealed partial class KnownDrive
     /// Has a change made. When it is done, its result says what came of it: at once where that is known before the
     /// replicas know of the change.
     /// </summary>
-    public ValueTask<Errno> ChangeAsync(Change change, CallToken? call)
+    public ValueTask<Errno> ChangeAsync(Mutation change, CallToken? call)
     {
         ValueTask<Errno> made = TryForesee(change, out ForeseenChange foreseen) ? AcknowledgeAsync(change, foreseen)
             : MayTakeTurn(change.Op) ? ChangeInTurnAsync(change, call)
@@ -28,18 +28,18 @@ internal sealed partial class KnownDrive
     /// </summary>
     /// <param name="appends">It goes to the end, wherever that is then.</param>
     /// <param name="mostBytesOfFile">A file that grows longer is not kept.</param>
-    public void Write(KnownFile file, ulong offset, ReadOnlySpan<byte> data, bool appends, int mostBytesOfFile)
+    public void Write(CachedInode file, ulong offset, ReadOnlySpan<byte> data, bool appends, int mostBytesOfFile)
     {
         file.Touch(++_changes);
         file.HasPendingWrites |= data.Length > 0;
         Changed?.Invoke();
-        if (file.Content is not { } content)
+        if (file.Data is not { } content)
         {
             return;
         }
-        if (file.Reshaping > 0 || !file.Counts(content.Asked))
+        if (file.ReshapesInFlight > 0 || !file.IsValid(content.Stamp))
         {
-            _contents.Drop(file);
+            _contents.Invalidate(file);
             return;
         }
         content.HasAppended |= appends;
@@ -47,31 +47,31 @@ internal sealed partial class KnownDrive
     }
 
     /// <summary>All that was written to a file is at the replicas, or about to be, and has its results.</summary>
-    public void EndWriting(KnownFile file)
+    public void EndWriting(CachedInode file)
     {
         file.HasPendingWrites = false;
-        if (file is { Content: { } content, Changing: 0 })
+        if (file is { Data: { } content, MutationsInFlight: 0 })
         {
             content.HasAppended = false;
             if ((ulong)content.Length != file.Last.SizeBytes)
             {
                 // Others have written to it too.
-                _contents.Drop(file);
+                _contents.Invalidate(file);
             }
         }
     }
 
     /// <summary>What a file holds will be asked for.</summary>
-    public void ForgetContent(KnownFile file) => _contents.Drop(file);
+    public void ForgetContent(CachedInode file) => _contents.Invalidate(file);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Errno> ChangeUnforeseenAsync(Change change, CallToken? call)
+    private async ValueTask<Errno> ChangeUnforeseenAsync(Mutation change, CallToken? call)
     {
         UnderWay underWay = Begin(change);
         _unforeseen++;
         if (!IsDrained)
         {
-            await _delegation!.Changes.DrainAsync();
+            await _delegation!.Queue.FlushAsync();
         }
         (Errno status, bool isPromised) = await SendAsync(change, call);
         if (status != Errno.Ok && HasDelegation && change.Op == FileOp.WriteParts)
@@ -79,7 +79,7 @@ internal sealed partial class KnownDrive
             await SeePartsAsync(change);
         }
         _unforeseen--;
-        if (_delegation?.Made(change.Op, status) is { } mostBlocks)
+        if (_delegation?.NoteUnpredicted(change.Op, status) is { } mostBlocks)
         {
             TakeUnforeseen(change, mostBlocks);
         }
@@ -88,64 +88,64 @@ internal sealed partial class KnownDrive
         if (change.Op == FileOp.SetQuota)
         {
             // What is older than the limit is counted while nobody has it.
-            _delegation?.GiveBack();
+            _delegation?.Return();
         }
         return status;
     }
 
-    private async ValueTask<(Errno Status, bool IsPromised)> SendAsync(Change change, CallToken? call)
+    private async ValueTask<(Errno Status, bool IsPromised)> SendAsync(Mutation change, CallToken? call)
     {
         OpBuffer buffer = Rent();
         InvokeResult result =
             await _replicas.InvokeAsync(change.Encode(buffer), readOnly: false, buffer.Body, call);
         WireReader body = buffer.Result(result);
-        change.Result = result.Status == Errno.Ok ? ChangeResult.Read(change.Op, ref body) : default;
+        change.Result = result.Status == Errno.Ok ? MutationResult.Read(change.Op, ref body) : default;
         Errno status = result.Status == Errno.Ok && !body.Ok ? Errno.EIO : result.Status;
         Return(buffer);
-        return (status, result.MayBeKept);
+        return (status, result.IsLeased);
     }
 
     /// <summary>
     /// Parts of a write may have been made before one was refused. When, only the file tells; and changes that are
     /// answered here have to come later.
     /// </summary>
-    private async ValueTask SeePartsAsync(Change change)
+    private async ValueTask SeePartsAsync(Mutation change)
     {
         OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.GetAttr, change.By, change.File);
+        WireWriter writer = buffer.Begin(FileOp.GetAttr, change.Credentials, change.File);
         InvokeResult result =
             await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body);
-        _delegation!.Saw(result.Status == Errno.Ok ? buffer.Result(result).Attributes().CtimeNanos : 0);
+        _delegation!.NoteTime(result.Status == Errno.Ok ? buffer.Result(result).Attributes().CtimeNanos : 0);
         Return(buffer);
     }
 
     /// <summary>A change that is under way.</summary>
     /// <param name="First">The file that it names first, or the directory.</param>
     /// <param name="Second">The directory that it names second; else null.</param>
-    private readonly record struct UnderWay(KnownFile First, KnownFile? Second, Asked Asked);
+    private readonly record struct UnderWay(CachedInode First, CachedInode? Second, CacheStamp Asked);
 
-    private UnderWay Begin(Change change)
+    private UnderWay Begin(Mutation change)
     {
-        Asked asked = _validity.Ask(_changes + 1);
+        CacheStamp asked = _validity.Stamp(_changes + 1);
         // One after the other: what is not being changed may be forgotten when another is looked for.
-        KnownFile first = FileOf(change.File);
-        first.BeginChange(++_changes, asked);
-        first.Reshaping += change.Reshapes ? 1 : 0;
-        KnownFile? second = change.SecondDirectory == default || change.SecondDirectory == change.File
+        CachedInode first = FileOf(change.File);
+        first.BeginMutation(++_changes, asked);
+        first.ReshapesInFlight += change.Reshapes ? 1 : 0;
+        CachedInode? second = change.SecondDirectory == default || change.SecondDirectory == change.File
             ? null : FileOf(change.SecondDirectory);
-        second?.BeginChange(++_changes, asked);
-        return new UnderWay(first, second, asked with { Change = _changes });
+        second?.BeginMutation(++_changes, asked);
+        return new UnderWay(first, second, asked with { Mutation = _changes });
     }
 
-    private void End(in UnderWay underWay, Change change, Errno status, bool isPromised)
+    private void End(in UnderWay underWay, Mutation change, Errno status, bool isPromised)
     {
         _changes++;
         Changed?.Invoke();
-        (KnownFile first, KnownFile? second) = (underWay.First, underWay.Second);
-        first.Reshaping -= change.Reshapes ? 1 : 0;
+        (CachedInode first, CachedInode? second) = (underWay.First, underWay.Second);
+        first.ReshapesInFlight -= change.Reshapes ? 1 : 0;
         if (status != Errno.Ok && change.Op is FileOp.Write or FileOp.WriteParts)
         {
-            _contents.Drop(first);
+            _contents.Invalidate(first);
         }
         if (status == Errno.EDQUOT && change.Op is not (FileOp.WriteParts or FileOp.Rename))
         {
@@ -158,25 +158,25 @@ internal sealed partial class KnownDrive
         {
             Reshape(first, change);
         }
-        KnownNames? firstNames = first.NamesOfChange(), secondNames = second is null
-            ? firstNames : second.NamesOfChange();
-        first.EndChange(_changes, change.Result.Of(first.Handle), isPromised);
-        second?.EndChange(_changes, change.Result.Of(second.Handle), isPromised);
+        DentryCache? firstNames = first.DentriesAfterMutation(), secondNames = second is null
+            ? firstNames : second.DentriesAfterMutation();
+        first.EndMutation(_changes, change.Result.Of(first.Handle), isPromised);
+        second?.EndMutation(_changes, change.Result.Of(second.Handle), isPromised);
         if (status == Errno.Ok)
         {
             NoteUnsynced(change.File);
             NoteUnsynced(change.SecondDirectory);
-            NoteUnsynced(change.Result.Made.Handle);
-            _users.Add(change.By.Uid);
-            _rootIsItself |= change.By.Uid == 0 && NobodyMayNot(change);
-            FileAttributes made = change.Result.Made;
-            _delegation?.Saw(Math.Max(made.CtimeNanos,
+            NoteUnsynced(change.Result.Created.Handle);
+            _users.Add(change.Credentials.Uid);
+            _rootIsItself |= change.Credentials.Uid == 0 && NobodyMayNot(change);
+            FileAttributes made = change.Result.Created;
+            _delegation?.NoteTime(Math.Max(made.CtimeNanos,
                 Math.Max(change.Result.First.CtimeNanos, change.Result.Second.CtimeNanos)));
             Follow(change, underWay, isPromised, firstNames, secondNames);
         }
         else
         {
-            _contents.Drop(first);
+            _contents.Invalidate(first);
         }
     }
 
@@ -189,73 +189,73 @@ internal sealed partial class KnownDrive
     }
 
     /// <summary>Bytes of a file have moved, if it is known how.</summary>
-    private void Reshape(KnownFile file, Change change)
+    private void Reshape(CachedInode file, Mutation change)
     {
-        if (file.Content is not { } content)
+        if (file.Data is not { } content)
         {
             return;
         }
-        if (change is AttributeSetting && file.Changing == 1 && file.Counts(content.Asked))
+        if (change is SetAttrMutation && file.MutationsInFlight == 1 && file.IsValid(content.Stamp))
         {
             _contents.Resize(content, change.Result.First.SizeBytes);
         }
         else
         {
-            _contents.Drop(file);
+            _contents.Invalidate(file);
         }
     }
 
     /// <summary>Names, and what they stand for, are as a change has made them.</summary>
     /// <param name="first">Those of the directory that it names first, if they are known; so for the second.</param>
-    private void Follow(Change change, in UnderWay underWay, bool isPromised, KnownNames? first, KnownNames? second)
+    private void Follow(Mutation change, in UnderWay underWay, bool isPromised, DentryCache? first, DentryCache? second)
     {
-        ChangeResult result = change.Result;
+        MutationResult result = change.Result;
         ChangeTime time = isPromised ? ChangeTime.Of(result.First) : default;
-        if (result.Lost != default)
+        if (result.Unlinked != default)
         {
-            _ = result.IsOrphaned && _orphans.Add(result.Lost);
-            FollowName(result.Lost, links: -1, time);
+            _ = result.IsOrphaned && _orphans.Add(result.Unlinked);
+            FollowName(result.Unlinked, links: -1, time);
         }
         switch (change)
         {
-            case NewFile made:
-                first?.Set(made.Name, result.Made.Handle);
+            case CreateMutation made:
+                first?.Set(made.Name, result.Created.Handle);
                 LearnMade(made, underWay, isPromised);
                 break;
-            case NameRemoval removed:
+            case RemoveMutation removed:
                 first?.Set(removed.Name, default);
                 break;
-            case Renaming renamed:
+            case RenameMutation renamed:
                 FollowRename(renamed, underWay, first, second, time);
                 break;
-            case Linking linked:
+            case LinkMutation linked:
                 _orphans.Remove(linked.File);
                 second?.Set(linked.Name, linked.File);
                 break;
-            case OtherChange { Op: FileOp.CreateUnnamed }:
-                _orphans.Add(result.Made.Handle);
+            case OpaqueMutation { Op: FileOp.CreateUnnamed }:
+                _orphans.Add(result.Created.Handle);
                 LearnMade(change, underWay, isPromised);
                 break;
-            case AttributeSetting { Reshapes: true } when result.First.SizeBytes == 0
-                && underWay.First is { Changing: 0, Content: null }:
-                Keep(underWay.First, result.First, isPromised ? underWay.Asked : underWay.Asked.WithoutPromise, []);
+            case SetAttrMutation { Reshapes: true } when result.First.SizeBytes == 0
+                && underWay.First is { MutationsInFlight: 0, Data: null }:
+                Keep(underWay.First, result.First, isPromised ? underWay.Asked : underWay.Asked.WithoutLease, []);
                 break;
-            case OtherChange { Op: FileOp.ReleaseOrphan }:
+            case OpaqueMutation { Op: FileOp.ReleaseOrphan }:
                 _orphans.Remove(change.File);
-                underWay.First.Forget(_changes);
-                _contents.Drop(underWay.First);
+                underWay.First.Invalidate(_changes);
+                _contents.Invalidate(underWay.First);
                 break;
         }
     }
 
     /// <summary>Whether a change that was made shows that root made it, and not nobody in its place.</summary>
-    private static bool NobodyMayNot(Change change)
+    private static bool NobodyMayNot(Mutation change)
     {
         return change switch
         {
-            NewFile => !change.Result.Existed && change.Result.Made.Uid == 0,
+            CreateMutation => !change.Result.Existed && change.Result.Created.Uid == 0,
             // Of a file, or of the directory that lost a name.
-            DataWriting or AttributeSetting or NameRemoval or Renaming => NobodyMayWriteTo(change.Result.First),
+            WriteMutation or SetAttrMutation or RemoveMutation or RenameMutation => NobodyMayWriteTo(change.Result.First),
             _ => false,
         };
     }
@@ -274,7 +274,7 @@ internal sealed partial class KnownDrive
         {
             return;
         }
-        Asker root = new(0, 0, []);
+        Credentials root = new(0, 0, []);
         Outcome<FileAttributes> top = await AskForAttributesAsync(root, FileHandle.Root, call: null);
         if (!top.Failed && NobodyMayWriteTo(top.Value))
         {
@@ -287,13 +287,13 @@ internal sealed partial class KnownDrive
     }
 
     /// <summary>Nobody else can have named the new inode yet, but who has looked since.</summary>
-    private void LearnMade(Change change, in UnderWay underWay, bool isPromised)
+    private void LearnMade(Mutation change, in UnderWay underWay, bool isPromised)
     {
-        FileAttributes made = change.Result.Made;
-        Asked asked = isPromised ? underWay.Asked : underWay.Asked.WithoutPromise;
+        FileAttributes made = change.Result.Created;
+        CacheStamp asked = isPromised ? underWay.Asked : underWay.Asked.WithoutLease;
         // It is about to be used.
-        KnownFile file = FileOf(made.Handle);
-        if (file.Changing > 0 || LastChangeOf(made.Handle) > asked.Change || !file.Learn(made, asked))
+        CachedInode file = FileOf(made.Handle);
+        if (file.MutationsInFlight > 0 || LastChangeOf(made.Handle) > asked.Mutation || !file.Store(made, asked))
         {
             return;
         }
@@ -303,10 +303,10 @@ internal sealed partial class KnownDrive
         }
         if (change.Op == FileOp.Mkdir && isPromised)
         {
-            KnownNames names = file.NamesToAmend(asked);
+            DentryCache names = file.DentriesToFill(asked);
             (names.CompleteBelow, names.Parent) = (FileLimits.EndCookie, change.File);
-            uint rights = made.Uid == change.By.Uid ? made.Mode >> 6 & (ToSearch | ToList) : 0;
-            file.Admit(change.By, rights);
+            uint rights = made.Uid == change.Credentials.Uid ? made.Mode >> 6 & (ToSearch | ToList) : 0;
+            file.Grant(change.Credentials, rights);
         }
     }
 
@@ -315,15 +315,15 @@ internal sealed partial class KnownDrive
     private void FollowName(FileHandle handle, int links, ChangeTime time)
     {
         NoteUnsynced(handle);
-        KnownFile file = FileOf(handle);
-        if (time == default || !file.TryAmend(_changes, links, time))
+        CachedInode file = FileOf(handle);
+        if (time == default || !file.TryUpdateLinks(_changes, links, time))
         {
-            file.Forget(_changes);
-            _contents.Drop(file);
+            file.Invalidate(_changes);
+            _contents.Invalidate(file);
         }
     }
 
-    private void FollowRename(Renaming change, in UnderWay underWay, KnownNames? from, KnownNames? to,
+    private void FollowRename(RenameMutation change, in UnderWay underWay, DentryCache? from, DentryCache? to,
         ChangeTime time)
     {
         FileHandle moved = default, replaced = default;
@@ -349,12 +349,12 @@ internal sealed partial class KnownDrive
 
     private void ForgetAllBut(in UnderWay known)
     {
-        bool isFirstKnown = known.First.TryGetRecent(out FileAttributes first);
+        bool isFirstKnown = known.First.TryGetValid(out FileAttributes first);
         FileAttributes second = default;
-        bool isSecondKnown = known.Second?.TryGetRecent(out second) ?? false;
+        bool isSecondKnown = known.Second?.TryGetValid(out second) ?? false;
         ForgetAll();
-        Asked asked = known.Asked with { Change = _changes };
-        _ = isFirstKnown && known.First.Learn(first, asked);
-        _ = isSecondKnown && known.Second!.Learn(second, asked);
+        CacheStamp asked = known.Asked with { Mutation = _changes };
+        _ = isFirstKnown && known.First.Store(first, asked);
+        _ = isSecondKnown && known.Second!.Store(second, asked);
     }
 }

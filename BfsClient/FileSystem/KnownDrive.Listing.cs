@@ -10,12 +10,12 @@ internal sealed partial class KnownDrive
     private static readonly byte[] s_parent = [(byte)'.', (byte)'.'];
 
     /// <summary>Lists a directory of which all names are known, as the replicas would.</summary>
-    public bool TryList(in Asker by, FileHandle directory, ulong cookie, int mostBytes, DirectoryPage page)
+    public bool TryList(in Credentials by, FileHandle directory, ulong cookie, int mostBytes, DirectoryPage page)
     {
-        if (!_users.Contains(by.Uid) || !_files.TryGetValue(directory.Packed, out KnownFile? file)
-            || file.Names is not { IsComplete: true } names || !file.TryGetAttributes(out FileAttributes own)
+        if (!_users.Contains(by.Uid) || !_files.TryGetValue(directory.Packed, out CachedInode? file)
+            || file.Dentries is not { IsComplete: true } names || !file.TryGetLeased(out FileAttributes own)
             || !TryGetAttributes(names.Parent, out FileAttributes parent)
-            || !(file.Admits(by, ToList) || (IsTakenForItself(by.Uid) && by.IsGranted(own, ToList))))
+            || !(file.IsGranted(by, ToList) || (IsTakenForItself(by.Uid) && by.IsGranted(own, ToList))))
         {
             return false;
         }
@@ -23,7 +23,7 @@ internal sealed partial class KnownDrive
         bool hasRoom = (cookie >= 1 || page.TryAdd(new DirectoryPage.Entry(1, own, s_self), mostBytes))
             && (cookie >= 2 || page.TryAdd(new DirectoryPage.Entry(2, parent, s_parent), mostBytes));
         ulong last = ulong.MaxValue;
-        foreach (KnownNames.Entry entry in names.From(cookie))
+        foreach (DentryCache.Entry entry in names.From(cookie))
         {
             if (entry.Key == last)
             {
@@ -49,24 +49,24 @@ internal sealed partial class KnownDrive
         {
             page.EndDirectory();
         }
-        Answered++;
-        if (names.CameAhead)
+        Hits++;
+        if (names.WasPrefetched)
         {
-            names.CameAhead = false;
+            names.WasPrefetched = false;
             WalkOn(by, file);
         }
         return true;
     }
 
     /// <summary>Has the replicas list a directory from a cookie on, for a program that goes there.</summary>
-    public async ValueTask<Errno> AskForListingAsync(Asker by, FileHandle directory, ulong cookie, int mostBytes,
+    public async ValueTask<Errno> AskForListingAsync(Credentials by, FileHandle directory, ulong cookie, int mostBytes,
         DirectoryPage page, CallToken? call)
     {
         if (cookie == 0)
         {
             LookAround(by, directory);
         }
-        if (_coming.TryGetValue(directory.Packed, out Arrival? coming))
+        if (_coming.TryGetValue(directory.Packed, out Latch? coming))
         {
             await coming.WaitAsync();
             if (TryList(by, directory, cookie, mostBytes, page))
@@ -77,19 +77,19 @@ internal sealed partial class KnownDrive
         return await FetchListingAsync(by, directory, cookie, mostBytes, page, call);
     }
 
-    private async ValueTask<Errno> FetchListingAsync(Asker by, FileHandle directory, ulong cookie, int mostBytes,
+    private async ValueTask<Errno> FetchListingAsync(Credentials by, FileHandle directory, ulong cookie, int mostBytes,
         DirectoryPage page, CallToken? call)
     {
         long changes = _changes;
         if (!IsDrained)
         {
-            await _delegation!.Changes.DrainAsync();
+            await _delegation!.Queue.FlushAsync();
             if (TryList(by, directory, cookie, mostBytes, page))
             {
                 return Errno.Ok;
             }
         }
-        Asked asked = _validity.Ask(changes);
+        CacheStamp asked = _validity.Stamp(changes);
         OpBuffer buffer = Rent();
         WireWriter writer = buffer.Begin(FileOp.Readdir, by, directory);
         writer.U64(cookie);
@@ -98,7 +98,7 @@ internal sealed partial class KnownDrive
         InvokeResult result = await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true,
             body.AsMemory(0, mostBytes), call);
         Return(buffer);
-        page.Begin(cookie, result.MayBeKept ? asked : asked.WithoutPromise);
+        page.Begin(cookie, result.IsLeased ? asked : asked.WithoutLease);
         if (result.Status == Errno.Ok)
         {
             Read(body.AsSpan(0, result.BodyBytes), page);
@@ -123,26 +123,26 @@ internal sealed partial class KnownDrive
         }
     }
 
-    private void LearnListing(in Asker by, FileHandle directory, DirectoryPage page)
+    private void LearnListing(in Credentials by, FileHandle directory, DirectoryPage page)
     {
         _users.Add(by.Uid);
-        if (DirectoryToLearn(directory, page.Asked) is not { } parent)
+        if (DirectoryToLearn(directory, page.Stamp) is not { } parent)
         {
             foreach (DirectoryPage.Entry entry in page.Entries)
             {
-                Learn(entry.Attributes, page.Asked);
+                Learn(entry.Attributes, page.Stamp);
             }
             return;
         }
-        KnownNames names = parent.NamesToAmend(page.Asked);
+        DentryCache names = parent.DentriesToFill(page.Stamp);
         bool goesOn = page.Cookie <= 2 || page.Cookie <= names.CompleteBelow;
         foreach (DirectoryPage.Entry entry in page.Entries)
         {
-            if (names.Count >= KnownNames.Most)
+            if (names.Count >= DentryCache.MaxEntries)
             {
                 return;
             }
-            Learn(entry.Attributes, page.Asked);
+            Learn(entry.Attributes, page.Stamp);
             if (entry.Name.AsSpan().SequenceEqual(s_parent))
             {
                 names.Parent = entry.Attributes.Handle;
@@ -150,13 +150,13 @@ internal sealed partial class KnownDrive
             else if (!entry.Name.AsSpan().SequenceEqual(s_self))
             {
                 names.Set(entry.Name, entry.Attributes.Handle);
-                KnownFile file = FileOf(entry.Attributes.Handle);
+                CachedInode file = FileOf(entry.Attributes.Handle);
                 (file.Directory, file.Key) = (parent, NameHash.KeyOf(entry.Name));
             }
             names.CompleteBelow = goesOn && entry.Next > 2
                 ? Math.Max(names.CompleteBelow, entry.Next) : names.CompleteBelow;
         }
-        parent.Admit(by, ToList);
+        parent.Grant(by, ToList);
     }
 
     /// <summary>
@@ -165,37 +165,37 @@ internal sealed partial class KnownDrive
     /// room for all of its names; so does what was forgotten of its files.
     /// </summary>
     /// <returns>The cookie from which on it is to be listed; null if a single name is to be asked for.</returns>
-    private ulong? WhereToList(in Asker by, FileHandle directory, ReadOnlySpan<byte> name)
+    private ulong? WhereToList(in Credentials by, FileHandle directory, ReadOnlySpan<byte> name)
     {
-        if (!_files.TryGetValue(directory.Packed, out KnownFile? file))
+        if (!_files.TryGetValue(directory.Packed, out CachedInode? file))
         {
             return null;
         }
-        bool isSizeKnown = file.TryGetAttributes(out FileAttributes attributes);
-        if (file.Names is not { } names)
+        bool isSizeKnown = file.TryGetLeased(out FileAttributes attributes);
+        if (file.Dentries is not { } names)
         {
-            bool isSmall = isSizeKnown && attributes.Names <= KnownNames.FewNames;
+            bool isSmall = isSizeKnown && attributes.Names <= DentryCache.SmallDirectory;
             return isSmall && by.IsGranted(attributes, ToList) ? 0 : null;
         }
         bool isForgotten = names.IsComplete && names.TryFind(name, out FileHandle named)
             && !_files.ContainsKey(named.Packed);
-        if ((names.IsComplete && !isForgotten) || !names.MayBeListed || ++names.Asked <= KnownNames.FewAsked)
+        if ((names.IsComplete && !isForgotten) || !names.MayBeListed || ++names.Misses <= DentryCache.MissesBeforeListing)
         {
             return null;
         }
-        bool isLarge = isSizeKnown && attributes.Names > KnownNames.MostToAsk;
-        return isLarge && (names.Asked % KnownNames.AskedForPart != 0 || attributes.Names > MostNames) ? null
+        bool isLarge = isSizeKnown && attributes.Names > DentryCache.MaxListedAtOnce;
+        return isLarge && (names.Misses % DentryCache.MissesPerPage != 0 || attributes.Names > MostNames) ? null
             : isForgotten ? NameHash.KeyOf(name)
             : names.CompleteBelow;
     }
 
     /// <summary>Asks for a part of a directory's listing, in place of a name in it.</summary>
-    private async ValueTask ListMoreAsync(Asker by, FileHandle directory, ulong cookie, CallToken? call)
+    private async ValueTask ListMoreAsync(Credentials by, FileHandle directory, ulong cookie, CallToken? call)
     {
         Errno status = await AskForListingAsync(by, directory, cookie, FileLimits.MaxTransferBytes,
             new DirectoryPage(), call);
-        if (status != Errno.Ok && _files.TryGetValue(directory.Packed, out KnownFile? file)
-            && file.Names is { } names)
+        if (status != Errno.Ok && _files.TryGetValue(directory.Packed, out CachedInode? file)
+            && file.Dentries is { } names)
         {
             names.MayBeListed = false;
         }

@@ -8,7 +8,7 @@ internal sealed partial class KnownDrive
     /// <summary>More blocks than a directory needs for another name.</summary>
     private const int BlocksForName = 32;
 
-    private KnownQuotas? _quotas;
+    private QuotaBudget? _quotas;
 
     // What was to be foreseen last was kept from it by a limit alone.
     private bool _mayReachLimit;
@@ -23,7 +23,7 @@ internal sealed partial class KnownDrive
     /// Whether the owner of a file, and the limited directory that it is in, are sure to have so much room; it counts
     /// as taken in any case. Root keeps to the limits of directories only.
     /// </summary>
-    private bool TryTakeRoom(in Asker by, uint owner, ushort tree, int files, long blocks)
+    private bool TryTakeRoom(in Credentials by, uint owner, ushort tree, int files, long blocks)
     {
         if (!_quotas!.AreSet)
         {
@@ -39,17 +39,17 @@ internal sealed partial class KnownDrive
     }
 
     /// <summary>The same for another name in a directory.</summary>
-    private bool TryTakeRoomForName(in Asker by, in FileAttributes directory) =>
+    private bool TryTakeRoomForName(in Credentials by, in FileAttributes directory) =>
         TryTakeRoom(by, directory.Uid, directory.Tree, 0, BlocksForName);
 
     /// <summary>A change is made of which is not known here who takes how much.</summary>
-    private void TakeUnforeseen(Change change, int mostBlocks)
+    private void TakeUnforeseen(Mutation change, int mostBlocks)
     {
         _quotas!.TakeFromAll(mostBlocks + BlocksForName);
-        if (change is AttributeSetting { What: { } what } && (what.Mask & SetAttrMask.Uid) != 0)
+        if (change is SetAttrMutation { Attributes: { } what } && (what.Mask & SetAttrMask.Uid) != 0)
         {
             // Whoever gets a file gets all that it has.
-            _quotas.Forget(what.Uid);
+            _quotas.Invalidate(what.Uid);
         }
     }
 
@@ -61,41 +61,41 @@ internal sealed partial class KnownDrive
         || (_inTurn > 0 && _unforeseen == 0 && HasDelegation && op is FileOp.Create or FileOp.Mkdir or FileOp.Mknod
             or FileOp.Symlink or FileOp.Link or FileOp.SetAttr or FileOp.Write or FileOp.WriteParts);
 
-    private async ValueTask<Errno> ChangeInTurnAsync(Change change, CallToken? call)
+    private async ValueTask<Errno> ChangeInTurnAsync(Mutation change, CallToken? call)
     {
         if (!_mayReachLimit)
         {
-            TakeUnforeseen(change, Delegation.MostBlocks);
+            TakeUnforeseen(change, Delegation.MaxBlocks);
         }
         long number = _changes + 1;
         UnderWay underWay = Begin(change);
-        KnownFile? moved = change.Op == FileOp.Rename ? FileOf(_moved) : null;
-        moved?.BeginChange(_changes, underWay.Asked);
+        CachedInode? moved = change.Op == FileOp.Rename ? FileOf(_moved) : null;
+        moved?.BeginMutation(_changes, underWay.Asked);
         _inTurn++;
         long time = _delegation!.NextTime();
         // It may be several changes, of which each has a later time.
-        _delegation.Saw(time + FileLimits.MaxParts);
-        (Errno status, bool isPromised) = await _delegation.Changes.AddAndWaitAsync(number, time, change);
+        _delegation.NoteTime(time + FileLimits.MaxParts);
+        (Errno status, bool isPromised) = await _delegation.Queue.AddAndWaitAsync(number, time, change);
         if (status == Errno.EOUTDATED)
         {
             // It came after the delegation had ended, and nobody was told yet that it was made.
             (status, isPromised) = await SendAsync(change, call);
         }
         _inTurn--;
-        moved?.EndChange(_changes, attributes: null);
+        moved?.EndMutation(_changes, attributes: null);
         End(underWay, change, status, isPromised);
         _delegation.Use();
         return status;
     }
 
-    private async ValueTask<QuotaEntry?> AskQuotaAsync(Asker caller, ulong subject)
+    private async ValueTask<QuotaEntry?> AskQuotaAsync(Credentials caller, ulong subject)
     {
         OpBuffer buffer = Rent();
         WireWriter writer = buffer.Begin(FileOp.GetQuotas, caller, FileHandle.Root);
         writer.U64(subject);
         writer.U16(1);
         byte[] body = new byte[256];
-        InvokeResult result = await AskAsync(buffer.Written(writer), body, CallToken.Nobody);
+        InvokeResult result = await AskAsync(buffer.Written(writer), body, CallToken.Background);
         WireReader reader = new(body.AsSpan(0, result.BodyBytes));
         reader.U64();
         QuotaEntry next = QuotaEntry.Read(ref reader);

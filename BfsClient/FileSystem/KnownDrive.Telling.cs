@@ -14,7 +14,7 @@ internal sealed partial class KnownDrive
         // Files that are open have nothing to do with changes that are on their way.
         if (operation.Op != FileOp.KeepOpen && !IsDrained)
         {
-            await _delegation!.Changes.DrainAsync();
+            await _delegation!.Queue.FlushAsync();
         }
         InvokeResult result = await _replicas.InvokeAsync(operation.Operation, readOnly: false, operation.Body, call);
         Return(operation);
@@ -29,7 +29,7 @@ internal sealed partial class KnownDrive
         _delegation?.Use();
         if (!KnowsAllOf(locks.File))
         {
-            await _delegation!.Changes.DrainAsync();
+            await _delegation!.Queue.FlushAsync();
         }
         InvokeResult result = await _replicas.InvokeAsync(locks.Operation, readOnly: false, locks.Body);
         var reply = LockReply.Read(result.Status, locks.Result(result));
@@ -41,10 +41,10 @@ internal sealed partial class KnownDrive
     public UnsyncedLog? Unsynced { get; set; }
 
     /// <summary>Waits until all that was changed so far is on the disks, or known to be lost.</summary>
-    public async ValueTask<Errno> SyncAsync(Asker by, FileHandle file)
+    public async ValueTask<Errno> SyncAsync(Credentials by, FileHandle file)
     {
         long last = Unsynced?.Last ?? 0;
-        Errno status = !IsDrained && await _delegation!.Changes.SyncAsync()
+        Errno status = !IsDrained && await _delegation!.Queue.SyncAsync()
             ? Errno.Ok : await SendFsyncAsync(by, file, CallToken.Durable);
         if (status == Errno.Ok)
         {
@@ -54,12 +54,12 @@ internal sealed partial class KnownDrive
     }
 
     /// <summary>The same without holding up later changes, or another mount that has the delegation.</summary>
-    public async ValueTask SyncInBackgroundAsync(Asker by)
+    public async ValueTask SyncInBackgroundAsync(Credentials by)
     {
         long last = Unsynced!.Last;
         if (!IsDrained)
         {
-            await _delegation!.Changes.DrainAsync();
+            await _delegation!.Queue.FlushAsync();
         }
         // EIO is the timeout of a soft mount; any other status is a durable reply.
         if (await SendFsyncAsync(by, FileHandle.Root, CallToken.Barrier) != Errno.EIO)
@@ -68,7 +68,7 @@ internal sealed partial class KnownDrive
         }
     }
 
-    private async ValueTask<Errno> SendFsyncAsync(Asker by, FileHandle file, CallToken call)
+    private async ValueTask<Errno> SendFsyncAsync(Credentials by, FileHandle file, CallToken call)
     {
         OpBuffer buffer = Rent();
         WireWriter writer = buffer.Begin(FileOp.Fsync, by, file);
@@ -78,14 +78,14 @@ internal sealed partial class KnownDrive
         return result.Status;
     }
 
-    public async ValueTask<Outcome<DriveStatistics>> AskForSpaceAsync(Asker by, FileHandle file, CallToken? call)
+    public async ValueTask<Outcome<DriveStatistics>> AskForSpaceAsync(Credentials by, FileHandle file, CallToken? call)
     {
         // What is limited has figures of its own.
         bool isKnown = TryGetAttributes(file, out FileAttributes attributes);
         bool isWhole = HasDelegation && (!_quotas!.AreSet || (isKnown && attributes.Tree == 0));
         if (isKnown && isWhole && _space!.TryGet(out DriveStatistics known))
         {
-            Answered++;
+            Hits++;
             return known;
         }
         // Without the changes of the last milliseconds.
@@ -104,7 +104,7 @@ internal sealed partial class KnownDrive
         }
         if (HasDelegation && isWhole && _unforeseen == 0)
         {
-            _space!.Learn(figures);
+            _space!.Store(figures);
         }
         return figures;
     }

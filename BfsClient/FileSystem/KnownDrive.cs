@@ -17,8 +17,8 @@ internal sealed partial class KnownDrive
     private readonly IResultLease? _lease;
     private readonly Validity _validity;
     private int _mostFiles;
-    private readonly Dictionary<ulong, KnownFile> _files = new(HandleComparer.Instance);
-    private readonly KnownContents _contents;
+    private readonly Dictionary<ulong, CachedInode> _files = new(HandleComparer.Instance);
+    private readonly DataCache _contents;
     private readonly Stack<OpBuffer> _buffers = new();
 
     // Users that the replicas let this mount act as: an operation of theirs succeeded.
@@ -48,7 +48,7 @@ internal sealed partial class KnownDrive
     {
         (_replicas, _lease, _mostFiles) = (replicas, lease, mostFiles);
         _validity = new Validity(lease, maxAgeMicros, nowMicros);
-        _contents = new KnownContents(mostContentBytes ?? KnownContents.UsualMostBytes);
+        _contents = new DataCache(mostContentBytes ?? DataCache.DefaultCapacityBytes);
         _fetching = new BackgroundWork((failure, _) => NoteFailure("a prefetch is dropped", failure));
     }
 
@@ -66,7 +66,7 @@ internal sealed partial class KnownDrive
     public int Outstanding => _replicas.Outstanding;
 
     /// <summary>Questions that were answered here.</summary>
-    public long Answered { get; private set; }
+    public long Hits { get; private set; }
 
     /// <summary>The last change of ours that began or ended.</summary>
     public long LastChange => _changes;
@@ -74,34 +74,34 @@ internal sealed partial class KnownDrive
     public void CancelQueued(CallToken call) => _replicas.CancelQueued(call);
 
     /// <summary>What is known of a file, to be added to.</summary>
-    public KnownFile FileOf(FileHandle handle)
+    public CachedInode FileOf(FileHandle handle)
     {
-        if (!_files.TryGetValue(handle.Packed, out KnownFile? file))
+        if (!_files.TryGetValue(handle.Packed, out CachedInode? file))
         {
             if (_files.Count >= _mostFiles)
             {
                 MakeRoom();
             }
-            file = new KnownFile(handle, _forgotten, _validity);
+            file = new CachedInode(handle, _forgotten, _validity);
             _files.Add(handle.Packed, file);
         }
         return file;
     }
 
     /// <summary>What was asked for before this change of ours may be outdated.</summary>
-    public long LastChangeOf(FileHandle handle) => Math.Max(_validity.Forgotten,
-        _files.TryGetValue(handle.Packed, out KnownFile? file) ? file.LastChange : _forgotten);
+    public long LastChangeOf(FileHandle handle) => Math.Max(_validity.InvalidatedAt,
+        _files.TryGetValue(handle.Packed, out CachedInode? file) ? file.LastMutation : _forgotten);
 
     /// <summary>When something is asked for that is to be compared with later changes.</summary>
-    public Asked Ask() => _validity.Ask(_changes);
+    public CacheStamp Ask() => _validity.Stamp(_changes);
 
     /// <summary>Whether an answer may still be given out.</summary>
-    public bool IsRecent(in Asked asked) => _validity.IsRecent(asked);
+    public bool IsRecent(in CacheStamp asked) => _validity.IsWithinTtl(asked);
 
     private bool TryGetAttributes(FileHandle handle, out FileAttributes attributes)
     {
         attributes = default;
-        return _files.TryGetValue(handle.Packed, out KnownFile? file) && file.TryGetAttributes(out attributes);
+        return _files.TryGetValue(handle.Packed, out CachedInode? file) && file.TryGetLeased(out attributes);
     }
 
     /// <summary>Whether the mode of a file says what this caller may do.</summary>
@@ -130,12 +130,12 @@ internal sealed partial class KnownDrive
     private void MakeRoom()
     {
         _forgotten = ++_changes;
-        Forget(file => file.IsUnknown);
+        Forget(file => file.IsEmpty);
         if (IsNearlyFull)
         {
-            int few = Math.Max(KnownNames.FewNames, _mostFiles / 32);
+            int few = Math.Max(DentryCache.SmallDirectory, _mostFiles / 32);
             long kept = 0;
-            Forget(file => file.LastNames is not { } names || names.Count <= few || (kept += names.Count) > MostNames);
+            Forget(file => file.LastDentries is not { } names || names.Count <= few || (kept += names.Count) > MostNames);
         }
         if (IsNearlyFull)
         {
@@ -146,13 +146,13 @@ internal sealed partial class KnownDrive
         }
     }
 
-    private void Forget(Predicate<KnownFile> which)
+    private void Forget(Predicate<CachedInode> which)
     {
-        foreach ((ulong key, KnownFile file) in _files)
+        foreach ((ulong key, CachedInode file) in _files)
         {
-            if (file.IsIdle && which(file))
+            if (file.IsEvictable && which(file))
             {
-                _contents.Drop(file);
+                _contents.Invalidate(file);
                 _files.Remove(key);
             }
         }
@@ -161,18 +161,18 @@ internal sealed partial class KnownDrive
     /// <summary>
     /// Contents stay: each counts again when the replicas say that the file was changed last when it became that.
     /// </summary>
-    public void ForgetAll() => _validity.Forgotten = ++_changes;
+    public void ForgetAll() => _validity.InvalidatedAt = ++_changes;
 
     /// <summary>
     /// A power failure has undone operations. Contents go too: one with a lost write in it would get the change time
     /// of the next write.
     /// </summary>
     /// <returns>Where files were before, for the log.</returns>
-    public KnownPaths NoteRollback()
+    public PathSnapshot NoteRollback()
     {
-        KnownPaths paths = _paths = new KnownPaths(_files.Values);
+        PathSnapshot paths = _paths = new PathSnapshot(_files.Values);
         ForgetAll();
-        _contents.DropAll();
+        _contents.InvalidateAll();
         _orphans.Clear();
         _delegation?.NoteRollback();
         return paths;

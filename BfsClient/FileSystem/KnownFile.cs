@@ -4,17 +4,17 @@ namespace BfsClient.FileSystem;
 
 /// <summary>What is known of an inode, and since when; <see cref="KnownDrive"/> keeps it.</summary>
 /// <param name="lastChange">Whatever was asked for before this change of ours may be outdated.</param>
-internal sealed class KnownFile(FileHandle handle, long lastChange, Validity validity)
+internal sealed class CachedInode(FileHandle handle, long lastChange, Validity validity)
 {
     /// <summary>Callers that are remembered.</summary>
-    private const int MostCallers = 4;
+    private const int MaxGrants = 4;
 
-    private List<(Asker Caller, uint Rights)>? _admitted;
+    private List<(Credentials Caller, uint Rights)>? _grants;
     private FileAttributes _attributes;
-    private Asked _asked = Asked.Never;
-    private bool _isKnown;
-    private KnownNames? _names;
-    private Asked _namesAsked = Asked.Never;
+    private CacheStamp _stamp = CacheStamp.Never;
+    private bool _hasAttributes;
+    private DentryCache? _dentries;
+    private CacheStamp _dentriesStamp = CacheStamp.Never;
 
     // Answers to requests up to this one count only under a lease.
     private long _revalidatedSerial;
@@ -25,7 +25,7 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     public FileHandle Handle { get; } = handle;
 
     /// <summary>Where it was listed last, and its place there; null if that is not known.</summary>
-    public KnownFile? Directory { get; set; }
+    public CachedInode? Directory { get; set; }
     public ulong Key { get; set; }
 
     /// <summary>
@@ -34,31 +34,31 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     public bool IsInUse { get; set; }
 
     /// <summary>This mount has changed it.</summary>
-    public bool WasChangedHere { get; private set; }
+    public bool WasMutatedLocally { get; private set; }
 
     /// <summary>Writes wait in the write-behind queue or for their results: the replicas' content lacks them.</summary>
     public bool HasPendingWrites { get; set; }
 
     /// <summary>Changes of ours that are under way.</summary>
-    public int Changing { get; private set; }
+    public int MutationsInFlight { get; private set; }
 
     /// <summary>Of these, how many move bytes in other ways than by writing them.</summary>
-    public int Reshaping { get; set; }
+    public int ReshapesInFlight { get; set; }
 
     /// <summary>When the last change of ours began or ended.</summary>
-    public long LastChange { get; private set; } = lastChange;
+    public long LastMutation { get; private set; } = lastChange;
 
     /// <summary>It may be forgotten.</summary>
-    public bool IsIdle => Changing == 0 && !IsInUse;
+    public bool IsEvictable => MutationsInFlight == 0 && !IsInUse;
 
     /// <summary>Neither attributes nor names are known.</summary>
-    public bool IsUnknown => !(_isKnown && _asked.Change >= validity.Forgotten)
-        && !(_names is not null && _namesAsked.Change >= validity.Forgotten);
+    public bool IsEmpty => !(_hasAttributes && _stamp.Mutation >= validity.InvalidatedAt)
+        && !(_dentries is not null && _dentriesStamp.Mutation >= validity.InvalidatedAt);
 
     /// <summary>What it holds, if that is known.</summary>
-    public KnownContent? Content { get; set; }
+    public CachedData? Data { get; set; }
 
-    public KnownHoles? Holes { get; set; }
+    public CachedHoles? Holes { get; set; }
 
     /// <summary>Of a symbolic link; null if it is not known.</summary>
     public byte[]? Target { get; set; }
@@ -67,73 +67,73 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     public ref readonly FileAttributes Last => ref _attributes;
 
     /// <summary>Since when they count.</summary>
-    public Asked Asked => _asked;
+    public CacheStamp Stamp => _stamp;
 
     /// <summary>As the replicas would answer now.</summary>
-    public bool TryGetAttributes(out FileAttributes attributes)
+    public bool TryGetLeased(out FileAttributes attributes)
     {
         attributes = _attributes;
-        return Changing == 0 && _isKnown && validity.IsSure(Handle, _asked);
+        return MutationsInFlight == 0 && _hasAttributes && validity.IsLeased(Handle, _stamp);
     }
 
     /// <summary>The same, or as they would have answered a moment ago.</summary>
-    public bool TryGetRecent(out FileAttributes attributes) =>
-        TryGetAttributes(out attributes) || (Changing == 0 && _isKnown && IsRecent(_asked));
+    public bool TryGetValid(out FileAttributes attributes) =>
+        TryGetLeased(out attributes) || (MutationsInFlight == 0 && _hasAttributes && IsWithinTtl(_stamp));
 
     /// <summary>Whether an answer is within its timeout, and not from before the last open or lock.</summary>
-    public bool IsRecent(in Asked asked) => asked.Serial > _revalidatedSerial && validity.IsRecent(asked);
+    public bool IsWithinTtl(in CacheStamp asked) => asked.Serial > _revalidatedSerial && validity.IsWithinTtl(asked);
 
-    public bool Counts(in Asked asked) => validity.IsSure(Handle, asked) || IsRecent(asked);
+    public bool IsValid(in CacheStamp asked) => validity.IsLeased(Handle, asked) || IsWithinTtl(asked);
 
-    /// <summary>No other mount has changed it since this stamp; <see cref="Asked.NoStamp"/> if unleased.</summary>
-    public long LeaseStamp => Math.Max(_asked.Stamp, _namesAsked.Stamp) is var stamp && validity.Holds(Handle, stamp)
-        ? stamp : Asked.NoStamp;
+    /// <summary>No other mount has changed it since this stamp; <see cref="CacheStamp.NoLease"/> if unleased.</summary>
+    public long LeaseStamp => Math.Max(_stamp.Lease, _dentriesStamp.Lease) is var stamp && validity.Holds(Handle, stamp)
+        ? stamp : CacheStamp.NoLease;
 
     /// <summary>Change times only grow: the newest of what an answer says and what is known.</summary>
     public FileAttributes Newest(in FileAttributes answer)
     {
         ref readonly FileAttributes known = ref _attributes;
-        (Asked asked, bool isKnown) = (_asked, _isKnown);
+        (CacheStamp asked, bool isKnown) = (_stamp, _hasAttributes);
         if (_result is not null)
         {
             known = ref _result.Newest;
             (asked, isKnown) = (_result.Asked, _result.IsKnown);
         }
-        return isKnown && validity.Counts(Handle, asked) && known.CtimeNanos > answer.CtimeNanos ? known : answer;
+        return isKnown && validity.IsValid(Handle, asked) && known.CtimeNanos > answer.CtimeNanos ? known : answer;
     }
 
     /// <summary>Whether nothing shows that it has changed since something was asked for, a moment ago.</summary>
     /// <param name="ctimeNanos">Its change time then.</param>
-    public bool IsAsItWas(in Asked asked, long ctimeNanos) => Changing == 0 && LastChange <= asked.Change
-        && _attributes.CtimeNanos == ctimeNanos && IsRecent(asked);
+    public bool IsUnchangedSince(in CacheStamp asked, long ctimeNanos) => MutationsInFlight == 0 && LastMutation <= asked.Mutation
+        && _attributes.CtimeNanos == ctimeNanos && IsWithinTtl(asked);
 
     /// <summary>Names as they were known last, whether or not they count.</summary>
-    public KnownNames? LastNames => _names;
+    public DentryCache? LastDentries => _dentries;
 
     /// <summary>Names that are known of a directory; null when none are.</summary>
-    public KnownNames? Names => Changing == 0 && _names is not null && validity.IsSure(Handle, _namesAsked)
-        ? _names : null;
+    public DentryCache? Dentries => MutationsInFlight == 0 && _dentries is not null && validity.IsLeased(Handle, _dentriesStamp)
+        ? _dentries : null;
 
     /// <summary>
     /// The same at the end of a change of ours, which is to be made there too: nothing if another one is under way,
     /// whose place in the order is not known.
     /// </summary>
-    public KnownNames? NamesOfChange()
+    public DentryCache? DentriesAfterMutation()
     {
-        _names = Changing == 1 && _names is not null && validity.IsSure(Handle, _namesAsked) ? _names : null;
-        return _names;
+        _dentries = MutationsInFlight == 1 && _dentries is not null && validity.IsLeased(Handle, _dentriesStamp) ? _dentries : null;
+        return _dentries;
     }
 
     /// <summary>The same, to add to them what was asked for.</summary>
-    public KnownNames NamesToAmend(in Asked asked)
+    public DentryCache DentriesToFill(in CacheStamp asked)
     {
-        if (Names is { } known)
+        if (Dentries is { } known)
         {
             return known;
         }
-        (_names, _namesAsked) = (new KnownNames(), asked);
-        _admitted?.Clear();
-        return _names;
+        (_dentries, _dentriesStamp) = (new DentryCache(), asked);
+        _grants?.Clear();
+        return _dentries;
     }
 
     /// <summary>
@@ -141,45 +141,45 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// other: change times only grow.
     /// </summary>
     /// <returns>Whether they are the newest.</returns>
-    public bool Learn(in FileAttributes attributes, in Asked asked)
+    public bool Store(in FileAttributes attributes, in CacheStamp asked)
     {
-        bool counts = _isKnown && validity.Counts(Handle, _asked);
+        bool counts = _hasAttributes && validity.IsValid(Handle, _stamp);
         if (counts && attributes.CtimeNanos < _attributes.CtimeNanos)
         {
             return false;
         }
         // Nothing has changed between the two.
         bool isSame = counts && attributes.CtimeNanos == _attributes.CtimeNanos;
-        Set(attributes, isSame ? _asked.OrLater(asked) : asked);
+        Set(attributes, isSame ? _stamp.Max(asked) : asked);
         return true;
     }
 
-    private void Set(in FileAttributes attributes, in Asked asked)
+    private void Set(in FileAttributes attributes, in CacheStamp asked)
     {
         if (attributes.Mode != _attributes.Mode || attributes.Uid != _attributes.Uid
-            || attributes.Gid != _attributes.Gid || HasOtherList(attributes))
+            || attributes.Gid != _attributes.Gid || MayHaveOtherAcl(attributes))
         {
-            _admitted?.Clear();
+            _grants?.Clear();
         }
-        (_attributes, _asked, _isKnown) = (attributes, asked, true);
+        (_attributes, _stamp, _hasAttributes) = (attributes, asked, true);
     }
 
     /// <summary>Whether its access control list may be another than that of the attributes that are known.</summary>
-    private bool HasOtherList(in FileAttributes attributes) =>
+    private bool MayHaveOtherAcl(in FileAttributes attributes) =>
         ((attributes.Flags | _attributes.Flags) & AttributeFlags.HasAccessList) != 0
             && attributes.CtimeNanos != _attributes.CtimeNanos;
 
     /// <summary>A change of ours in a directory was one of this file too.</summary>
     /// <returns>Whether it is known how it is now: false if too little was, and of directories, which have parents, and
     /// of what lost its last name.</returns>
-    public bool TryAmend(long change, int links, ChangeTime time)
+    public bool TryUpdateLinks(long change, int links, ChangeTime time)
     {
-        if (!TryGetAttributes(out FileAttributes known) || (known.Mode & ModeBits.TypeMask) == ModeBits.Directory
+        if (!TryGetLeased(out FileAttributes known) || (known.Mode & ModeBits.TypeMask) == ModeBits.Directory
             || known.Nlink + links == 0)
         {
             return false;
         }
-        LastChange = change;
+        LastMutation = change;
         if (known.CtimeNanos >= time.Nanos)
         {
             // They were asked for after the change, whose result took longer.
@@ -187,20 +187,20 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
         }
         _attributes.Nlink = (uint)(known.Nlink + links);
         time.SetCtime(ref _attributes);
-        FollowWithContent();
+        UpdateDataVersion();
         return true;
     }
 
     /// <summary>What is known of it counts no longer.</summary>
     /// <param name="change">The number of the change.</param>
-    public void Forget(long change)
+    public void Invalidate(long change)
     {
-        (_isKnown, _names, LastChange) = (false, null, change);
+        (_hasAttributes, _dentries, LastMutation) = (false, null, change);
         if (_result is not null)
         {
             _result.IsKnown = false;
         }
-        _admitted?.Clear();
+        _grants?.Clear();
     }
 
     /// <summary>
@@ -212,20 +212,20 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// <summary>The kernel's pages will count as this version's: none may be filled from content that is not.</summary>
     public void RevalidateIfInexact(in FileAttributes version)
     {
-        if (Content is { } content && (content.MayLackWrites || content.CtimeNanos < version.CtimeNanos))
+        if (Data is { } content && (content.MayLackWrites || content.CtimeNanos < version.CtimeNanos))
         {
             Revalidate();
         }
     }
 
     /// <summary>It was changed here, though the replicas are not told yet.</summary>
-    public void Touch(long change) => (LastChange, WasChangedHere) = (change, true);
+    public void Touch(long change) => (LastMutation, WasMutatedLocally) = (change, true);
 
     /// <summary>A change of ours begins.</summary>
-    public void BeginChange(long change, in Asked asked)
+    public void BeginMutation(long change, in CacheStamp asked)
     {
         Touch(change);
-        if (Changing++ == 0)
+        if (MutationsInFlight++ == 0)
         {
             _result = new Result { Asked = asked, IsKnown = true };
         }
@@ -237,11 +237,11 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// </summary>
     /// <param name="attributes">As the result has them; null if it does not tell.</param>
     /// <param name="isPromised">The replicas tell if others change them.</param>
-    public void EndChange(long change, FileAttributes? attributes, bool isPromised = true)
+    public void EndMutation(long change, FileAttributes? attributes, bool isPromised = true)
     {
-        LastChange = change;
+        LastMutation = change;
         Result result = _result!;
-        result.Asked = isPromised ? result.Asked : result.Asked.WithoutPromise;
+        result.Asked = isPromised ? result.Asked : result.Asked.WithoutLease;
         if (attributes is not { } known)
         {
             result.IsKnown = false;
@@ -256,13 +256,13 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
     /// <summary>A change of ours was refused before it changed anything.</summary>
     public void EndUnchanged(long change)
     {
-        LastChange = change;
+        LastMutation = change;
         EndOne();
     }
 
     private void EndOne()
     {
-        if (--Changing > 0)
+        if (--MutationsInFlight > 0)
         {
             return;
         }
@@ -270,52 +270,52 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
         _result = null;
         if (!result.IsKnown)
         {
-            _isKnown = false;
-            _admitted?.Clear();
+            _hasAttributes = false;
+            _grants?.Clear();
         }
         else if (result.HasAttributes)
         {
             Set(result.Newest, result.Asked);
-            FollowWithContent();
+            UpdateDataVersion();
         }
     }
 
     /// <summary>If nobody else has changed anything since the content was known, all changes are in it.</summary>
-    private void FollowWithContent()
+    private void UpdateDataVersion()
     {
-        if (Content is { } content && Counts(content.Asked))
+        if (Data is { } content && IsValid(content.Stamp))
         {
-            content.IsSure &= validity.IsSure(Handle, content.Asked);
-            content.MayLackWrites |= !content.IsSure;
+            content.IsExact &= validity.IsLeased(Handle, content.Stamp);
+            content.MayLackWrites |= !content.IsExact;
             content.CtimeNanos = _attributes.CtimeNanos;
         }
     }
 
     /// <summary>The replicas let this caller read a file, or search (1) or list (4) a directory.</summary>
-    public void Admit(in Asker caller, uint rights)
+    public void Grant(in Credentials caller, uint rights)
     {
-        _admitted ??= [];
+        _grants ??= [];
         int at = IndexOf(caller);
         if (at >= 0)
         {
-            _admitted[at] = (caller, _admitted[at].Rights | rights);
+            _grants[at] = (caller, _grants[at].Rights | rights);
             return;
         }
-        if (_admitted.Count == MostCallers)
+        if (_grants.Count == MaxGrants)
         {
-            _admitted.RemoveAt(0);
+            _grants.RemoveAt(0);
         }
-        _admitted.Add((caller, rights));
+        _grants.Add((caller, rights));
     }
 
-    public bool Admits(in Asker caller, uint rights) =>
-        IndexOf(caller) is >= 0 and int at && (_admitted![at].Rights & rights) == rights;
+    public bool IsGranted(in Credentials caller, uint rights) =>
+        IndexOf(caller) is >= 0 and int at && (_grants![at].Rights & rights) == rights;
 
-    private int IndexOf(in Asker caller)
+    private int IndexOf(in Credentials caller)
     {
-        for (int i = 0; i < _admitted?.Count; i++)
+        for (int i = 0; i < _grants?.Count; i++)
         {
-            if (_admitted[i].Caller.Equals(caller))
+            if (_grants[i].Caller.Equals(caller))
             {
                 return i;
             }
@@ -330,7 +330,7 @@ internal sealed class KnownFile(FileHandle handle, long lastChange, Validity val
         public FileAttributes Newest;
 
         /// <summary>Since when they count.</summary>
-        public Asked Asked;
+        public CacheStamp Asked;
 
         /// <summary>False once a change did not say what it made of the file.</summary>
         public bool IsKnown;

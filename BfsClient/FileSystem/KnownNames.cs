@@ -6,27 +6,27 @@ namespace BfsClient.FileSystem;
 /// Names in a directory, in the order in which replicas list them. They are kept in parts, so that one more takes as
 /// long in a large directory as in a small one.
 /// </summary>
-internal sealed class KnownNames
+internal sealed class DentryCache
 {
     /// <summary>Beyond so many, all are forgotten: larger directories are not known whole.</summary>
-    public const int Most = 1 << 19;
+    public const int MaxEntries = 1 << 19;
 
     /// <summary>Larger directories are not listed at once for the sake of a few names.</summary>
-    public const int MostToAsk = 4096;
+    public const int MaxListedAtOnce = 4096;
 
     /// <summary>Of those a part is asked for with every so many names.</summary>
-    public const int AskedForPart = 4;
+    public const int MissesPerPage = 4;
 
     /// <summary>After so many questions for single names it is worth asking for all.</summary>
-    public const int FewAsked = 1;
+    public const int MissesBeforeListing = 1;
 
     /// <summary>So few are listed as soon as one is looked up: that takes no longer.</summary>
-    public const int FewNames = 64;
+    public const int SmallDirectory = 64;
 
-    private const int MostInPart = 512;
+    private const int MaxPerChunk = 512;
 
     /// <summary>None is empty.</summary>
-    private readonly List<List<Entry>> _parts = [];
+    private readonly List<List<Entry>> _chunks = [];
     private ulong _lastOpened;
     private int _openedInOrder;
 
@@ -41,7 +41,7 @@ internal sealed class KnownNames
     public bool IsComplete => CompleteBelow >= FileLimits.EndCookie;
 
     /// <summary>Questions for single names since some are known.</summary>
-    public int Asked { get; set; }
+    public int Misses { get; set; }
 
     /// <summary>False once the replicas refused.</summary>
     public bool MayBeListed { get; set; } = true;
@@ -53,11 +53,11 @@ internal sealed class KnownNames
     public int Entered { get; set; }
 
     /// <summary>The same, but before anybody went there; and up to where they were looked for.</summary>
-    public int EnteredAhead { get; set; }
-    public ulong AheadBelow { get; set; }
+    public int Prefetched { get; set; }
+    public ulong PrefetchCursor { get; set; }
 
     /// <summary>They were asked for before anybody went here, and nobody has listed them since.</summary>
-    public bool CameAhead { get; set; }
+    public bool WasPrefetched { get; set; }
 
     /// <summary>A file was opened that has this place.</summary>
     /// <returns>How many were opened lately in the order of the listing, but for a few between them.</returns>
@@ -78,7 +78,7 @@ internal sealed class KnownNames
     {
         ulong key = NameHash.KeyOf(name);
         bool found = Find(key, name, out int part, out int at);
-        handle = found ? _parts[part][at].Handle : default;
+        handle = found ? _chunks[part][at].Handle : default;
         return found || key < CompleteBelow;
     }
 
@@ -98,15 +98,15 @@ internal sealed class KnownNames
         }
         else if (found)
         {
-            _parts[part][at] = _parts[part][at] with { Handle = handle };
+            _chunks[part][at] = _chunks[part][at] with { Handle = handle };
         }
-        else if (Count < Most)
+        else if (Count < MaxEntries)
         {
             Insert(part, at, new Entry(key, name, handle));
         }
         else
         {
-            _parts.Clear();
+            _chunks.Clear();
             (Count, CompleteBelow) = (0, 0);
         }
     }
@@ -115,11 +115,11 @@ internal sealed class KnownNames
     public IEnumerable<Entry> From(ulong key)
     {
         _ = Find(key, [], out int part, out int at);
-        for (; part < _parts.Count; part++, at = 0)
+        for (; part < _chunks.Count; part++, at = 0)
         {
-            for (; at < _parts[part].Count; at++)
+            for (; at < _chunks[part].Count; at++)
             {
-                yield return _parts[part][at];
+                yield return _chunks[part][at];
             }
         }
     }
@@ -127,35 +127,35 @@ internal sealed class KnownNames
     private void Insert(int part, int at, Entry entry)
     {
         Count++;
-        if (part == _parts.Count)
+        if (part == _chunks.Count)
         {
             // Behind all others.
-            if (part == 0 || _parts[^1].Count == MostInPart)
+            if (part == 0 || _chunks[^1].Count == MaxPerChunk)
             {
-                _parts.Add([entry]);
+                _chunks.Add([entry]);
             }
             else
             {
-                _parts[^1].Add(entry);
+                _chunks[^1].Add(entry);
             }
             return;
         }
-        List<Entry> entries = _parts[part];
+        List<Entry> entries = _chunks[part];
         entries.Insert(at, entry);
-        if (entries.Count > MostInPart)
+        if (entries.Count > MaxPerChunk)
         {
-            _parts.Insert(part + 1, entries[(MostInPart / 2)..]);
-            entries.RemoveRange(MostInPart / 2, entries.Count - (MostInPart / 2));
+            _chunks.Insert(part + 1, entries[(MaxPerChunk / 2)..]);
+            entries.RemoveRange(MaxPerChunk / 2, entries.Count - (MaxPerChunk / 2));
         }
     }
 
     private void Remove(int part, int at)
     {
         Count--;
-        _parts[part].RemoveAt(at);
-        if (_parts[part].Count == 0)
+        _chunks[part].RemoveAt(at);
+        if (_chunks[part].Count == 0)
         {
-            _parts.RemoveAt(part);
+            _chunks.RemoveAt(part);
         }
     }
 
@@ -166,16 +166,16 @@ internal sealed class KnownNames
     private bool Find(ulong key, ReadOnlySpan<byte> name, out int part, out int at)
     {
         (part, at) = (0, 0);
-        for (int end = _parts.Count; part < end;)
+        for (int end = _chunks.Count; part < end;)
         {
             int middle = (part + end) / 2;
-            (part, end) = Compare(_parts[middle][^1], key, name) < 0 ? (middle + 1, end) : (part, middle);
+            (part, end) = Compare(_chunks[middle][^1], key, name) < 0 ? (middle + 1, end) : (part, middle);
         }
-        if (part == _parts.Count)
+        if (part == _chunks.Count)
         {
             return false;
         }
-        List<Entry> entries = _parts[part];
+        List<Entry> entries = _chunks[part];
         for (int end = entries.Count; at < end;)
         {
             int middle = (at + end) / 2;

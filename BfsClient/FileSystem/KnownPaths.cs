@@ -3,20 +3,20 @@ using BfsCore.FileProtocol;
 namespace BfsClient.FileSystem;
 
 /// <summary>Where this mount saw files last, to tell people of them: it need not be right any more.</summary>
-internal sealed class KnownPaths
+internal sealed class PathSnapshot
 {
     /// <summary>Deeper ones lose their front.</summary>
-    private const int MostNames = 64;
+    private const int MaxDepth = 64;
 
-    private readonly Dictionary<ulong, (ulong Parent, byte[] Name)> _places = new(HandleComparer.Instance);
+    private readonly Dictionary<ulong, (ulong Parent, byte[] Name)> _parents = new(HandleComparer.Instance);
 
-    public KnownPaths(IEnumerable<KnownFile> files)
+    public PathSnapshot(IEnumerable<CachedInode> files)
     {
-        foreach (KnownFile directory in files)
+        foreach (CachedInode directory in files)
         {
-            foreach (KnownNames.Entry entry in directory.LastNames?.From(0) ?? [])
+            foreach (DentryCache.Entry entry in directory.LastDentries?.From(0) ?? [])
             {
-                _places[entry.Handle.Packed] = (directory.Handle.Packed, entry.Name);
+                _parents[entry.Handle.Packed] = (directory.Handle.Packed, entry.Name);
             }
         }
     }
@@ -27,8 +27,8 @@ internal sealed class KnownPaths
     {
         List<string> names = name.Length > 0 ? [PrintableName.Of(name)] : [];
         ulong at = file.Packed;
-        while (at != FileHandle.Root.Packed && names.Count < MostNames
-            && _places.TryGetValue(at, out (ulong Parent, byte[] Name) place))
+        while (at != FileHandle.Root.Packed && names.Count < MaxDepth
+            && _parents.TryGetValue(at, out (ulong Parent, byte[] Name) place))
         {
             names.Add(PrintableName.Of(place.Name));
             at = place.Parent;

@@ -8,19 +8,19 @@ namespace BfsClient.FileSystem;
 /// </summary>
 /// <param name="ask">Asks the replicas for a subject's limit when they know of all changes.</param>
 /// <param name="nowMicros">A clock that never goes back.</param>
-internal sealed class KnownQuotas(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<long> nowMicros)
+internal sealed class QuotaBudget(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<long> nowMicros)
 {
     private const int BlockBytes = 4096;
 
     /// <summary>What is left is asked for again after so long.</summary>
-    private const long PauseMicros = 100_000;
+    private const long RefreshMicros = 100_000;
 
     /// <summary>More than anybody can take.</summary>
     private const long Unlimited = long.MaxValue / 4;
 
-    private readonly Dictionary<ulong, Room> _rooms = [];
-    private readonly Queue<(ulong Subject, Room Room)> _toAsk = new();
-    private readonly BackgroundWork _asking = new();
+    private readonly Dictionary<ulong, Room> _budgets = [];
+    private readonly Queue<(ulong Subject, Room Room)> _toRefresh = new();
+    private readonly BackgroundWork _work = new();
 
     /// <summary>What is left to a subject, and what it has taken since the replicas were asked for that.</summary>
     private sealed class Room
@@ -47,25 +47,25 @@ internal sealed class KnownQuotas(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<
     public bool AreSet { get; private set; }
 
     /// <summary>From now on nobody else changes the drive.</summary>
-    public void Begin(bool areSet)
+    public void Reset(bool areSet)
     {
         AreSet = areSet;
-        _rooms.Clear();
+        _budgets.Clear();
     }
 
     /// <summary>Whether it is sure that a user or a tree may take so much more.</summary>
     public bool Allows(ulong subject, int files, long blocks)
     {
-        if (!_rooms.TryGetValue(subject, out Room? room))
+        if (!_budgets.TryGetValue(subject, out Room? room))
         {
-            _rooms.Add(subject, room = new Room());
+            _budgets.Add(subject, room = new Room());
         }
         bool allows = (files == 0 || room.Files >= files) && (blocks == 0 || room.Blocks >= blocks);
         if ((!allows || room.Files < room.FewFiles || room.Blocks < room.FewBlocks) && !room.IsAsked
             && nowMicros() >= room.NotBeforeMicros)
         {
             room.IsAsked = true;
-            _toAsk.Enqueue((subject, room));
+            _toRefresh.Enqueue((subject, room));
         }
         return allows;
     }
@@ -75,16 +75,16 @@ internal sealed class KnownQuotas(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<
     /// </summary>
     public void Refresh()
     {
-        while (_toAsk.TryDequeue(out (ulong Subject, Room Room) next))
+        while (_toRefresh.TryDequeue(out (ulong Subject, Room Room) next))
         {
-            _asking.Start(AskAsync(next.Subject, next.Room));
+            _work.Start(RefreshAsync(next.Subject, next.Room));
         }
     }
 
     /// <summary>They take it, or may do so.</summary>
     public void Take(ulong subject, int files, long blocks)
     {
-        if (_rooms.TryGetValue(subject, out Room? room))
+        if (_budgets.TryGetValue(subject, out Room? room))
         {
             room.Take(files, blocks);
         }
@@ -93,20 +93,20 @@ internal sealed class KnownQuotas(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<
     /// <summary>Somebody may take one file and so many blocks.</summary>
     public void TakeFromAll(long blocks)
     {
-        foreach (Room room in _rooms.Values)
+        foreach (Room room in _budgets.Values)
         {
             room.Take(files: 1, blocks);
         }
     }
 
     /// <summary>They get something, and nobody here knows how much that takes.</summary>
-    public void Forget(ulong subject) => _rooms.Remove(subject);
+    public void Invalidate(ulong subject) => _budgets.Remove(subject);
 
-    private async ValueTask AskAsync(ulong subject, Room room)
+    private async ValueTask RefreshAsync(ulong subject, Room room)
     {
         (room.TakenFiles, room.TakenBlocks) = (0, 0);
         QuotaEntry? answer = await ask(subject);
-        (room.IsAsked, room.NotBeforeMicros) = (false, nowMicros() + PauseMicros);
+        (room.IsAsked, room.NotBeforeMicros) = (false, nowMicros() + RefreshMicros);
         if (answer is { } quota)
         {
             long files = LeftOf(quota.MostFiles, quota.Files);

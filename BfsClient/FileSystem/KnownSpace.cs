@@ -6,22 +6,22 @@ namespace BfsClient.FileSystem;
 /// </summary>
 /// <param name="changes">What the replicas do not know of yet.</param>
 /// <param name="nowMicros">A clock that never goes back.</param>
-internal sealed class KnownSpace(ChangeQueue changes, Func<long> nowMicros)
+internal sealed class StatfsCache(MutationQueue changes, Func<long> nowMicros)
 {
     /// <summary>They also change by themselves: blocks of removed files are freed by and by.</summary>
-    private const long LongestMicros = 1_000_000;
+    private const long TtlMicros = 1_000_000;
 
-    private DriveStatistics _figures;
+    private DriveStatistics _statistics;
     private ulong _available;
     private long _untilMicros = long.MinValue;
 
     /// <param name="figures">What the replicas have just answered.</param>
-    public void Learn(in DriveStatistics figures)
+    public void Store(in DriveStatistics figures)
     {
         if (changes.KnowsBlocksAvailable)
         {
-            (_figures, _available) = (figures, changes.BlocksAvailable);
-            _untilMicros = nowMicros() + LongestMicros;
+            (_statistics, _available) = (figures, changes.BlocksAvailable);
+            _untilMicros = nowMicros() + TtlMicros;
         }
     }
 
@@ -29,10 +29,10 @@ internal sealed class KnownSpace(ChangeQueue changes, Func<long> nowMicros)
     public bool TryGet(out DriveStatistics figures)
     {
         ulong freed = changes.BlocksAvailable - _available;
-        figures = _figures with
+        figures = _statistics with
         {
-            BlocksFree = _figures.BlocksFree + freed,
-            BlocksAvailable = _figures.BlocksAvailable + freed,
+            BlocksFree = _statistics.BlocksFree + freed,
+            BlocksAvailable = _statistics.BlocksAvailable + freed,
         };
         return nowMicros() < _untilMicros && changes.KnowsBlocksAvailable;
     }

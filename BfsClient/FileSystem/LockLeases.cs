@@ -9,36 +9,36 @@ namespace BfsClient.FileSystem;
 /// <param name="drive">Sends the operations.</param>
 /// <param name="isAlone">Whether this mount holds the delegation.</param>
 /// <param name="lost">Told of a file whose locks were lost.</param>
-internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Node> lost)
+internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<OpenInode> lost)
 {
-    private readonly LockRoom _room = new();
+    private readonly LockBudget _budget = new();
     private uint _serial;
-    private long _sharings;
+    private long _returns;
     private int _rollbacks;
 
     // As the last grant of locks, or of the delegation, has said.
     private bool _replicasFence;
 
     /// <summary>While it stays the same nobody else has used the drive; null if somebody may do so now.</summary>
-    public long? SharingsIfAlone() => isAlone() ? _sharings : null;
+    public long? DelegationEpoch() => isAlone() ? _returns : null;
 
     /// <summary>Whether a file's locks can change without the replicas.</summary>
-    public bool AreLocal(LockedFile locked) => locked.IsOurs && isAlone();
+    public bool AreLocal(LockedFile locked) => locked.IsDelegated && isAlone();
 
-    public void NoteSharing() => _sharings++;
+    public void NoteDelegationReturn() => _returns++;
 
     public void NoteRollback() => _rollbacks++;
 
     /// <summary>Replaces a file's locks by a set that adds to them.</summary>
     /// <returns>ELOCKLOST if the present ones are lost.</returns>
-    public async ValueTask<Errno> AcquireAsync(Node node, ProgramLocks next)
+    public async ValueTask<Errno> AcquireAsync(OpenInode node, ProgramLocks next)
     {
         LockedFile locked = node.Locked!;
         await locked.Exchange.EnterAsync();
         try
         {
             return locked.IsLost ? Errno.ELOCKLOST
-                : !_room.Allows(locked, next.Held.Count) ? Errno.ENOLCK
+                : !_budget.Allows(locked, next.Held.Count) ? Errno.ENOLCK
                 : AreLocal(locked) ? SetLocally(node, next)
                 : await AcquireAtReplicasAsync(node, next);
         }
@@ -49,14 +49,14 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
     }
 
     /// <summary>Replaces a file's locks by a set that adds nothing.</summary>
-    public async ValueTask<Errno> ReleaseAsync(Node node, ProgramLocks next)
+    public async ValueTask<Errno> ReleaseAsync(OpenInode node, ProgramLocks next)
     {
         LockedFile locked = node.Locked!;
         await locked.Exchange.EnterAsync();
         Errno status = Errno.Ok;
         try
         {
-            if (!_room.Allows(locked, next.Held.Count))
+            if (!_budget.Allows(locked, next.Held.Count))
             {
                 status = Errno.ENOLCK;
             }
@@ -73,7 +73,7 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
                 // Released whatever the reply: unrenewed locks expire. Later writes must not carry their token.
                 LockFence fence = locked.Fence;
                 locked.Locks = next;
-                _room.Give(locked, Math.Max(locked.Room, next.Held.Count));
+                _budget.Reserve(locked, Math.Max(locked.Reserved, next.Held.Count));
                 status = await ConfirmAsync(node, fence);
                 NoteUnsynced(node);
             }
@@ -87,13 +87,13 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
 
     /// <summary>Tells the replicas of a file's locks as they are, or finds that they are lost.</summary>
     /// <param name="isRecovery">A rollback may have undone their last change.</param>
-    public async ValueTask<Errno> RenewAsync(Node node, bool isRecovery = false)
+    public async ValueTask<Errno> RenewAsync(OpenInode node, bool isRecovery = false)
     {
         LockedFile locked = node.Locked!;
         await locked.Exchange.EnterAsync();
         Errno status = locked.IsLost ? Errno.ELOCKLOST : Errno.Ok;
         // A node that was dropped meanwhile has nothing to tell: the file's locks may be those of a new node.
-        if (isRecovery || (!locked.IsLost && (locked.IsAhead || locked.Locks.Held.Count > 0)))
+        if (isRecovery || (!locked.IsLost && (locked.IsUnsent || locked.Locks.Held.Count > 0)))
         {
             status = await (locked.IsLost ? ClearAsync(node) : ConfirmAsync(node, locked.Fence));
         }
@@ -108,11 +108,11 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
     /// <summary>
     /// Has a file's content changed, unless locks that this mount holds on it are lost: then the result is EIO.
     /// </summary>
-    public ValueTask<Errno> ChangeAsync(Node node, Change change, CallToken? call) =>
+    public ValueTask<Errno> MutateAsync(OpenInode node, Mutation change, CallToken? call) =>
         node.Locked is { Locks.Held.Count: > 0 } or { DirtyPagesCtimeNanos: not 0 }
-            ? ChangeFencedAsync(node, change, call) : drive.ChangeAsync(change, call);
+            ? MutateFencedAsync(node, change, call) : drive.ChangeAsync(change, call);
 
-    private async ValueTask<Errno> ChangeFencedAsync(Node node, Change change, CallToken? call)
+    private async ValueTask<Errno> MutateFencedAsync(OpenInode node, Mutation change, CallToken? call)
     {
         LockedFile locked = node.Locked!;
         for (int losses = locked.Losses; !locked.IsLost && locked.Losses == losses;)
@@ -133,11 +133,11 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
                 break;
             }
         }
-        drive.ForgetContent(node.Known);
+        drive.ForgetContent(node.Cached);
         return Errno.EIO;
     }
 
-    private Errno SetLocally(Node node, ProgramLocks next)
+    private Errno SetLocally(OpenInode node, ProgramLocks next)
     {
         LockedFile locked = node.Locked!;
         _replicasFence |= drive.DelegationHasFencing;
@@ -145,16 +145,16 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
         {
             locked.DirtyPagesCtimeNanos = locked.CtimeNanos;
         }
-        (locked.Locks, locked.IsAhead) = (next, next.Held.Count > 0 || locked.Told > 0);
+        (locked.Locks, locked.IsUnsent) = (next, next.Held.Count > 0 || locked.SentCount > 0);
         return Errno.Ok;
     }
 
-    private async ValueTask<Errno> AcquireAtReplicasAsync(Node node, ProgramLocks next)
+    private async ValueTask<Errno> AcquireAtReplicasAsync(OpenInode node, ProgramLocks next)
     {
         LockedFile locked = node.Locked!;
-        _room.Give(locked, Math.Max(locked.Room, next.Held.Count));
+        _budget.Reserve(locked, Math.Max(locked.Reserved, next.Held.Count));
         // EAGAIN does not say whether the conflict is with the new lock, or with one that they did not know.
-        bool isInDoubt = locked.IsAhead && locked.Locks.Held.Count > 0;
+        bool isInDoubt = locked.IsUnsent && locked.Locks.Held.Count > 0;
         while (true)
         {
             if (isInDoubt && await ConfirmAsync(node, locked.Fence) is not Errno.Ok and var failure)
@@ -162,13 +162,13 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
                 return failure;
             }
             // The reply may be older than the delegation: then others may have locked the file between the two.
-            long? alone = SharingsIfAlone();
+            long? alone = DelegationEpoch();
             int rollbacks = _rollbacks;
             LockReply reply = await SendAsync(node, next, locked.Fence, isNew: true);
             if (reply.Status == Errno.Ok)
             {
                 locked.Locks = next;
-                locked.IsOurs = !reply.HaveOthers && alone is not null && SharingsIfAlone() == alone
+                locked.IsDelegated = !reply.HaveOthers && alone is not null && DelegationEpoch() == alone
                     && rollbacks == _rollbacks;
             }
             if (reply.Status != Errno.ELOCKLOST)
@@ -180,10 +180,10 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
     }
 
     /// <summary>Sends locks that programs hold already. If they are refused they are lost: ELOCKLOST.</summary>
-    private async ValueTask<Errno> ConfirmAsync(Node node, LockFence fence)
+    private async ValueTask<Errno> ConfirmAsync(OpenInode node, LockFence fence)
     {
         LockedFile locked = node.Locked!;
-        Errno status = (await SendAsync(node, locked.Locks, fence, isNew: locked.IsAhead)).Status;
+        Errno status = (await SendAsync(node, locked.Locks, fence, isNew: locked.IsUnsent)).Status;
         if (status == Errno.ELOCKLOST && locked.Rollbacks == _rollbacks && drive.Unsynced is not null)
         {
             // Only a durable reply is sure to come after the report of a rollback.
@@ -198,7 +198,7 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
         {
             return status;
         }
-        (locked.IsLost, locked.IsOurs, locked.IsAhead) = (locked.Locks.Held.Count > 0, false, false);
+        (locked.IsLost, locked.IsDelegated, locked.IsUnsent) = (locked.Locks.Held.Count > 0, false, false);
         locked.Losses++;
         lost(node);
         await ClearAsync(node);
@@ -206,11 +206,11 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
     }
 
     /// <summary>The replicas may still have an earlier set of locks that were lost.</summary>
-    private async ValueTask<Errno> ClearAsync(Node node) =>
+    private async ValueTask<Errno> ClearAsync(OpenInode node) =>
         (await SendAsync(node, ProgramLocks.None, fence: default, isNew: false)).Status;
 
     /// <param name="isNew">The set adds to what the replicas have, so earlier sets must not pass for it.</param>
-    private async ValueTask<LockReply> SendAsync(Node node, ProgramLocks locks, LockFence fence, bool isNew)
+    private async ValueTask<LockReply> SendAsync(OpenInode node, ProgramLocks locks, LockFence fence, bool isNew)
     {
         LockedFile locked = node.Locked!;
         uint serial = isNew || locked.Serial == 0 ? _serial = Math.Max(1, unchecked(_serial + 1)) : locked.Serial;
@@ -221,7 +221,7 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
         if (reply.Status == Errno.Ok)
         {
             _replicasFence = reply.CtimeNanos is not null;
-            (locked.Told, locked.Rollbacks) = (locks.Held.Count, rollbacks);
+            (locked.SentCount, locked.Rollbacks) = (locks.Held.Count, rollbacks);
             locked.Serial = _replicasFence && locks.Held.Count > 0 ? serial : 0;
             // Replicas that do not fence have not noted the lock, and would later take earlier changes for its loss.
             locked.CtimeNanos = reply.CtimeNanos ?? 0;
@@ -231,11 +231,11 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
             }
         }
         // After an error, locks that are held are sent again with the next heartbeat.
-        locked.IsAhead &= reply.Status != Errno.Ok && locked.Locks.Held.Count > 0;
+        locked.IsUnsent &= reply.Status != Errno.Ok && locked.Locks.Held.Count > 0;
         return reply;
     }
 
-    private OpBuffer Encode(Node node, ProgramLocks locks, uint serial, LockFence fence)
+    private OpBuffer Encode(OpenInode node, ProgramLocks locks, uint serial, LockFence fence)
     {
         OpBuffer buffer = drive.Rent();
         WireWriter writer = buffer.Begin(FileOp.SetLocks, node.Locked!.User!.Opener, node.Handle);
@@ -252,11 +252,11 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<No
         return buffer.Written(writer);
     }
 
-    private void NoteUnsynced(Node node) => drive.Unsynced?.Add(UnsyncedKind.Locks, node.Handle);
+    private void NoteUnsynced(OpenInode node) => drive.Unsynced?.Add(UnsyncedKind.Locks, node.Handle);
 
     private void EndExchange(LockedFile locked)
     {
-        _room.Give(locked, Math.Max(locked.Locks.Held.Count, locked.IsAhead ? locked.Told : 0));
+        _budget.Reserve(locked, Math.Max(locked.Locks.Held.Count, locked.IsUnsent ? locked.SentCount : 0));
         locked.Exchange.Exit();
     }
 }

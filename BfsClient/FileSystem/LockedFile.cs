@@ -27,16 +27,16 @@ internal sealed class LockedFile
     /// <summary>
     /// No other client holds a lock on it, and none can get one before this mount has returned the delegation.
     /// </summary>
-    public bool IsOurs { get; set; }
+    public bool IsDelegated { get; set; }
 
     /// <summary>The locks have changed, and the replicas were not told.</summary>
-    public bool IsAhead { get; set; }
+    public bool IsUnsent { get; set; }
 
     /// <summary>How many they were told of last.</summary>
-    public int Told { get; set; }
+    public int SentCount { get; set; }
 
-    /// <summary>What it takes of the <see cref="LockRoom"/>.</summary>
-    public int Room { get; set; }
+    /// <summary>What it takes of the <see cref="LockBudget"/>.</summary>
+    public int Reserved { get; set; }
 
     /// <summary>The locks' serial number at the replicas; 0 if these have none, or do not fence.</summary>
     public uint Serial { get; set; }
@@ -59,7 +59,7 @@ internal sealed class LockedFile
     public int Losses { get; set; }
 
     /// <summary>What must hold at the replicas for the locks to be valid.</summary>
-    public LockFence Fence => Locks.Held.Count == 0 ? default : new(Serial, IsAhead ? CtimeNanos : 0);
+    public LockFence Fence => Locks.Held.Count == 0 ? default : new(Serial, IsUnsent ? CtimeNanos : 0);
 
     /// <summary>
     /// The file's change time when a lock was released under the delegation, if the kernel may still have dirty pages
@@ -71,7 +71,7 @@ internal sealed class LockedFile
     public LockFence WriteFence => DirtyPagesCtimeNanos == 0 ? Fence : Fence with { CtimeNanos = DirtyPagesCtimeNanos };
 
     /// <summary>Nobody holds a lock, or is about to.</summary>
-    public bool IsIdle => !Requests.IsHeld && !Exchange.IsHeld && !IsAhead && Locks.Held.Count == 0;
+    public bool IsIdle => !Requests.IsHeld && !Exchange.IsHeld && !IsUnsent && Locks.Held.Count == 0;
 
     /// <summary>Whether a lost lock was taken through this opening.</summary>
     public bool HasLost(OpenFile file) =>
@@ -117,7 +117,7 @@ internal sealed class LockedFile
     public bool MayBeReleasedBeside(OpenFile file) => _closed.Count > (_closed.Contains(file) ? 1 : 0);
 
     /// <summary>Waits until locks on it were given up here, or for a time: other clients' do not tell.</summary>
-    public ValueTask WhenSomeAreFreeAsync(TimeSpan atMost, Action<TimeSpan, Action> after)
+    public ValueTask WaitForReleaseAsync(TimeSpan atMost, Action<TimeSpan, Action> after)
     {
         var waiter = new Waiter(Signal.Rent());
         _waiters.Add(waiter);

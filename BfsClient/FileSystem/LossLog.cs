@@ -4,7 +4,7 @@ namespace BfsClient.FileSystem;
 /// <param name="log">Takes a line.</param>
 internal sealed class LossLog(Action<string> log)
 {
-    private const int MostPaths = 1000;
+    private const int MaxPaths = 1000;
 
     private readonly HashSet<string> _paths = [];
 
@@ -12,9 +12,9 @@ internal sealed class LossLog(Action<string> log)
     public void NoteRollback(IEnumerable<string> paths)
     {
         log("the replicas lost power before their disks had the last operations of this mount, and have undone them");
-        foreach ((int index, string path) in paths.Take(MostPaths + 1).Index())
+        foreach ((int index, string path) in paths.Take(MaxPaths + 1).Index())
         {
-            log(index == MostPaths ? "more files may have lost changes, which are not listed here"
+            log(index == MaxPaths ? "more files may have lost changes, which are not listed here"
                 : $"{path}: changes since the last sync may be lost, and the next fsync gives EIO; check it or write "
                     + "it again");
         }
@@ -23,12 +23,12 @@ internal sealed class LossLog(Action<string> log)
     public void NoteRevocation() => log("this mount lost the delegation, as it did not return it within 2 s: other "
         + "mounts may have missed its last changes and locks, and all changes wait for the replicas for 10 minutes");
 
-    public void Note(LostChange lost)
+    public void Note(LostMutation lost)
     {
-        if (_paths.Count < MostPaths && _paths.Add(lost.Path))
+        if (_paths.Count < MaxPaths && _paths.Add(lost.Path))
         {
             log(lost.ToString());
-            if (_paths.Count == MostPaths)
+            if (_paths.Count == MaxPaths)
             {
                 log("more was lost, which is not listed here");
             }

@@ -8,20 +8,20 @@ namespace BfsClient.FileSystem;
 /// </param>
 /// <param name="Path">What people call what was to change.</param>
 /// <param name="Status">What the replicas said.</param>
-internal readonly record struct LostChange(FileHandle File, string Path, Errno Status)
+internal readonly record struct LostMutation(FileHandle File, string Path, Errno Status)
 {
     /// <param name="made">The inode that the change was to make something of.</param>
     /// <returns>Null if nothing is lost: what was to be removed is gone.</returns>
-    public static LostChange? Of(Change change, FileHandle made, Errno status, KnownPaths paths) => change switch
+    public static LostMutation? Of(Mutation change, FileHandle made, Errno status, PathSnapshot paths) => change switch
     {
-        NameRemoval when status == Errno.ENOENT => null,
-        NameRemoval removal => new LostChange(change.File, paths.PathOf(change.File, removal.Name), status),
-        NewFile file => new LostChange(made, paths.PathOf(change.File, file.Name), status),
-        Renaming renaming => new LostChange(renaming.SecondDirectory,
+        RemoveMutation when status == Errno.ENOENT => null,
+        RemoveMutation removal => new LostMutation(change.File, paths.PathOf(change.File, removal.Name), status),
+        CreateMutation file => new LostMutation(made, paths.PathOf(change.File, file.Name), status),
+        RenameMutation renaming => new LostMutation(renaming.SecondDirectory,
             paths.PathOf(renaming.SecondDirectory, renaming.NewName), status),
-        Linking linking => new LostChange(linking.SecondDirectory,
+        LinkMutation linking => new LostMutation(linking.SecondDirectory,
             paths.PathOf(linking.SecondDirectory, linking.Name), status),
-        DataWriting or AttributeSetting => new LostChange(change.File, paths.PathOf(change.File), status),
+        WriteMutation or SetAttrMutation => new LostMutation(change.File, paths.PathOf(change.File), status),
         _ => null,
     };
 

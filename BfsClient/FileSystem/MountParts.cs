@@ -4,7 +4,7 @@ namespace BfsClient.FileSystem;
 /// The cache and the file system of one mount, connected as its options demand. They get time only from here, so that
 /// the simulator runs what a relay runs.
 /// </summary>
-internal sealed class MountParts
+internal sealed class MountStack
 {
     private readonly LossLog _losses;
 
@@ -12,11 +12,11 @@ internal sealed class MountParts
     /// <param name="nowMicros">A clock that never goes back.</param>
     /// <param name="after">Runs an action on the same thread when a time has passed.</param>
     /// <param name="warn">Takes lines for the relay's log.</param>
-    public MountParts(IInvoker invoker, MountOptions options, Caller self, Func<long> nowMicros,
+    public MountStack(IInvoker invoker, MountOptions options, Caller self, Func<long> nowMicros,
         Action<TimeSpan, Action> after, Action<string> warn)
     {
         FileSystemOptions fileOptions = new(options.AttributeMillis * 1000, options.Strict, self, options.Synchronous);
-        Asker asker = new(self.Uid, self.Gid, []);
+        Credentials asker = new(self.Uid, self.Gid, []);
         IInvoker recalling = new RecallingInvoker(invoker, asker, after);
         // A soft mount may be told that an operation has ended which is executed later; a strict one may not rely on
         // clocks.

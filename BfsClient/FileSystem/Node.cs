@@ -7,12 +7,12 @@ namespace BfsClient.FileSystem;
 /// identifier.
 /// </summary>
 /// <param name="known">What is known of it.</param>
-internal sealed class Node(KnownFile known)
+internal sealed class OpenInode(CachedInode known)
 {
     private const uint SetIdBits = ModeBits.SetUid | ModeBits.SetGid;
 
     public FileHandle Handle => known.Handle;
-    public KnownFile Known => known;
+    public CachedInode Cached => known;
 
     /// <summary>Which of the two bits the file has, set-user-ID and set-group-ID, as far as known.</summary>
     public uint SetId => known.Last.Mode & SetIdBits;
@@ -45,7 +45,7 @@ internal sealed class Node(KnownFile known)
     /// <summary>
     /// How often the drive had been shared when this mount, alone on it, made the file; null if it did not.
     /// </summary>
-    public long? MadeAlone { get; set; }
+    public long? CreatedInEpoch { get; set; }
 
     /// <summary>Null while nobody has locked it since it was opened.</summary>
     public LockedFile? Locked { get; set; }

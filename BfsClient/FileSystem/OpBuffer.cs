@@ -22,7 +22,7 @@ internal sealed class OpBuffer
     public FileOp Op { get; private set; }
 
     /// <summary>Where the operation is written.</summary>
-    public Span<byte> Room => _data.AsSpan(0, OperationBytes);
+    public Span<byte> Request => _data.AsSpan(0, OperationBytes);
 
     public ReadOnlyMemory<byte> Operation => _data.AsMemory(0, _operationBytes);
 
@@ -30,16 +30,16 @@ internal sealed class OpBuffer
     public Memory<byte> Body => _data.AsMemory(OperationBytes);
 
     /// <summary>What every operation begins with; its arguments follow.</summary>
-    public WireWriter Begin(FileOp op, in Asker by)
+    public WireWriter Begin(FileOp op, in Credentials by)
     {
         (Op, File) = (op, default);
-        WireWriter writer = new(Room);
+        WireWriter writer = new(Request);
         by.Write(ref writer, op);
         return writer;
     }
 
     /// <summary>The same of an operation that is about a file.</summary>
-    public WireWriter Begin(FileOp op, in Asker by, FileHandle file)
+    public WireWriter Begin(FileOp op, in Credentials by, FileHandle file)
     {
         WireWriter writer = Begin(op, by);
         File = file;

@@ -7,22 +7,22 @@ public sealed class OpenFile
 {
     private HashSet<ulong>? _lockOwners;
 
-    internal OpenFile(Node node, Asker opener, OpenMode mode)
+    internal OpenFile(OpenInode node, Credentials opener, OpenMode mode)
     {
-        (Node, Opener, Mode) = (node, opener, mode);
+        (Inode, Opener, Mode) = (node, opener, mode);
         (SeenErrors, SeenLosses) = (node.Writes.ErrorCount, node.Losses);
     }
 
-    public FileHandle Handle => Node.Handle;
+    public FileHandle Handle => Inode.Handle;
 
     /// <summary>As the replicas gave them when it was opened.</summary>
     public FileAttributes Attributes { get; internal set; }
 
     /// <summary>Another mount had removed it when it was opened here.</summary>
-    public bool WasRemoved => Attributes.Nlink == 0 && !Node.Orphaned;
+    public bool WasRemoved => Attributes.Nlink == 0 && !Inode.Orphaned;
 
     /// <summary>Nobody else has the file open here, or is opening it.</summary>
-    public bool IsOnlyOpening => Node.OpenCount == 1;
+    public bool IsOnlyOpen => Inode.OpenCount == 1;
 
     /// <summary>What is written through it goes to the file's end.</summary>
     public bool Appends => (Mode & OpenMode.Append) != 0;
@@ -30,9 +30,9 @@ public sealed class OpenFile
     /// <summary>Its opening told the kernel to drop the file's pages, and nothing shows yet that it has.</summary>
     internal bool DropsPages { get; set; }
 
-    internal Node Node { get; }
+    internal OpenInode Inode { get; }
 
-    internal Asker Opener { get; }
+    internal Credentials Opener { get; }
 
     internal OpenMode Mode { get; }
 
@@ -45,7 +45,7 @@ public sealed class OpenFile
     internal bool Truncates => (Mode & OpenMode.Truncate) != 0;
 
     /// <summary>Another opening has truncated the file, which the kernel notes only when that open returns.</summary>
-    internal bool IsTruncatedByOthers => Node.TruncatingCount > (Truncates ? 1 : 0);
+    internal bool IsTruncatedByOthers => Inode.TruncatingCount > (Truncates ? 1 : 0);
 
     /// <summary>How many of the node's write errors were reported here; like errseq of Linux.</summary>
     internal int SeenErrors { get; set; }
@@ -54,7 +54,7 @@ public sealed class OpenFile
     internal int SeenLosses { get; set; }
 
     /// <summary>Its program believes that it holds a lock which another mount has taken.</summary>
-    internal bool HasLostLocks => Node.Locked?.HasLost(this) ?? false;
+    internal bool HasLostLocks => Inode.Locked?.HasLost(this) ?? false;
 
     /// <summary>Who has locked it through this opening.</summary>
     internal HashSet<ulong> LockOwners => _lockOwners ??= [];
@@ -67,5 +67,5 @@ public sealed class OpenFile
     internal bool IsListed { get; set; }
 
     /// <summary>Null until something is read that was not known.</summary>
-    internal ReadAhead? Ahead { get; set; }
+    internal ReadaheadWindow? Readahead { get; set; }
 }

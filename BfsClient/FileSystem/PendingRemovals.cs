@@ -8,7 +8,7 @@ namespace BfsClient.FileSystem;
 /// </summary>
 internal sealed class PendingRemovals
 {
-    private readonly List<Arrival> _inFlight = [];
+    private readonly List<Latch> _inFlight = [];
 
     public bool IsEmpty => _inFlight.Count == 0;
 
@@ -28,7 +28,7 @@ internal sealed class PendingRemovals
     /// <summary>Waits for those in flight now, not for later ones.</summary>
     public async ValueTask WaitAsync()
     {
-        foreach (Arrival end in _inFlight.ToArray())
+        foreach (Latch end in _inFlight.ToArray())
         {
             await end.WaitAsync();
         }
@@ -36,7 +36,7 @@ internal sealed class PendingRemovals
 
     private async ValueTask<Errno> AwaitAsync(ValueTask<Errno> removal)
     {
-        Arrival end = new();
+        Latch end = new();
         _inFlight.Add(end);
         try
         {
@@ -46,7 +46,7 @@ internal sealed class PendingRemovals
         {
             Ended++;
             _inFlight.Remove(end);
-            end.Come();
+            end.Set();
         }
     }
 }

@@ -10,7 +10,7 @@ namespace BfsClient.FileSystem;
 public readonly record struct FileLock(LockKind Kind, bool OfWhole, ulong Owner, ulong First, ulong Last, uint Pid = 0)
 {
     /// <summary>Whether another lock, of whomever, keeps this one from being held.</summary>
-    public bool IsExcludedBy(in FileLock other) =>
+    public bool ConflictsWith(in FileLock other) =>
         OfWhole == other.OfWhole && First <= other.Last && other.First <= Last
             && (Kind == LockKind.Exclusive || other.Kind == LockKind.Exclusive);
 }
@@ -29,11 +29,11 @@ internal sealed class ProgramLocks(IReadOnlyList<FileLock> held)
     /// <summary>
     /// The lock of another owner that keeps this one from being held, and begins first: fcntl(2) tells of that one.
     /// </summary>
-    public FileLock? WhatExcludes(FileLock wanted)
+    public FileLock? FindConflict(FileLock wanted)
     {
         foreach (FileLock other in held)
         {
-            if (other.Owner != wanted.Owner && wanted.IsExcludedBy(other))
+            if (other.Owner != wanted.Owner && wanted.ConflictsWith(other))
             {
                 return other;
             }
@@ -46,7 +46,7 @@ internal sealed class ProgramLocks(IReadOnlyList<FileLock> held)
 
     /// <summary>Whether a request is an unlock, or turns an exclusive lock of its owner into a shared one.</summary>
     public bool IsWeakenedBy(FileLock wanted) => wanted.Kind == LockKind.None
-        || (wanted.Kind == LockKind.Shared && held.Any(l => l.Owner == wanted.Owner && wanted.IsExcludedBy(l)));
+        || (wanted.Kind == LockKind.Shared && held.Any(l => l.Owner == wanted.Owner && wanted.ConflictsWith(l)));
 
     /// <summary>
     /// The locks as they are when the owner has this one; with <see cref="LockKind.None"/>, none there.

@@ -8,17 +8,17 @@ namespace BfsClient.FileSystem;
 /// than 128 KiB unless root mounts.
 /// </summary>
 /// <param name="maxAgeMicros">How long a part is valid after it was asked for.</param>
-internal sealed class ReadAhead(long maxAgeMicros)
+internal sealed class ReadaheadWindow(long maxAgeMicros)
 {
     /// <summary>What is read on the longest way, in the time that a part takes.</summary>
-    private const int MostBytes = 4 << 20;
+    private const int MaxBytes = 4 << 20;
 
     private const long MaxHorizonMicros = 2_000_000;
 
     private readonly Queue<Part> _parts = new();
 
-    /// <summary>Somebody will call <see cref="DropOld"/>.</summary>
-    public bool IsWatched { get; set; }
+    /// <summary>Somebody will call <see cref="DropExpired"/>.</summary>
+    public bool HasExpiryTimer { get; set; }
 
     // Where the next read begins if it goes on with the last one, how much is wanted beyond, and until where it was
     // asked for.
@@ -36,7 +36,7 @@ internal sealed class ReadAhead(long maxAgeMicros)
 
     /// <summary>What was asked for, from some offset on.</summary>
     /// <param name="ctimeNanos">The file's change time, as known when it was asked for.</param>
-    public sealed class Part(ulong offset, int bytes, Asked asked, long ctimeNanos)
+    public sealed class Part(ulong offset, int bytes, CacheStamp asked, long ctimeNanos)
     {
         public ulong Offset => offset;
 
@@ -44,13 +44,13 @@ internal sealed class ReadAhead(long maxAgeMicros)
 
         public byte[] Data { get; } = GC.AllocateUninitializedArray<byte>(bytes);
 
-        public Arrival Arrival { get; } = new();
+        public Latch Arrived { get; } = new();
 
         /// <summary>How much there is, once it has arrived.</summary>
         public Outcome<int> Bytes { get; set; }
 
         /// <summary>Whether it is still what the file may be said to hold.</summary>
-        public bool Counts(KnownFile file) => file.IsAsItWas(asked, ctimeNanos);
+        public bool IsValid(CachedInode file) => file.IsUnchangedSince(asked, ctimeNanos);
     }
 
     /// <summary>
@@ -58,16 +58,16 @@ internal sealed class ReadAhead(long maxAgeMicros)
     /// the last ones took to come.
     /// </summary>
     /// <returns>The parts from its beginning on, one after the other, with all that it wants or less.</returns>
-    public List<Part> Begin(KnownFile file, ulong offset, int count, long nowMicros)
+    public List<Part> Begin(CachedInode file, ulong offset, int count, long nowMicros)
     {
         bool hurries = _reading++ > 0 || nowMicros - _endedMicros < _tookMicros;
-        if (offset != _next || (_parts.TryPeek(out Part? oldest) && !oldest.Counts(file)))
+        if (offset != _next || (_parts.TryPeek(out Part? oldest) && !oldest.IsValid(file)))
         {
             Drop();
         }
         else if (hurries)
         {
-            _wantedBytes = Math.Min(MostBytes, Math.Max(count, 2 * _wantedBytes));
+            _wantedBytes = Math.Min(MaxBytes, Math.Max(count, 2 * _wantedBytes));
         }
         _wantedBytes = 3 * _timelyBytes < 2L * count ? 0 : (int)Math.Min(_wantedBytes, _timelyBytes);
         _next = offset + (ulong)count;
@@ -92,9 +92,9 @@ internal sealed class ReadAhead(long maxAgeMicros)
     /// Parts are kept no longer than they count: programs may have many files open and read none of them on.
     /// </summary>
     /// <returns>Whether any are left.</returns>
-    public bool DropOld(KnownFile file)
+    public bool DropExpired(CachedInode file)
     {
-        if (_parts.TryPeek(out Part? oldest) && !oldest.Counts(file))
+        if (_parts.TryPeek(out Part? oldest) && !oldest.IsValid(file))
         {
             Drop();
         }

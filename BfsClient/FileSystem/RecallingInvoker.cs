@@ -10,10 +10,10 @@ namespace BfsClient.FileSystem;
 /// <param name="inner">Asks the replicas.</param>
 /// <param name="caller">Who asks for the return.</param>
 /// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class RecallingInvoker(IInvoker inner, Asker caller, Action<TimeSpan, Action> after) : IInvoker
+internal sealed class RecallingInvoker(IInvoker inner, Credentials caller, Action<TimeSpan, Action> after) : IInvoker
 {
-    private static readonly TimeSpan s_firstPause = TimeSpan.FromMilliseconds(1);
-    private static readonly TimeSpan s_longestPause = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan s_minBackoff = TimeSpan.FromMilliseconds(1);
+    private static readonly TimeSpan s_maxBackoff = TimeSpan.FromMilliseconds(50);
 
     private readonly byte[] _recall = caller.Encode(FileOp.Recall);
     private readonly List<Signal> _waiting = [];
@@ -61,7 +61,7 @@ internal sealed class RecallingInvoker(IInvoker inner, Asker caller, Action<Time
 
     private async ValueTask<Errno> RecallAsync()
     {
-        for (TimeSpan pause = s_firstPause; ; pause = pause < s_longestPause ? 2 * pause : pause)
+        for (TimeSpan pause = s_minBackoff; ; pause = pause < s_maxBackoff ? 2 * pause : pause)
         {
             InvokeResult result = await inner.InvokeAsync(_recall, readOnly: false, default);
             if (result.Status != Errno.EDELEGATED)

@@ -21,17 +21,17 @@ public sealed partial class RemoteFileSystem
         CallToken? call)
     {
         long begunMicros = _nowMicros();
-        ReadAhead ahead = file.Ahead ??= new ReadAhead(_options.AttributeMicros);
-        List<ReadAhead.Part> parts =
-            ahead.Begin(file.Node.Known, offset, destination.Length, begunMicros);
+        ReadaheadWindow ahead = file.Readahead ??= new ReadaheadWindow(_options.AttributeMicros);
+        List<ReadaheadWindow.Part> parts =
+            ahead.Begin(file.Inode.Cached, offset, destination.Length, begunMicros);
         int asked = parts.Count == 0 ? 0 : (int)Math.Min(parts[^1].End - offset, (ulong)destination.Length);
         ValueTask<Outcome<int>> rest = asked == destination.Length
             ? new(0) : ReadPiecesAsync(file, offset + (ulong)asked, destination[asked..], call);
         AskAhead(file);
         Outcome<int> outcome = 0;
-        foreach (ReadAhead.Part part in parts)
+        foreach (ReadaheadWindow.Part part in parts)
         {
-            await part.Arrival.WaitAsync();
+            await part.Arrived.WaitAsync();
             Outcome<int> bytes = part.Bytes;
             int start = (int)(offset + (ulong)outcome.Value - part.Offset);
             int count = Math.Clamp(bytes.Value - start, 0, destination.Length - outcome.Value);
@@ -50,33 +50,33 @@ public sealed partial class RemoteFileSystem
 
     private void AskAhead(OpenFile file)
     {
-        while (file.Ahead is { NextWanted: { } next } ahead && next < file.Attributes.SizeBytes
+        while (file.Readahead is { NextWanted: { } next } ahead && next < file.Attributes.SizeBytes
             && _drive.Outstanding < ManyOperations)
         {
-            var part = new ReadAhead.Part(next, PieceBytes, _drive.Ask(), file.Node.Known.Last.CtimeNanos);
+            var part = new ReadaheadWindow.Part(next, PieceBytes, _drive.Ask(), file.Inode.Cached.Last.CtimeNanos);
             ahead.Add(part);
             _work.Start(FetchAsync(file, part));
-            if (!ahead.IsWatched)
+            if (!ahead.HasExpiryTimer)
             {
-                Watch(file.Node.Known, ahead);
+                Watch(file.Inode.Cached, ahead);
             }
         }
     }
 
-    private void Watch(KnownFile file, ReadAhead ahead)
+    private void Watch(CachedInode file, ReadaheadWindow ahead)
     {
-        ahead.IsWatched = true;
+        ahead.HasExpiryTimer = true;
         _after(TimeSpan.FromMicroseconds(_options.AttributeMicros), () =>
         {
-            ahead.IsWatched = false;
-            if (ahead.DropOld(file))
+            ahead.HasExpiryTimer = false;
+            if (ahead.DropExpired(file))
             {
                 Watch(file, ahead);
             }
         });
     }
 
-    private async ValueTask FetchAsync(OpenFile file, ReadAhead.Part part)
+    private async ValueTask FetchAsync(OpenFile file, ReadaheadWindow.Part part)
     {
         try
         {
@@ -87,7 +87,7 @@ public sealed partial class RemoteFileSystem
             _drive.NoteFailure("a readahead fails with EIO", e);
             part.Bytes = Errno.EIO;
         }
-        part.Arrival.Come();
+        part.Arrived.Set();
         AskAhead(file);
     }
 }

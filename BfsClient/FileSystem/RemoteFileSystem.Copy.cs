@@ -13,13 +13,13 @@ public sealed partial class RemoteFileSystem
     public async ValueTask<Outcome<uint>> CopyAsync(OpenFile source, ulong sourceOffset, OpenFile target,
         ulong targetOffset, ulong length, CallToken? call)
     {
-        await _writes.DrainAsync(source.Node);
-        await _writes.DrainAsync(target.Node);
+        await _writes.FlushAsync(source.Inode);
+        await _writes.FlushAsync(target.Inode);
         if (!IsWorthCopying(source, sourceOffset, length) || !HaveSameRights(source, target))
         {
             return Errno.EOPNOTSUPP;
         }
-        uint most = (uint)Math.Min(length, MostCopiedBytes), copied = 0, setId = target.Node.SetId;
+        uint most = (uint)Math.Min(length, MostCopiedBytes), copied = 0, setId = target.Inode.SetId;
         while (copied < most)
         {
             Outcome<uint> part = await CopyPartAsync(source, sourceOffset + copied, target, targetOffset + copied,
@@ -33,7 +33,7 @@ public sealed partial class RemoteFileSystem
                 break;
             }
             copied += part.Value;
-            TellSetId(target.Node, setId);
+            TellSetId(target.Inode, setId);
         }
         return copied;
     }
@@ -42,7 +42,7 @@ public sealed partial class RemoteFileSystem
     /// Short files are read and written faster: their content may be here, and nobody waits for the replicas.
     /// </summary>
     private static bool IsWorthCopying(OpenFile source, ulong offset, ulong length) =>
-        Math.Min(length, source.Node.Known.Last.SizeBytes - Math.Min(source.Node.Known.Last.SizeBytes, offset))
+        Math.Min(length, source.Inode.Cached.Last.SizeBytes - Math.Min(source.Inode.Cached.Last.SizeBytes, offset))
             > ShortBytes;
 
     /// <summary>An operation has one caller, who must be allowed both.</summary>
@@ -57,7 +57,7 @@ public sealed partial class RemoteFileSystem
         writer.Handle(source.Handle);
         writer.U64(sourceOffset);
         writer.U32(length);
-        OtherChange copying = new(FileOp.Copy, target.Opener, target.Handle, arguments);
+        OpaqueMutation copying = new(FileOp.Copy, target.Opener, target.Handle, arguments);
         Outcome<FileAttributes> changed = await ChangedAttributesAsync(copying, call);
         return changed.Failed ? changed.Error : copying.Result.Copied;
     }

@@ -16,11 +16,11 @@ public sealed partial class RemoteFileSystem
         }
         // Who reads past the kernel's pages wants to know what is there now.
         bool mayBeOld = (file.Mode & OpenMode.WithContent) != 0;
-        if (_drive.TryRead(file.Opener, file.Node.Known, offset, destination.Span, mayBeOld, out int known))
+        if (_drive.TryRead(file.Opener, file.Inode.Cached, offset, destination.Span, mayBeOld, out int known))
         {
             return new(known);
         }
-        if (!file.Node.Writes.IsEmpty)
+        if (!file.Inode.Writes.IsEmpty)
         {
             return DrainThenReadAsync(file, offset, destination, call);
         }
@@ -32,7 +32,7 @@ public sealed partial class RemoteFileSystem
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends = false, bool mayContinue = false)
     {
-        if (file.Node.Locked is { IsLost: true })
+        if (file.Inode.Locked is { IsLost: true })
         {
             return new(Errno.EIO);
         }
@@ -42,18 +42,18 @@ public sealed partial class RemoteFileSystem
         {
             flags |= WriteQueue.AppendFlag;
         }
-        int errorsBefore = file.Node.Writes.ErrorCount;
+        int errorsBefore = file.Inode.Writes.ErrorCount;
         // Programs that write a file out of order read it again, and write more: the replicas need it later.
         bool readsItsOwn = (file.Mode & (OpenMode.ReadWrite | OpenMode.WithContent))
             == (OpenMode.ReadWrite | OpenMode.WithContent);
-        bool wasReadAsOwn = file.Node.Known.Content?.Length > KnownContents.MostBytesOfFile;
-        _drive.Write(file.Node.Known, offset, data, appends,
-            readsItsOwn || wasReadAsOwn ? KnownContents.MostBytesOfOwn : KnownContents.MostBytesOfFile);
-        bool mayWait = readsItsOwn && file.Node.Known.Content is { IsWrittenOutOfOrder: true };
+        bool wasReadAsOwn = file.Inode.Cached.Data?.Length > DataCache.MaxFileBytes;
+        _drive.Write(file.Inode.Cached, offset, data, appends,
+            readsItsOwn || wasReadAsOwn ? DataCache.MaxReadWriteFileBytes : DataCache.MaxFileBytes);
+        bool mayWait = readsItsOwn && file.Inode.Cached.Data is { IsWrittenOutOfOrder: true };
         _writes.Add(file, offset, flags, data, mayWait, appends && mayContinue);
         // After an error that nobody was told yet, writers learn at once whether theirs fails too. And who writes to a
         // set-user-ID file finds it without when the write is done.
-        return _options.Strict || file.SeenErrors != errorsBefore || (!keepSetId && file.Node.SetId != 0)
+        return _options.Strict || file.SeenErrors != errorsBefore || (!keepSetId && file.Inode.SetId != 0)
             ? WriteThroughAsync(file, errorsBefore)
             : AcknowledgeAsync();
     }
@@ -62,10 +62,10 @@ public sealed partial class RemoteFileSystem
     /// The size of a file of which all is known here, and not all is at the replicas; the other attributes are those of
     /// before.
     /// </summary>
-    public bool TryGetOwnSize(OpenFile file, out FileAttributes attributes)
+    public bool TryGetDirtySize(OpenFile file, out FileAttributes attributes)
     {
-        attributes = file.Node.Known.Last;
-        if (file.Node.Writes.IsEmpty || !_drive.TryGetLength(file.Node.Known, out int length))
+        attributes = file.Inode.Cached.Last;
+        if (file.Inode.Writes.IsEmpty || !_drive.TryGetLength(file.Inode.Cached, out int length))
         {
             return false;
         }
@@ -74,12 +74,12 @@ public sealed partial class RemoteFileSystem
     }
 
     public ValueTask<Errno> FlushAsync(OpenFile file, ulong lockOwner = 0) =>
-        file.Node.Locked is not null ? FlushThenUnlockAsync(file, lockOwner) : FlushDataAsync(file);
+        file.Inode.Locked is not null ? FlushThenUnlockAsync(file, lockOwner) : FlushDataAsync(file);
 
     private ValueTask<Errno> FlushDataAsync(OpenFile file) =>
         !file.IsWritable ? new(Errno.Ok)
             : _options.SyncsOnClose ? SyncThenTakeErrorAsync(file)
-            : file.Node.Writes.IsEmpty ? new(TakeError(file))
+            : file.Inode.Writes.IsEmpty ? new(TakeError(file))
             : DrainThenTakeErrorAsync(file);
 
     /// <summary>Has the front end write the pages of a file that programs changed through memory maps.</summary>
@@ -91,8 +91,8 @@ public sealed partial class RemoteFileSystem
     /// </summary>
     internal ValueTask BeforeUnlockAsync(OpenFile file, ulong owner)
     {
-        Node node = file.Node;
-        if (node.MappableCount == 0 || (node.Known.Last.SizeBytes == 0 && node.Writes.IsEmpty)
+        OpenInode node = file.Inode;
+        if (node.MappableCount == 0 || (node.Cached.Last.SizeBytes == 0 && node.Writes.IsEmpty)
             || node.Locked?.Locks.Held.Any(l => l.Owner == owner && l.Kind == LockKind.Exclusive) != true)
         {
             return default;
@@ -105,37 +105,37 @@ public sealed partial class RemoteFileSystem
     /// <summary>Before the delegation is returned: other mounts may lock what was unlocked under it.</summary>
     private async ValueTask FlushUnlockedAsync()
     {
-        foreach (Node node in _nodes.Values.Where(n => n.Locked is not null).ToArray())
+        foreach (OpenInode node in _nodes.Values.Where(n => n.Locked is not null).ToArray())
         {
             if (node.NeedsWriteBack)
             {
                 node.NeedsWriteBack = false;
                 await WriteBackPages(node.Handle);
             }
-            await _writes.DrainAsync(node);
+            await _writes.FlushAsync(node);
         }
     }
 
     public async ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
         CallToken? call)
     {
-        await _writes.DrainAsync(file.Node);
-        uint setId = file.Node.SetId;
+        await _writes.FlushAsync(file.Inode);
+        uint setId = file.Inode.SetId;
         ulong end = offset + length;
         while (offset < end)
         {
-            ulong blocks = file.Node.Known.Last.Blocks512;
+            ulong blocks = file.Inode.Cached.Last.Blocks512;
             // Parts end where blocks do.
             ulong part = Math.Min(end - offset, FileLimits.MaxAllocateBytes - (offset % FileLimits.MaxAllocateBytes));
             byte[] arguments = [.. BitConverter.GetBytes(offset), .. BitConverter.GetBytes((uint)part), (byte)change];
             Outcome<FileAttributes> outcome = await ChangedAttributesAsync(
-                new OtherChange(FileOp.Allocate, file.Opener, file.Handle, arguments), call);
+                new OpaqueMutation(FileOp.Allocate, file.Opener, file.Handle, arguments), call);
             if (outcome.Failed)
             {
                 return outcome.Error;
             }
             offset += part;
-            TellSetId(file.Node, setId);
+            TellSetId(file.Inode, setId);
             if (change != AllocateChange.Free)
             {
                 continue;
@@ -154,14 +154,14 @@ public sealed partial class RemoteFileSystem
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Errno> AcknowledgeAsync()
     {
-        await _writes.WhenRoomAsync();
+        await _writes.ThrottleAsync();
         return Errno.Ok;
     }
 
     private async ValueTask<Errno> WriteThroughAsync(OpenFile file, int errorsBefore)
     {
-        await _writes.DrainAsync(file.Node);
-        WriteQueue queue = file.Node.Writes;
+        await _writes.FlushAsync(file.Inode);
+        WriteQueue queue = file.Inode.Writes;
         if (queue.ErrorCount == errorsBefore)
         {
             return Errno.Ok;
@@ -175,14 +175,14 @@ public sealed partial class RemoteFileSystem
 
     private async ValueTask<Errno> DrainThenTakeErrorAsync(OpenFile file)
     {
-        await _writes.DrainAsync(file.Node);
+        await _writes.FlushAsync(file.Inode);
         return TakeError(file);
     }
 
     /// <summary>The last write error that this open file was not told yet.</summary>
     private static Errno TakeError(OpenFile file)
     {
-        WriteQueue queue = file.Node.Writes;
+        WriteQueue queue = file.Inode.Writes;
         if (file.SeenErrors == queue.ErrorCount)
         {
             return Errno.Ok;
@@ -191,18 +191,18 @@ public sealed partial class RemoteFileSystem
         return queue.LastError;
     }
 
-    private void OnWriteSettled(Node node, uint setIdBefore)
+    private void OnWriteSettled(OpenInode node, uint setIdBefore)
     {
         if (node.Writes.IsEmpty)
         {
-            _drive.EndWriting(node.Known);
+            _drive.EndWriting(node.Cached);
         }
         TellSetId(node, setIdBefore);
         DropIfUnused(node, Housekeeping);
     }
 
     /// <summary>The kernel does not know that a file has lost setuid or setgid as it was changed.</summary>
-    private void TellSetId(Node node, uint before)
+    private void TellSetId(OpenInode node, uint before)
     {
         if (node.SetId != before && node.OpenCount > 0)
         {
@@ -213,8 +213,8 @@ public sealed partial class RemoteFileSystem
     private async ValueTask<Outcome<int>> DrainThenReadAsync(OpenFile file, ulong offset, Memory<byte> destination,
         CallToken? call)
     {
-        await _writes.DrainAsync(file.Node);
-        return _drive.TryRead(file.Opener, file.Node.Known, offset, destination.Span, mayBeOld: false, out int known)
+        await _writes.FlushAsync(file.Inode);
+        return _drive.TryRead(file.Opener, file.Inode.Cached, offset, destination.Span, mayBeOld: false, out int known)
             ? known : await ReadPiecesAsync(file, offset, destination, call);
     }
 

@@ -5,7 +5,7 @@ namespace BfsClient.FileSystem;
 // Extended attributes, and protection. Most files have none, and their other attributes say so.
 public sealed partial class RemoteFileSystem
 {
-    public ValueTask<Outcome<int>> GetExtendedAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
+    public ValueTask<Outcome<int>> GetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
         Memory<byte> value)
     {
         OpBuffer buffer = _drive.Rent();
@@ -17,7 +17,7 @@ public sealed partial class RemoteFileSystem
         return AskExtendedAsync(caller, buffer.Written(writer), value, sign, Errno.ENODATA);
     }
 
-    public ValueTask<Outcome<int>> ListExtendedAsync(in Caller caller, FileHandle file, Memory<byte> names)
+    public ValueTask<Outcome<int>> ListXattrAsync(in Caller caller, FileHandle file, Memory<byte> names)
     {
         OpBuffer buffer = _drive.Rent();
         WireWriter writer = buffer.Begin(FileOp.ListExtended, AskerOf(caller), file);
@@ -39,7 +39,7 @@ public sealed partial class RemoteFileSystem
         return new Outcome<int>(result.Status, result.BodyBytes);
     }
 
-    public ValueTask<Errno> SetExtendedAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
+    public ValueTask<Errno> SetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
         ExtendedChange change, ReadOnlySpan<byte> value)
     {
         byte[] arguments = new byte[sizeof(ushort) + name.Length + 1 + value.Length];
@@ -47,15 +47,15 @@ public sealed partial class RemoteFileSystem
         writer.Name(name);
         writer.U8((byte)change);
         writer.Bytes(value);
-        return SetExtendedAsync(new OtherChange(FileOp.SetExtended, AskerOf(caller), file, arguments), caller.Call);
+        return SetXattrAsync(new OpaqueMutation(FileOp.SetExtended, AskerOf(caller), file, arguments), caller.Call);
     }
 
     /// <summary>What was written before comes before: it would take capabilities, or an ACL might forbid it.</summary>
-    private async ValueTask<Errno> SetExtendedAsync(OtherChange change, CallToken? call)
+    private async ValueTask<Errno> SetXattrAsync(OpaqueMutation change, CallToken? call)
     {
-        if (_nodes.TryGetValue(change.File.Packed, out Node? node))
+        if (_nodes.TryGetValue(change.File.Packed, out OpenInode? node))
         {
-            await _writes.DrainAsync(node);
+            await _writes.FlushAsync(node);
         }
         return await _drive.ChangeAsync(change, call);
     }
@@ -63,11 +63,11 @@ public sealed partial class RemoteFileSystem
     public async ValueTask<Outcome<FileAttributes>> ProtectAsync(Caller caller, FileHandle file,
         AttributeFlags protection)
     {
-        if (_nodes.TryGetValue(file.Packed, out Node? node))
+        if (_nodes.TryGetValue(file.Packed, out OpenInode? node))
         {
-            await _writes.DrainAsync(node);
+            await _writes.FlushAsync(node);
         }
-        OtherChange change = new(FileOp.Protect, AskerOf(caller), file, BitConverter.GetBytes((uint)protection));
+        OpaqueMutation change = new(FileOp.Protect, AskerOf(caller), file, BitConverter.GetBytes((uint)protection));
         Outcome<FileAttributes> changed = await ChangedAttributesAsync(change, caller.Call);
         return changed.Error == Errno.ENOSYS ? Errno.EOPNOTSUPP : changed;
     }

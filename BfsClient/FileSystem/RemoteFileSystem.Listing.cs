@@ -37,11 +37,11 @@ public sealed partial class RemoteFileSystem
         }
         directory.IsListed = true;
         DirectoryPage page = directory.Page ??= new DirectoryPage();
-        bool goesOn = page.Cookie == cookie && !page.IsAtEnd && (cookie != 0 || page.IsAhead);
-        bool isUnchanged = _drive.LastChangeOf(directory.Handle) <= page.Asked.Change;
-        if (goesOn && isUnchanged && _drive.IsRecent(page.Asked))
+        bool goesOn = page.Cookie == cookie && !page.IsAtEnd && (cookie != 0 || page.IsPrefetched);
+        bool isUnchanged = _drive.LastChangeOf(directory.Handle) <= page.Stamp.Mutation;
+        if (goesOn && isUnchanged && _drive.IsRecent(page.Stamp))
         {
-            page.IsAhead = false;
+            page.IsPrefetched = false;
             return new(Errno.Ok);
         }
         if (_drive.TryList(directory.Opener, directory.Handle, cookie, wantedBytes, page))
@@ -72,8 +72,8 @@ public sealed partial class RemoteFileSystem
             return false;
         }
         // What was changed here since the listing was asked for may not be in it.
-        bool isSettled = _drive.LastChangeOf(next.Attributes.Handle) <= page.Asked.Change
-            && !(_nodes.TryGetValue(next.Attributes.Handle.Packed, out Node? node) && !node.Writes.IsEmpty);
+        bool isSettled = _drive.LastChangeOf(next.Attributes.Handle) <= page.Stamp.Mutation
+            && !(_nodes.TryGetValue(next.Attributes.Handle.Packed, out OpenInode? node) && !node.Writes.IsEmpty);
         entry = new DirectoryEntry(next.Next, _drive.Newest(next.Attributes), isSettled, next.Name);
         return true;
     }
@@ -83,7 +83,7 @@ public sealed partial class RemoteFileSystem
     /// <summary>
     /// Who asks for the attributes of a directory that was just opened is about to list it, as the C library's opendir.
     /// </summary>
-    private bool IsAboutToList(in Asker by, Node? node, [NotNullWhen(true)] out OpenFile? directory)
+    private bool IsAboutToList(in Credentials by, OpenInode? node, [NotNullWhen(true)] out OpenFile? directory)
     {
         directory = node?.JustOpened;
         return MayKeepContent && directory is { IsListed: false } && directory.Opener.Equals(by);
@@ -93,12 +93,12 @@ public sealed partial class RemoteFileSystem
     private async ValueTask<Outcome<FileAttributes>> AttributesWithListingAsync(OpenFile directory,
         CallToken? call)
     {
-        directory.Node.JustOpened = null;
+        directory.Inode.JustOpened = null;
         Errno error = await ListAsync(directory, cookie: 0, MostPageBytes, call);
         if (error == Errno.Ok && TryPeekEntry(directory, out DirectoryEntry first)
             && first.Attributes.Handle == directory.Handle)
         {
-            directory.Page!.IsAhead = !directory.IsListed;
+            directory.Page!.IsPrefetched = !directory.IsListed;
             return first.Attributes;
         }
         // Say, it may not be read.

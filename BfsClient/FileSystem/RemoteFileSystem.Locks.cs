@@ -35,12 +35,12 @@ public sealed partial class RemoteFileSystem
         {
             return Errno.EINTR;
         }
-        Node node = file.Node;
+        OpenInode node = file.Inode;
         // Nobody else can have locked what was made here since this mount has the drive to itself.
         LockedFile locked = node.Locked ??= new LockedFile
         {
-            IsOurs = node.MadeAlone is { } made && SharingsIfAlone() == made,
-            CtimeNanos = node.Known.Last.CtimeNanos,
+            IsDelegated = node.CreatedInEpoch is { } made && SharingsIfAlone() == made,
+            CtimeNanos = node.Cached.Last.CtimeNanos,
         };
         locked.User = file;
         // Programs use alarms to end waits. A release cannot be undone, so no signal ends it.
@@ -56,7 +56,7 @@ public sealed partial class RemoteFileSystem
             Errno status = await TryLockAsync(node, wanted, call);
             if (status == Errno.ENOLCK)
             {
-                await ConfirmLocksAsync(l => l.IsAhead && l.Told > l.Locks.Held.Count);
+                await ConfirmLocksAsync(l => l.IsUnsent && l.SentCount > l.Locks.Held.Count);
                 status = await TryLockAsync(node, wanted, call);
             }
             bool holds = locked.Locks.HasOwner(wanted.Owner, wanted.OfWhole);
@@ -77,7 +77,7 @@ public sealed partial class RemoteFileSystem
             {
                 return Errno.EINTR;
             }
-            await locked.WhenSomeAreFreeAsync(pause, _after);
+            await locked.WaitForReleaseAsync(pause, _after);
         }
     }
 
@@ -85,8 +85,8 @@ public sealed partial class RemoteFileSystem
     public async ValueTask<Outcome<FileLock?>> FindLockAsync(OpenFile file, FileLock wanted)
     {
         await AwaitReleasesAsync(file);
-        LockedFile? locked = file.Node.Locked;
-        if (locked?.Locks.WhatExcludes(wanted) is { } own)
+        LockedFile? locked = file.Inode.Locked;
+        if (locked?.Locks.FindConflict(wanted) is { } own)
         {
             return (FileLock?)own;
         }
@@ -108,7 +108,7 @@ public sealed partial class RemoteFileSystem
         {
             // Process numbers mean nothing on other machines.
             var other = new FileLock((LockKind)locks.U8(), locks.U8() != 0, Owner: 0, locks.U64(), locks.U64());
-            if (wanted.IsExcludedBy(other))
+            if (wanted.ConflictsWith(other))
             {
                 return other;
             }
@@ -119,7 +119,7 @@ public sealed partial class RemoteFileSystem
     /// <summary>Programs do not wait until the last closing of a file has arrived, which frees its locks.</summary>
     private async ValueTask AwaitReleasesAsync(OpenFile file)
     {
-        if (file.Node.Locked is { } locked && locked.MayBeReleasedBeside(file))
+        if (file.Inode.Locked is { } locked && locked.MayBeReleasedBeside(file))
         {
             await EarlierCallsArrived();
             await locked.Requests.EnterAsync();
@@ -129,14 +129,14 @@ public sealed partial class RemoteFileSystem
 
     private async ValueTask<Errno> FlushThenUnlockAsync(OpenFile file, ulong owner)
     {
-        LockedFile locked = file.Node.Locked!;
+        LockedFile locked = file.Inode.Locked!;
         bool hasLost = file.HasLostLocks;
         locked.NoteClosing(file, owner);
         Errno status = await FlushDataAsync(file);
         if (locked.Locks.HasOwner(owner, ofWhole: false))
         {
             int losses = locked.Losses;
-            await ReleaseAsync(file.Node, new FileLock(LockKind.None, OfWhole: false, owner, 0, ulong.MaxValue));
+            await ReleaseAsync(file.Inode, new FileLock(LockKind.None, OfWhole: false, owner, 0, ulong.MaxValue));
             hasLost |= locked.Losses != losses;
         }
         return hasLost ? Errno.EIO : status;
@@ -145,20 +145,20 @@ public sealed partial class RemoteFileSystem
     /// <summary>The last descriptor of an opening is gone, and with it all locks that were taken through it.</summary>
     private async ValueTask ReleaseAllLocksAsync(OpenFile file)
     {
-        LockedFile locked = file.Node.Locked!;
+        LockedFile locked = file.Inode.Locked!;
         locked.NoteRelease(file);
         await locked.Requests.EnterAsync();
         ProgramLocks next = new([.. locked.Locks.Held.Where(l => !file.LockOwners.Contains(l.Owner))]);
         if (next.Held.Count < locked.Locks.Held.Count)
         {
-            await ReduceLocksAsync(file.Node, next);
+            await ReduceLocksAsync(file.Inode, next);
         }
         locked.Requests.Exit();
         locked.WakeWaiters();
         CloseOpening(file);
     }
 
-    private async ValueTask<Errno> UnlockAsync(Node node, FileLock released)
+    private async ValueTask<Errno> UnlockAsync(OpenInode node, FileLock released)
     {
         if (node.Locked!.IsLost)
         {
@@ -168,7 +168,7 @@ public sealed partial class RemoteFileSystem
         return await ReleaseAsync(node, released);
     }
 
-    private async ValueTask<Errno> ReleaseAsync(Node node, FileLock released)
+    private async ValueTask<Errno> ReleaseAsync(OpenInode node, FileLock released)
     {
         LockedFile locked = node.Locked!;
         await locked.Requests.EnterAsync();
@@ -183,10 +183,10 @@ public sealed partial class RemoteFileSystem
         }
     }
 
-    private async ValueTask<Errno> ReduceLocksAsync(Node node, ProgramLocks next)
+    private async ValueTask<Errno> ReduceLocksAsync(OpenInode node, ProgramLocks next)
     {
         // The next holder is to see what was written. Under the delegation too: returning that waits for no writes.
-        await _writes.DrainAsync(node);
+        await _writes.FlushAsync(node);
         bool wasLost = node.Locked!.IsLost;
         Errno status = await _leases.ReleaseAsync(node, next);
         if (wasLost && !node.Locked.IsLost)
@@ -196,7 +196,7 @@ public sealed partial class RemoteFileSystem
         return status;
     }
 
-    private async ValueTask<Errno> TryLockAsync(Node node, FileLock wanted, CallToken? call)
+    private async ValueTask<Errno> TryLockAsync(OpenInode node, FileLock wanted, CallToken? call)
     {
         LockedFile locked = node.Locked!;
         Errno status;
@@ -205,7 +205,7 @@ public sealed partial class RemoteFileSystem
         {
             status = call is { Interrupted: true } ? Errno.EINTR
                 : locked.IsLost ? Errno.ELOCKLOST
-                : locked.Locks.WhatExcludes(wanted) is not null ? Errno.EAGAIN
+                : locked.Locks.FindConflict(wanted) is not null ? Errno.EAGAIN
                 : await AcquireAsync(node, wanted, call);
         }
         finally
@@ -219,7 +219,7 @@ public sealed partial class RemoteFileSystem
         return status;
     }
 
-    private async ValueTask<Errno> AcquireAsync(Node node, FileLock wanted, CallToken? call)
+    private async ValueTask<Errno> AcquireAsync(OpenInode node, FileLock wanted, CallToken? call)
     {
         LockedFile locked = node.Locked!;
         ProgramLocks before = locked.Locks;
@@ -231,7 +231,7 @@ public sealed partial class RemoteFileSystem
         }
         if (weakens || !_leases.AreLocal(locked))
         {
-            await _writes.DrainAsync(node);
+            await _writes.FlushAsync(node);
         }
         Errno status = await _leases.AcquireAsync(node, before.With(wanted));
         if (status != Errno.Ok)
@@ -246,8 +246,8 @@ public sealed partial class RemoteFileSystem
         }
         call?.EndsWithSignal = false;
         // The holder is to see what others wrote.
-        node.Known.Revalidate();
-        if (locked.IsAhead && !_willSendAhead)
+        node.Cached.Revalidate();
+        if (locked.IsUnsent && !_willSendAhead)
         {
             _willSendAhead = true;
             _after(s_longestAhead, SendLocksAhead);
@@ -258,15 +258,15 @@ public sealed partial class RemoteFileSystem
     private void SendLocksAhead()
     {
         _willSendAhead = false;
-        _work.Start(ConfirmLocksAsync(l => l.IsAhead && l.Locks.Held.Count > 0));
+        _work.Start(ConfirmLocksAsync(l => l.IsUnsent && l.Locks.Held.Count > 0));
     }
 
     /// <summary>Has a change made; one of a locked file's content only while the locks are valid.</summary>
-    private ValueTask<Errno> ChangeFencedAsync(Change change, CallToken? call) =>
-        change.Reshapes && _nodes.TryGetValue(change.File.Packed, out Node? node)
-            ? _leases.ChangeAsync(node, change, call) : _drive.ChangeAsync(change, call);
+    private ValueTask<Errno> ChangeFencedAsync(Mutation change, CallToken? call) =>
+        change.Reshapes && _nodes.TryGetValue(change.File.Packed, out OpenInode? node)
+            ? _leases.MutateAsync(node, change, call) : _drive.ChangeAsync(change, call);
 
-    private void OnLocksLost(Node node)
+    private void OnLocksLost(OpenInode node)
     {
         FailOpenings(node);
         InvalidateFenced(node);
@@ -274,31 +274,31 @@ public sealed partial class RemoteFileSystem
     }
 
     /// <summary>The caches may hold writes that were refused.</summary>
-    private void InvalidateFenced(Node node)
+    private void InvalidateFenced(OpenInode node)
     {
-        _drive.ForgetContent(node.Known);
-        node.Known.Revalidate();
+        _drive.ForgetContent(node.Cached);
+        node.Cached.Revalidate();
         _work.Start(InvalidateCaches([node.Handle]));
     }
 
-    private long? SharingsIfAlone() => _leases.SharingsIfAlone();
+    private long? SharingsIfAlone() => _leases.DelegationEpoch();
 
     /// <summary>
     /// Others may use the drive from now on: the replicas are told of locks that were only known here.
     /// </summary>
     public async ValueTask ShareLocksAsync()
     {
-        _leases.NoteSharing();
-        foreach (Node node in _nodes.Values)
+        _leases.NoteDelegationReturn();
+        foreach (OpenInode node in _nodes.Values)
         {
-            node.Locked?.IsOurs = false;
+            node.Locked?.IsDelegated = false;
         }
         await FlushUnlockedAsync();
-        foreach (Node node in _nodes.Values)
+        foreach (OpenInode node in _nodes.Values)
         {
             node.Locked?.DirtyPagesCtimeNanos = 0;
         }
-        await ConfirmLocksAsync(l => l.IsAhead);
+        await ConfirmLocksAsync(l => l.IsUnsent);
     }
 
     /// <summary>With each heartbeat, unless the last renewals still wait for the replicas.</summary>
@@ -316,7 +316,7 @@ public sealed partial class RemoteFileSystem
     private async ValueTask ConfirmLocksAsync(Func<LockedFile, bool> which)
     {
         Queue<Task> inFlight = new();
-        foreach (Node node in _nodes.Values.Where(n => n.Locked is { } locked && which(locked)).ToArray())
+        foreach (OpenInode node in _nodes.Values.Where(n => n.Locked is { } locked && which(locked)).ToArray())
         {
             inFlight.Enqueue(ConfirmLocksAsync(node).AsTask());
             if (inFlight.Count == MaxRenewals)
@@ -330,7 +330,7 @@ public sealed partial class RemoteFileSystem
         }
     }
 
-    private async ValueTask ConfirmLocksAsync(Node node)
+    private async ValueTask ConfirmLocksAsync(OpenInode node)
     {
         await _leases.RenewAsync(node);
         // It may have been dropped meanwhile, and the file opened again.
@@ -347,9 +347,9 @@ public sealed partial class RemoteFileSystem
     {
         // As an opening, so that it takes its turn with programs that lock the file meanwhile.
         OpenFile open = Use(_options.Housekeeping, file, OpenMode.Read);
-        LockedFile locked = open.Node.Locked ??= new LockedFile();
+        LockedFile locked = open.Inode.Locked ??= new LockedFile();
         locked.User ??= open;
-        await _leases.RenewAsync(open.Node, isRecovery: true);
+        await _leases.RenewAsync(open.Inode, isRecovery: true);
         Release(open);
     }
 }

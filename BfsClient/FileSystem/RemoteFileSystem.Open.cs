@@ -36,13 +36,13 @@ public sealed partial class RemoteFileSystem
 
     private ValueTask<Outcome<OpenFile>> OpenNowAsync(in Caller caller, OpenFile open)
     {
-        open.Node.Known.Revalidate();
+        open.Inode.Cached.Revalidate();
         if (open.Truncates)
         {
             return OpenedAsync(open, SetAttrAsync(caller, open.Handle,
                 new AttributeChange(SetAttrMask.Size, 0, 0, 0, 0, 0, 0)));
         }
-        return open.Node.Writes.IsEmpty
+        return open.Inode.Writes.IsEmpty
             ? OpenedAsync(open, FetchAsync(open, caller.Call))
             : OpenedAsync(open, DrainThenFetchAsync(open, caller.Call));
     }
@@ -56,27 +56,27 @@ public sealed partial class RemoteFileSystem
 
     private async ValueTask<Outcome<FileAttributes>> DrainThenFetchAsync(OpenFile open, CallToken? call)
     {
-        await _writes.DrainAsync(open.Node);
+        await _writes.FlushAsync(open.Inode);
         return await FetchAsync(open, call);
     }
 
     /// <summary>The attributes of an open file as they are now, with all that was written here.</summary>
     internal async ValueTask<Outcome<FileAttributes>> RevalidateAsync(OpenFile open, CallToken? call)
     {
-        open.Node.Known.Revalidate();
-        await _writes.DrainAsync(open.Node);
+        open.Inode.Cached.Revalidate();
+        await _writes.FlushAsync(open.Inode);
         return await _drive.OpenAsync(open.Opener, open.Handle, withContent: false, call);
     }
 
     /// <summary>Files that are looked up after this stay usable for a while when another mount removes them.</summary>
-    internal ValueTask KeepRemovedFilesAsync() => WhenCountedOnAsync();
+    internal ValueTask RetainRemovedFilesAsync() => WhenCountedOnAsync();
 
     /// <summary>Until <see cref="Unpin"/>, a file that was looked up outlasts its removal by this mount.</summary>
     /// <param name="removals"><see cref="Removals"/> before the lookup.</param>
     /// <returns>Null if it has been removed since.</returns>
-    internal async ValueTask<Node?> PinAsync(Caller caller, FileHandle file, long removals)
+    internal async ValueTask<OpenInode?> PinAsync(Caller caller, FileHandle file, long removals)
     {
-        Node node = NodeOf(file);
+        OpenInode node = NodeOf(file);
         node.Pins++;
         await _removals.WaitAsync();
         if (Removals != removals && await _drive.OpenAsync(AskerOf(caller), file, withContent: false, caller.Call)
@@ -88,7 +88,7 @@ public sealed partial class RemoteFileSystem
         return node;
     }
 
-    internal void Unpin(Node node)
+    internal void Unpin(OpenInode node)
     {
         node.Pins--;
         DropIfUnused(node, Housekeeping);
@@ -97,30 +97,30 @@ public sealed partial class RemoteFileSystem
     public ValueTask<Outcome<OpenFile>> CreateAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         uint mode, OpenMode openMode)
     {
-        var file = new NewFile(FileOp.Create, AskerOf(caller), parent, name.ToArray(), mode,
+        var file = new CreateMutation(FileOp.Create, AskerOf(caller), parent, name.ToArray(), mode,
             mayExist: (openMode & OpenMode.Exclusive) == 0);
         return CreateAsync(caller, file, openMode);
     }
 
-    public ValueTask<Outcome<OpenFile>> CreateUnnamedAsync(in Caller caller, FileHandle parent, uint mode,
+    public ValueTask<Outcome<OpenFile>> CreateTmpFileAsync(in Caller caller, FileHandle parent, uint mode,
         OpenMode openMode) =>
-        CreateAsync(caller, new OtherChange(FileOp.CreateUnnamed, AskerOf(caller), parent, BitConverter.GetBytes(mode)),
+        CreateAsync(caller, new OpaqueMutation(FileOp.CreateUnnamed, AskerOf(caller), parent, BitConverter.GetBytes(mode)),
             openMode);
 
     public OpenFile OpenDirectory(in Caller caller, FileHandle directory)
     {
         OpenFile open = Use(caller, directory, OpenMode.Read);
-        open.Node.JustOpened = open;
+        open.Inode.JustOpened = open;
         return open;
     }
 
     public void Release(OpenFile file)
     {
-        (file.Page, file.Ahead) = (null, null);
-        _writes.Urge(file.Node);
-        if (file.Node.JustOpened == file)
+        (file.Page, file.Readahead) = (null, null);
+        _writes.StartFlush(file.Inode);
+        if (file.Inode.JustOpened == file)
         {
-            file.Node.JustOpened = null;
+            file.Inode.JustOpened = null;
         }
         if (file.HasLocks)
         {
@@ -134,23 +134,23 @@ public sealed partial class RemoteFileSystem
 
     private void CloseOpening(OpenFile file)
     {
-        file.Node.OpenCount--;
-        file.Node.MappableCount -= file.IsMappable ? 1 : 0;
-        file.Node.TruncatingCount -= file.Truncates ? 1 : 0;
-        if (file.Node is { OpenCount: 0, Locked.IsAhead: true })
+        file.Inode.OpenCount--;
+        file.Inode.MappableCount -= file.IsMappable ? 1 : 0;
+        file.Inode.TruncatingCount -= file.Truncates ? 1 : 0;
+        if (file.Inode is { OpenCount: 0, Locked.IsUnsent: true })
         {
             // Else the mount would keep the file, and the replicas its locks, until somebody else comes.
-            _work.Start(ConfirmLocksAsync(file.Node));
+            _work.Start(ConfirmLocksAsync(file.Inode));
         }
-        DropIfUnused(file.Node, file.Opener);
+        DropIfUnused(file.Inode, file.Opener);
     }
 
-    private Node NodeOf(FileHandle file)
+    private OpenInode NodeOf(FileHandle file)
     {
-        if (!_nodes.TryGetValue(file.Packed, out Node? node))
+        if (!_nodes.TryGetValue(file.Packed, out OpenInode? node))
         {
-            node = new Node(_drive.FileOf(file));
-            node.Known.IsInUse = true;
+            node = new OpenInode(_drive.FileOf(file));
+            node.Cached.IsInUse = true;
             _nodes.Add(file.Packed, node);
         }
         return node;
@@ -158,7 +158,7 @@ public sealed partial class RemoteFileSystem
 
     private OpenFile Use(in Caller caller, FileHandle file, OpenMode mode)
     {
-        Node node = NodeOf(file);
+        OpenInode node = NodeOf(file);
         node.OpenCount++;
         OpenFile open = new(node, AskerOf(caller), mode);
         node.MappableCount += open.IsMappable ? 1 : 0;
@@ -170,11 +170,11 @@ public sealed partial class RemoteFileSystem
         return open;
     }
 
-    private void DropIfUnused(Node node, in Asker by)
+    private void DropIfUnused(OpenInode node, in Credentials by)
     {
         if (!node.InUse && _nodes.Remove(node.Handle.Packed))
         {
-            node.Known.IsInUse = false;
+            node.Cached.IsInUse = false;
             if (node.Orphaned)
             {
                 ReleaseOrphan(node.Handle, by);
@@ -186,10 +186,10 @@ public sealed partial class RemoteFileSystem
     private async ValueTask<Outcome<OpenFile>> OpenedAsync(OpenFile open, ValueTask<Outcome<FileAttributes>> pending)
     {
         Outcome<FileAttributes> outcome = await pending;
-        if (!outcome.Failed && !open.Node.Writes.IsEmpty)
+        if (!outcome.Failed && !open.Inode.Writes.IsEmpty)
         {
             // Written through another opening meanwhile.
-            await _writes.DrainAsync(open.Node);
+            await _writes.FlushAsync(open.Inode);
             outcome = _drive.Newest(outcome.Value);
         }
         if (outcome.Failed || (open.IsWritable && !MayWrite(outcome.Value.Flags, open)))
@@ -205,7 +205,7 @@ public sealed partial class RemoteFileSystem
         (flags & AttributeFlags.IsImmutable) == 0 && ((flags & AttributeFlags.IsAppendOnly) == 0 || open.Appends);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<OpenFile>> CreateAsync(Caller caller, Change file, OpenMode mode)
+    private async ValueTask<Outcome<OpenFile>> CreateAsync(Caller caller, Mutation file, OpenMode mode)
     {
         await WhenCountedOnAsync();
         long? alone = SharingsIfAlone();
@@ -214,16 +214,16 @@ public sealed partial class RemoteFileSystem
         {
             return status == Errno.ENOSYS ? Errno.EOPNOTSUPP : status;
         }
-        OpenFile open = Use(caller, file.Result.Made.Handle, mode);
+        OpenFile open = Use(caller, file.Result.Created.Handle, mode);
         // It may have stopped while the replicas took long.
         StartHeartbeat();
-        open.Node.Orphaned |= file.Op == FileOp.CreateUnnamed;
-        open.Attributes = _drive.Newest(file.Result.Made);
+        open.Inode.Orphaned |= file.Op == FileOp.CreateUnnamed;
+        open.Attributes = _drive.Newest(file.Result.Created);
         if (file.Result.Existed)
         {
             return await OpenExistingAsync(caller, open);
         }
-        open.Node.MadeAlone = SharingsIfAlone() == alone ? alone : null;
+        open.Inode.CreatedInEpoch = SharingsIfAlone() == alone ? alone : null;
         return open;
     }
 

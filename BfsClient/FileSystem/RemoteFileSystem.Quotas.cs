@@ -14,7 +14,7 @@ public sealed partial class RemoteFileSystem
         writer.U32(uid);
         writer.U64(mostBytes);
         writer.U64(mostFiles);
-        return _drive.ChangeAsync(new OtherChange(FileOp.SetQuota, AskerOf(caller), file, arguments), caller.Call);
+        return _drive.ChangeAsync(new OpaqueMutation(FileOp.SetQuota, AskerOf(caller), file, arguments), caller.Call);
     }
 
     public async ValueTask<Outcome<int>> GetQuotasAsync(Caller caller, FileHandle file, ulong first,

@@ -13,7 +13,7 @@ public sealed partial class RemoteFileSystem
     public ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call) =>
         // Another program may have mapped the file to write to it. The kernel does not say what it has changed in that
         // way, also where there was a hole.
-        file.Node.MappableCount > (file.IsMappable ? 1 : 0)
+        file.Inode.MappableCount > (file.IsMappable ? 1 : 0)
             ? SeekInDataAsync(file, offset, target) : SeekAtReplicasAsync(file, offset, target, call);
 
     private async ValueTask<Outcome<ulong>> SeekAtReplicasAsync(OpenFile file, ulong offset, SeekTarget target,
@@ -23,7 +23,7 @@ public sealed partial class RemoteFileSystem
         {
             return await SeekInDataAsync(file, offset, target);
         }
-        await _writes.DrainAsync(file.Node);
+        await _writes.FlushAsync(file.Inode);
         while (true)
         {
             OpBuffer buffer = _drive.Rent();

@@ -15,7 +15,7 @@ public sealed partial class RemoteFileSystem
     private long _lostAfter = -1;
 
     // The end of the recovery from the last rollback; null if there was none.
-    private Arrival? _recovered;
+    private Latch? _recovered;
 
     public Action? Changed
     {
@@ -29,14 +29,14 @@ public sealed partial class RemoteFileSystem
     public async ValueTask<Errno> FsyncAsync(OpenFile file)
     {
         Errno status = await SyncThenTakeErrorAsync(file);
-        bool hasLost = _losses.TakeForSync(file.Handle) | file.SeenLosses != file.Node.Losses;
-        file.SeenLosses = file.Node.Losses;
+        bool hasLost = _losses.TakeForSync(file.Handle) | file.SeenLosses != file.Inode.Losses;
+        file.SeenLosses = file.Inode.Losses;
         // Most kernels do not pass syncfs on, so the root directory stands for the drive.
         hasLost |= file.Handle == FileHandle.Root && _losses.TakeForDrive();
         return hasLost || file.HasLostLocks ? Errno.EIO : status;
     }
 
-    public async ValueTask<Errno> SyncAllAsync()
+    public async ValueTask<Errno> SyncFsAsync()
     {
         Errno status = await WriteBackAsync();
         return _losses.TakeForDrive() ? Errno.EIO : status;
@@ -45,7 +45,7 @@ public sealed partial class RemoteFileSystem
     /// <summary>A sync of the drive whose result no program gets: losses stay to be reported.</summary>
     internal async ValueTask<Errno> WriteBackAsync()
     {
-        Errno writeError = await _writes.DrainAllAsync(own: null);
+        Errno writeError = await _writes.FlushAllAsync(own: null);
         // sync(2) asks all drives: one that has nothing new does not make it wait for replicas that are away.
         Errno status =
             _drive.LastChange == _syncedAfter ? Errno.Ok : await AwaitDisksAsync(Housekeeping, FileHandle.Root);
@@ -55,13 +55,13 @@ public sealed partial class RemoteFileSystem
     private async ValueTask<Errno> SyncThenTakeErrorAsync(OpenFile file)
     {
         // Who wrote to other files is told of their errors.
-        _ = await _writes.DrainAllAsync(file.Node);
+        _ = await _writes.FlushAllAsync(file.Inode);
         Errno status = await AwaitDisksAsync(file.Opener, file.Handle);
         Errno writeError = TakeError(file);
         return writeError != Errno.Ok ? writeError : status;
     }
 
-    private async ValueTask<Errno> AwaitDisksAsync(Asker by, FileHandle file)
+    private async ValueTask<Errno> AwaitDisksAsync(Credentials by, FileHandle file)
     {
         long last = _drive.LastChange;
         Errno status = await _drive.SyncAsync(by, file);
@@ -92,7 +92,7 @@ public sealed partial class RemoteFileSystem
         }
         _drive.ForgetAll();
         _lostAfter = _drive.LastChange;
-        foreach (Node node in _nodes.Values)
+        foreach (OpenInode node in _nodes.Values)
         {
             AttributesOutdated?.Invoke(node.Handle);
         }
@@ -101,7 +101,7 @@ public sealed partial class RemoteFileSystem
     private void NoteLoss(FileHandle file)
     {
         _losses.Add(file);
-        if (_nodes.TryGetValue(file.Packed, out Node? node) && node.OpenCount > 0)
+        if (_nodes.TryGetValue(file.Packed, out OpenInode? node) && node.OpenCount > 0)
         {
             _losses.TakeForClose(file);
             FailOpenings(node);
@@ -109,7 +109,7 @@ public sealed partial class RemoteFileSystem
     }
 
     /// <summary>The next close and the next fsync of each opening give EIO.</summary>
-    private static void FailOpenings(Node node)
+    private static void FailOpenings(OpenInode node)
     {
         node.Writes.Fail(Errno.EIO);
         node.Losses++;
@@ -131,21 +131,21 @@ public sealed partial class RemoteFileSystem
         {
             NoteLoss(file);
         }
-        foreach (Node node in _nodes.Values)
+        foreach (OpenInode node in _nodes.Values)
         {
-            node.MadeAlone = null;
-            node.Locked?.IsOurs = false;
+            node.CreatedInEpoch = null;
+            node.Locked?.IsDelegated = false;
         }
         _leases.NoteRollback();
-        KnownPaths paths = _drive.NoteRollback();
-        Arrival? earlier = _recovered;
-        _recovered = new Arrival();
+        PathSnapshot paths = _drive.NoteRollback();
+        Latch? earlier = _recovered;
+        _recovered = new Latch();
         _work.Start(RecoverAsync(undone, earlier, _recovered));
         return undone[UnsyncedKind.Change].Select(file => paths.PathOf(file));
     }
 
     /// <summary>Tells the replicas again what they may have forgotten of this mount.</summary>
-    private async ValueTask RecoverAsync(ILookup<UnsyncedKind, FileHandle> undone, Arrival? earlier, Arrival recovered)
+    private async ValueTask RecoverAsync(ILookup<UnsyncedKind, FileHandle> undone, Latch? earlier, Latch recovered)
     {
         ValueTask invalidated =
             InvalidateCaches([.. _nodes.Keys.Select(FileHandle.Unpack).Union(undone[UnsyncedKind.Change])]);
@@ -161,6 +161,6 @@ public sealed partial class RemoteFileSystem
         }
         await SayWhatIsOpenAsync();
         await invalidated;
-        recovered.Come();
+        recovered.Set();
     }
 }

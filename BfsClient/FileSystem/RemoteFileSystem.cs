@@ -21,9 +21,9 @@ public sealed partial class RemoteFileSystem : IFileOperations
     private readonly FileSystemOptions _options;
     private readonly Func<long> _nowMicros;
     private readonly CallerGroups _groups = new();
-    private readonly Dictionary<ulong, Node> _nodes = new(HandleComparer.Instance);
+    private readonly Dictionary<ulong, OpenInode> _nodes = new(HandleComparer.Instance);
     private readonly BackgroundWork _work = new();
-    private readonly WriteBehind _writes;
+    private readonly WriteBuffer _writes;
 
     /// <param name="nowMicros">A clock that never goes back, microseconds.</param>
     /// <param name="after">Runs an action on the same thread when a time has passed.</param>
@@ -40,7 +40,7 @@ public sealed partial class RemoteFileSystem : IFileOperations
         (_drive, _options, _nowMicros, _after) = (drive, options, nowMicros, after);
         _saidMicros = nowMicros();
         _leases = new LockLeases(drive, () => IsAlone(), OnLocksLost);
-        _writes = new WriteBehind(_leases, _work, OnWriteSettled, after);
+        _writes = new WriteBuffer(_leases, _work, OnWriteSettled, after);
     }
 
     public Action<FileHandle>? AttributesOutdated { get; set; }
@@ -49,21 +49,21 @@ public sealed partial class RemoteFileSystem : IFileOperations
     public int BackgroundOperations => _work.Count;
 
     /// <summary>Bytes acknowledged to writers that the replicas have not executed yet.</summary>
-    public long UnwrittenBytes => _writes.OutstandingBytes;
+    public long DirtyBytes => _writes.DirtyBytes;
 
     /// <summary>How many inodes are open or have writes under way.</summary>
-    public int NodesInUse => _nodes.Count;
+    public int OpenInodes => _nodes.Count;
 
-    private Asker Housekeeping => AskerOf(_options.Housekeeping);
+    private Credentials Housekeeping => AskerOf(_options.Housekeeping);
 
-    private Asker AskerOf(in Caller caller)
+    private Credentials AskerOf(in Caller caller)
     {
         uint[] groups = _groups.Of(caller, _nowMicros());
         return new(caller.Uid, caller.Gid,
             caller.IsCapable ? [FileLimits.CapableGroup, .. groups.Take(FileLimits.MaxGroups - 1)] : groups);
     }
 
-    public bool IsInGroup(in Caller caller, uint group) => group == caller.Gid || AskerOf(caller).IsIn(group);
+    public bool IsInGroup(in Caller caller, uint group) => group == caller.Gid || AskerOf(caller).IsInGroup(group);
 
     public void Interrupt(CallToken call)
     {
@@ -96,7 +96,7 @@ public sealed partial class RemoteFileSystem : IFileOperations
 
     public ValueTask<Outcome<FileAttributes>> LookupAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name)
     {
-        Asker by = AskerOf(caller);
+        Credentials by = AskerOf(caller);
         ValueTask<Outcome<FileAttributes>> found = _drive.LookUpAsync(by, parent, name, caller.Call);
         return found.IsCompletedSuccessfully
             ? WithOwnWritesAsync(by, found.Result, caller.Call) : WithOwnWritesAsync(by, found, caller.Call);
@@ -105,34 +105,34 @@ public sealed partial class RemoteFileSystem : IFileOperations
     /// <summary>For front ends that check what their system has cached against the lease.</summary>
     internal KnownDrive Drive => _drive;
 
-    private async ValueTask<Outcome<FileAttributes>> WithOwnWritesAsync(Asker by,
+    private async ValueTask<Outcome<FileAttributes>> WithOwnWritesAsync(Credentials by,
         ValueTask<Outcome<FileAttributes>> pending, CallToken? call) =>
         await WithOwnWritesAsync(by, await pending, call);
 
     /// <summary>What is known of a file may lack what was written to it here.</summary>
-    private ValueTask<Outcome<FileAttributes>> WithOwnWritesAsync(in Asker by, in Outcome<FileAttributes> found,
+    private ValueTask<Outcome<FileAttributes>> WithOwnWritesAsync(in Credentials by, in Outcome<FileAttributes> found,
         CallToken? call) =>
-        !found.Failed && _nodes.TryGetValue(found.Value.Handle.Packed, out Node? node) && !node.Writes.IsEmpty
+        !found.Failed && _nodes.TryGetValue(found.Value.Handle.Packed, out OpenInode? node) && !node.Writes.IsEmpty
             ? DrainedAttributesAsync(by, node, call) : new(found);
 
-    private async ValueTask<Outcome<FileAttributes>> GiveOutAsync(Asker by,
+    private async ValueTask<Outcome<FileAttributes>> GiveOutAsync(Credentials by,
         ValueTask<Outcome<FileAttributes>> pending, CallToken? call) => await GiveOutAsync(by, await pending, call);
 
     /// <summary>
     /// A file that another mount has removed is there only for those who have it open: for others the kernel looks the
     /// name up again.
     /// </summary>
-    private ValueTask<Outcome<FileAttributes>> GiveOutAsync(in Asker by, in Outcome<FileAttributes> found,
+    private ValueTask<Outcome<FileAttributes>> GiveOutAsync(in Credentials by, in Outcome<FileAttributes> found,
         CallToken? call) =>
         found is { Failed: false, Value.Nlink: 0 } && !_nodes.ContainsKey(found.Value.Handle.Packed)
-            && call is not { TakesRemoved: true } ? new(Errno.ESTALE) : WithOwnWritesAsync(by, found, call);
+            && call is not { AcceptsRemoved: true } ? new(Errno.ESTALE) : WithOwnWritesAsync(by, found, call);
 
     public ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Caller caller, FileHandle file) =>
         GetAttrAsync(AskerOf(caller), file, caller.Call);
 
-    private ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Asker by, FileHandle file, CallToken? call)
+    private ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Credentials by, FileHandle file, CallToken? call)
     {
-        if (_nodes.TryGetValue(file.Packed, out Node? node) && !node.Writes.IsEmpty)
+        if (_nodes.TryGetValue(file.Packed, out OpenInode? node) && !node.Writes.IsEmpty)
         {
             return DrainedAttributesAsync(by, node, call);
         }
@@ -151,8 +151,8 @@ public sealed partial class RemoteFileSystem : IFileOperations
     public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Caller caller, FileHandle file, in AttributeChange change,
         OpenFile? through = null)
     {
-        AttributeSetting setting = new(through?.Opener ?? AskerOf(caller), file, change);
-        return _nodes.TryGetValue(file.Packed, out Node? node) && !node.Writes.IsEmpty
+        SetAttrMutation setting = new(through?.Opener ?? AskerOf(caller), file, change);
+        return _nodes.TryGetValue(file.Packed, out OpenInode? node) && !node.Writes.IsEmpty
             ? DrainThenChangeAsync(node, setting, caller.Call)
             : ChangedAttributesAsync(setting, caller.Call);
     }
@@ -174,48 +174,48 @@ public sealed partial class RemoteFileSystem : IFileOperations
     private async ValueTask<Errno> StatusAsync(OpBuffer question, CallToken? call) =>
         (await _drive.AskAsync(question, question.Body, call)).Status;
 
-    private async ValueTask<Outcome<FileAttributes>> DrainedAttributesAsync(Asker by, Node node, CallToken? call)
+    private async ValueTask<Outcome<FileAttributes>> DrainedAttributesAsync(Credentials by, OpenInode node, CallToken? call)
     {
-        await _writes.DrainAsync(node);
+        await _writes.FlushAsync(node);
         // The last write's result has just brought attributes.
         return _drive.TryGetAttributes(by, node.Handle, out FileAttributes known)
             ? known : await _drive.AskForAttributesAsync(by, node.Handle, call);
     }
 
-    private async ValueTask<Outcome<FileAttributes>> DrainThenChangeAsync(Node node, Change change, CallToken? call)
+    private async ValueTask<Outcome<FileAttributes>> DrainThenChangeAsync(OpenInode node, Mutation change, CallToken? call)
     {
-        await _writes.DrainAsync(node);
+        await _writes.FlushAsync(node);
         return await ChangedAttributesAsync(change, call);
     }
 
     /// <summary>A change of one file, whose attributes are the result.</summary>
-    private ValueTask<Outcome<FileAttributes>> ChangedAttributesAsync(Change change, CallToken? call)
+    private ValueTask<Outcome<FileAttributes>> ChangedAttributesAsync(Mutation change, CallToken? call)
     {
-        if (change.Reshapes && _nodes.TryGetValue(change.File.Packed, out Node? node) && !node.Writes.IsEmpty)
+        if (change.Reshapes && _nodes.TryGetValue(change.File.Packed, out OpenInode? node) && !node.Writes.IsEmpty)
         {
             // Nobody knows in which order these and the change will be executed.
-            _drive.ForgetContent(node.Known);
+            _drive.ForgetContent(node.Cached);
         }
         ValueTask<Errno> changed = ChangeFencedAsync(change, call);
         return changed.IsCompletedSuccessfully ? new(AttributesOf(change, changed.Result, call))
             : ChangedAttributesAsync(changed, change, call);
     }
 
-    private async ValueTask<Outcome<FileAttributes>> ChangedAttributesAsync(ValueTask<Errno> pending, Change change,
+    private async ValueTask<Outcome<FileAttributes>> ChangedAttributesAsync(ValueTask<Errno> pending, Mutation change,
         CallToken? call) => AttributesOf(change, await pending, call);
 
-    private Outcome<FileAttributes> AttributesOf(Change change, Errno status, CallToken? call)
+    private Outcome<FileAttributes> AttributesOf(Mutation change, Errno status, CallToken? call)
     {
         if (status != Errno.Ok)
         {
             return status;
         }
-        if (change is AttributeSetting { Reshapes: true, What.SizeBytes: 0 })
+        if (change is SetAttrMutation { Reshapes: true, Attributes.SizeBytes: 0 })
         {
             _losses.NoteEmptied(change.File);
         }
         FileAttributes newest = _drive.Newest(change.Result.First);
-        return newest.Nlink == 0 && !_nodes.ContainsKey(newest.Handle.Packed) && call is not { TakesRemoved: true }
+        return newest.Nlink == 0 && !_nodes.ContainsKey(newest.Handle.Packed) && call is not { AcceptsRemoved: true }
             ? Errno.ESTALE : newest;
     }
 }

@@ -6,7 +6,7 @@ namespace BfsClient.FileSystem;
 internal sealed class Signal : IValueTaskSource
 {
     /// <summary>A loop's visitors may rent what its own thread gives back.</summary>
-    private const int MostKept = 1024;
+    private const int MaxPooled = 1024;
 
     [ThreadStatic]
     private static Stack<Signal>? s_pool;
@@ -24,7 +24,7 @@ internal sealed class Signal : IValueTaskSource
     {
         _source.GetResult(token);
         _source.Reset();
-        if ((s_pool ??= new Stack<Signal>()).Count < MostKept)
+        if ((s_pool ??= new Stack<Signal>()).Count < MaxPooled)
         {
             s_pool.Push(this);
         }

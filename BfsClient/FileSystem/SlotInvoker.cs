@@ -24,7 +24,7 @@ public abstract class SlotInvoker : IInvoker
     private long _timeoutMicros;
     private bool _timerSet;
     private bool _sendingQueued;
-    private int _unhurried;
+    private int _notUrgent;
 
     /// <param name="timeoutMicros">After this an operation ends with EIO; 0: it waits for ever.</param>
     protected SlotInvoker(EventLoop loop, long timeoutMicros)
@@ -40,7 +40,7 @@ public abstract class SlotInvoker : IInvoker
     public int Outstanding { get; private set; }
 
     /// <summary>Somebody waits for a result that is due in moments: the disks take longer.</summary>
-    protected bool IsAwaited => Outstanding > _unhurried;
+    protected bool IsAwaited => Outstanding > _notUrgent;
 
     /// <summary>Sends an operation, or returns false if all slots are busy.</summary>
     protected abstract bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag);
@@ -58,15 +58,15 @@ public abstract class SlotInvoker : IInvoker
         }
         ValueTask<InvokeResult> task = invocation.Begin(operation, readOnly, body, call);
         Outstanding++;
-        _unhurried += IsHurried(call) ? 0 : 1;
+        _notUrgent += IsUrgent(call) ? 0 : 1;
         if (_timeoutMicros > 0)
         {
-            _deadlines.Enqueue(new Ticket(invocation, invocation.Life, _nowMicros() + _timeoutMicros));
+            _deadlines.Enqueue(new Ticket(invocation, invocation.Generation, _nowMicros() + _timeoutMicros));
             SetTimer();
         }
         if (_queue.Count > 0 || !TrySend(invocation))
         {
-            _queue.Enqueue(new Ticket(invocation, invocation.Life, 0));
+            _queue.Enqueue(new Ticket(invocation, invocation.Generation, 0));
         }
         return task;
     }
@@ -92,7 +92,7 @@ public abstract class SlotInvoker : IInvoker
         _freeSlots.Push(index);
         if (invocation is not null)
         {
-            Finish(invocation, Read(result, invocation.Body) with { MayBeKept = mayBeKept });
+            Finish(invocation, Read(result, invocation.Body) with { IsLeased = mayBeKept });
         }
         SendQueued();
     }
@@ -107,7 +107,7 @@ public abstract class SlotInvoker : IInvoker
         _deadlines.Clear();
         foreach (Invocation invocation in _slots.Select(slot => slot.Invocation).OfType<Invocation>())
         {
-            _deadlines.Enqueue(new Ticket(invocation, invocation.Life, 0));
+            _deadlines.Enqueue(new Ticket(invocation, invocation.Generation, 0));
         }
         foreach (Ticket ticket in _queue)
         {
@@ -116,7 +116,7 @@ public abstract class SlotInvoker : IInvoker
         SetTimer();
     }
 
-    private static bool IsHurried(CallToken? call) => call != CallToken.Nobody && !IsDurable(call);
+    private static bool IsUrgent(CallToken? call) => call != CallToken.Background && !IsDurable(call);
 
     private static bool IsDurable(CallToken? call) => call == CallToken.Durable || call == CallToken.Barrier;
 
@@ -170,7 +170,7 @@ public abstract class SlotInvoker : IInvoker
     private void Finish(Invocation invocation, InvokeResult result)
     {
         Outstanding--;
-        _unhurried -= IsHurried(invocation.Call) ? 0 : 1;
+        _notUrgent -= IsUrgent(invocation.Call) ? 0 : 1;
         if (invocation.SlotIndex >= 0 && _slots[invocation.SlotIndex].Invocation == invocation)
         {
             _slots[invocation.SlotIndex] = new Slot(null) { Abandoned = true };
@@ -212,9 +212,9 @@ public abstract class SlotInvoker : IInvoker
     }
 
     /// <summary>An invocation as it was in one of its lives: they are pooled.</summary>
-    private readonly record struct Ticket(Invocation Invocation, long Life, long DeadlineMicros)
+    private readonly record struct Ticket(Invocation Invocation, long Generation, long DeadlineMicros)
     {
-        public bool IsCurrent => Invocation.Life == Life && !Invocation.Ended;
+        public bool IsCurrent => Invocation.Generation == Generation && !Invocation.Ended;
     }
 
     private sealed class Invocation(SlotInvoker owner) : IValueTaskSource<InvokeResult>
@@ -226,7 +226,7 @@ public abstract class SlotInvoker : IInvoker
         public RequestKind Kind { get; private set; }
         public CallToken? Call { get; private set; }
         public int SlotIndex { get; set; }
-        public long Life { get; private set; }
+        public long Generation { get; private set; }
         public bool Ended { get; private set; }
 
         public ValueTask<InvokeResult> Begin(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
@@ -235,7 +235,7 @@ public abstract class SlotInvoker : IInvoker
             (Operation, Body, Call) = (operation, body, call);
             Kind = readOnly ? RequestKind.ReadOnly : IsDurable(call) ? RequestKind.Durable : RequestKind.Ordered;
             SlotIndex = -1;
-            Life++;
+            Generation++;
             Ended = false;
             return new ValueTask<InvokeResult>(this, _source.Version);
         }

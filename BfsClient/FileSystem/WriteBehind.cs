@@ -14,119 +14,119 @@ namespace BfsClient.FileSystem;
 /// Told when an operation has its result, and which set-ID bits the file had before.
 /// </param>
 /// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class WriteBehind(LockLeases leases, BackgroundWork work, Action<Node, uint> settled,
+internal sealed class WriteBuffer(LockLeases leases, BackgroundWork work, Action<OpenInode, uint> settled,
     Action<TimeSpan, Action> after)
 {
     /// <summary>How long data waits for more to join it.</summary>
-    private static readonly TimeSpan GatherTime = TimeSpan.FromMilliseconds(2);
+    private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(2);
 
     /// <summary>How long it waits when a file is written out of order, and nothing needs it at the replicas.</summary>
-    private static readonly TimeSpan LongGatherTime = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_longCoalesceTime = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Most bytes acknowledged and not yet executed, over all files.</summary>
-    public const int MaxOutstandingBytes = 16 << 20;
+    public const int MaxDirtyBytes = 16 << 20;
 
     /// <summary>The same for a while after a sync has waited for others' files, as the next one will.</summary>
-    private const int MaxOutstandingBesideSyncs = 1 << 20;
+    private const int MaxDirtyBytesDuringSyncs = 1 << 20;
 
-    private static readonly TimeSpan SyncsTime = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_syncWindow = TimeSpan.FromSeconds(1);
 
     private readonly Stack<WritePiece> _pool = new();
     private readonly Stack<WriteBundle> _bundles = new();
-    private readonly Queue<Signal> _waitingForRoom = new();
-    private readonly HashSet<Node> _held = [];
-    private readonly HashSet<Node> _heldLong = [];
-    private readonly HashSet<Node> _written = [];
+    private readonly Queue<Signal> _throttled = new();
+    private readonly HashSet<OpenInode> _delayed = [];
+    private readonly HashSet<OpenInode> _delayedLong = [];
+    private readonly HashSet<OpenInode> _dirty = [];
     private int _recentSyncs;
 
-    public long OutstandingBytes { get; private set; }
+    public long DirtyBytes { get; private set; }
 
-    private bool HasRoom => OutstandingBytes <= (_recentSyncs > 0 ? MaxOutstandingBesideSyncs : MaxOutstandingBytes);
+    private bool HasCapacity => DirtyBytes <= (_recentSyncs > 0 ? MaxDirtyBytesDuringSyncs : MaxDirtyBytes);
 
     /// <summary>Takes a copy of the data and sends what can be sent.</summary>
     /// <param name="mayWait">Nothing needs the data at the replicas soon.</param>
     /// <param name="mayContinue">The data is less than a page, and may be the first part of an append.</param>
     public void Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait, bool mayContinue)
     {
-        WriteQueue queue = file.Node.Writes;
+        WriteQueue queue = file.Inode.Writes;
         while (data.Length > 0)
         {
             // What is appended at once stays together, wherever it comes to lie.
             ulong within = (flags & WriteQueue.AppendFlag) != 0 ? 0 : offset % FileLimits.MaxTransferBytes;
             int toFrameEnd = FileLimits.MaxTransferBytes - (int)within;
             int count = Math.Min(data.Length, toFrameEnd);
-            _written.Add(file.Node);
-            OutstandingBytes += queue.Add(file, offset, flags, data[..count], mayWait, mayContinue, _pool);
+            _dirty.Add(file.Inode);
+            DirtyBytes += queue.Add(file, offset, flags, data[..count], mayWait, mayContinue, _pool);
             data = data[count..];
             offset += (ulong)count;
         }
         if (mayContinue)
         {
-            AwaitRest(file.Node, queue.Incomplete);
+            AwaitRest(file.Inode, queue.Incomplete);
         }
         // Not before all is queued: a piece that is answered at once would seem to be the last.
-        Send(file.Node);
+        Send(file.Inode);
         if (mayWait)
         {
-            HoldLong(file.Node);
+            DelayLong(file.Inode);
         }
         else
         {
-            Hold(file.Node);
+            Delay(file.Inode);
         }
     }
 
-    private void AwaitRest(Node node, long piece) => after(LongGatherTime, () =>
+    private void AwaitRest(OpenInode node, long piece) => after(s_longCoalesceTime, () =>
     {
         if (node.Writes.Incomplete == piece)
         {
             node.Writes.Complete();
-            Urge(node);
+            StartFlush(node);
         }
     });
 
-    private void Hold(Node node)
+    private void Delay(OpenInode node)
     {
-        if (node.Writes.IsHeld && _held.Add(node) && _held.Count == 1)
+        if (node.Writes.IsDelayed && _delayed.Add(node) && _delayed.Count == 1)
         {
-            after(GatherTime, SendHeld);
+            after(s_coalesceTime, FlushDelayed);
         }
     }
 
-    private void HoldLong(Node node)
+    private void DelayLong(OpenInode node)
     {
-        if (_heldLong.Add(node) && _heldLong.Count == 1)
+        if (_delayedLong.Add(node) && _delayedLong.Count == 1)
         {
-            after(LongGatherTime, SendHeldLong);
+            after(s_longCoalesceTime, FlushDelayedLong);
         }
     }
 
     /// <summary>What was written to the node waits for nothing any more.</summary>
-    public void Urge(Node node)
+    public void StartFlush(OpenInode node)
     {
         if (!node.Writes.IsEmpty)
         {
-            node.Writes.Urge();
+            node.Writes.MarkDue();
             Send(node);
         }
     }
 
     /// <summary>Waits until the outstanding data is within its bound.</summary>
-    public ValueTask WhenRoomAsync()
+    public ValueTask ThrottleAsync()
     {
-        if (HasRoom && _waitingForRoom.Count == 0)
+        if (HasCapacity && _throttled.Count == 0)
         {
             return default;
         }
         // Held data does not go by itself.
-        SendHeldLong();
+        FlushDelayedLong();
         var signal = Signal.Rent();
-        _waitingForRoom.Enqueue(signal);
+        _throttled.Enqueue(signal);
         return signal.Task;
     }
 
     /// <summary>Waits until everything written to the node so far has its result, sending the rest at once.</summary>
-    public ValueTask DrainAsync(Node node)
+    public ValueTask FlushAsync(OpenInode node)
     {
         Signal? signal = node.Writes.WhenDone();
         if (signal is null)
@@ -134,24 +134,24 @@ internal sealed class WriteBehind(LockLeases leases, BackgroundWork work, Action
             return default;
         }
         ValueTask done = signal.Task;
-        Urge(node);
+        StartFlush(node);
         return done;
     }
 
     /// <summary>The same for all nodes, before a sync.</summary>
     /// <param name="own">What is synced, if that is one file.</param>
     /// <returns>The error of a write that has failed meanwhile.</returns>
-    public async ValueTask<Errno> DrainAllAsync(Node? own)
+    public async ValueTask<Errno> FlushAllAsync(OpenInode? own)
     {
-        (Node Node, int Errors, Task Drained)[] waits =
-            [.. _written.ToArray().Select(node => (node, node.Writes.ErrorCount, DrainAsync(node).AsTask()))];
+        (OpenInode Node, int Errors, Task Drained)[] waits =
+            [.. _dirty.ToArray().Select(node => (node, node.Writes.ErrorCount, FlushAsync(node).AsTask()))];
         if (waits.Any(wait => wait.Node != own && !wait.Drained.IsCompleted))
         {
             _recentSyncs++;
-            after(SyncsTime, () => _recentSyncs--);
+            after(s_syncWindow, () => _recentSyncs--);
         }
         Errno error = Errno.Ok;
-        foreach ((Node node, int errors, Task drained) in waits)
+        foreach ((OpenInode node, int errors, Task drained) in waits)
         {
             await drained;
             error = node.Writes.ErrorCount == errors ? error : node.Writes.LastError;
@@ -159,51 +159,51 @@ internal sealed class WriteBehind(LockLeases leases, BackgroundWork work, Action
         return error;
     }
 
-    private void SendHeld()
+    private void FlushDelayed()
     {
-        Node[] nodes = [.. _held];
-        _held.Clear();
-        Array.ForEach(nodes, Urge);
+        OpenInode[] nodes = [.. _delayed];
+        _delayed.Clear();
+        Array.ForEach(nodes, StartFlush);
     }
 
-    private void SendHeldLong()
+    private void FlushDelayedLong()
     {
-        Node[] nodes = [.. _heldLong];
-        _heldLong.Clear();
-        Array.ForEach(nodes, Urge);
+        OpenInode[] nodes = [.. _delayedLong];
+        _delayedLong.Clear();
+        Array.ForEach(nodes, StartFlush);
     }
 
-    private void Send(Node node)
+    private void Send(OpenInode node)
     {
-        WriteBundle bundle = Bundle();
+        WriteBundle bundle = RentBundle();
         while (node.Writes.TryNext(bundle))
         {
             work.Start(SendAsync(node, bundle));
-            bundle = Bundle();
+            bundle = RentBundle();
         }
         _bundles.Push(bundle);
     }
 
-    private WriteBundle Bundle() => _bundles.TryPop(out WriteBundle? bundle) ? bundle : new WriteBundle();
+    private WriteBundle RentBundle() => _bundles.TryPop(out WriteBundle? bundle) ? bundle : new WriteBundle();
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask SendAsync(Node node, WriteBundle bundle)
+    private async ValueTask SendAsync(OpenInode node, WriteBundle bundle)
     {
         uint setId = node.SetId;
-        Errno error = await leases.ChangeAsync(node, new DataWriting(bundle), call: null);
+        Errno error = await leases.MutateAsync(node, new WriteMutation(bundle), call: null);
         node.Writes.Remove(bundle, error);
-        _ = node.Writes.IsEmpty && _written.Remove(node);
-        OutstandingBytes -= bundle.DataBytes;
+        _ = node.Writes.IsEmpty && _dirty.Remove(node);
+        DirtyBytes -= bundle.DataBytes;
         bundle.Recycle(_pool);
         _bundles.Push(bundle);
         Send(node);
-        Hold(node);
+        Delay(node);
         settled(node, setId);
         while (node.Writes.TryTakeDue(out Signal due))
         {
             due.Set();
         }
-        while (HasRoom && _waitingForRoom.TryDequeue(out Signal? room))
+        while (HasCapacity && _throttled.TryDequeue(out Signal? room))
         {
             room.Set();
         }

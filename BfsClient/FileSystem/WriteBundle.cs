@@ -66,7 +66,7 @@ internal sealed class WriteBundle
     }
 
     /// <summary>The whole operation, which stays as it is until the bundle is used again.</summary>
-    public ReadOnlyMemory<byte> Encode(Change writing)
+    public ReadOnlyMemory<byte> Encode(Mutation writing)
     {
         if (Pieces.Count == 1)
         {

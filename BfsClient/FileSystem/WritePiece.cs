@@ -11,7 +11,7 @@ namespace BfsClient.FileSystem;
 internal sealed class WritePiece
 {
     /// <summary>Caller, groups, fencing token, handle, offset and flags, bytes.</summary>
-    private const int HeadBytes = 12 + (4 * FileLimits.MaxGroups) + Change.FenceBytes + FileHandle.SizeBytes + 8 + 1;
+    private const int HeadBytes = 12 + (4 * FileLimits.MaxGroups) + Mutation.FenceBytes + FileHandle.SizeBytes + 8 + 1;
 
     private const int PageBytes = 4096;
 
@@ -83,7 +83,7 @@ internal sealed class WritePiece
     public ReadOnlySpan<byte> Data => _buffer.AsSpan(HeadBytes, DataBytes);
 
     /// <summary>The Write of this piece: the operation's head is put in front of the data.</summary>
-    public ReadOnlyMemory<byte> Encode(Change writing)
+    public ReadOnlyMemory<byte> Encode(Mutation writing)
     {
         int headBytes = writing.HeadBytes + sizeof(ulong) + sizeof(byte);
         int start = HeadBytes - headBytes;

@@ -5,7 +5,7 @@ namespace BfsClient.FileSystem;
 
 /// <summary>
 /// What was written to one file and is not at the replicas yet, in the order of the writes. It decides what may be sent
-/// next; <see cref="WriteBehind"/> sends it. Pieces that overlap are never under way together.
+/// next; <see cref="WriteBuffer"/> sends it. Pieces that overlap are never under way together.
 /// </summary>
 internal sealed class WriteQueue
 {
@@ -18,7 +18,7 @@ internal sealed class WriteQueue
     private readonly List<WritePiece> _pieces = [];
     private readonly Queue<(long Number, Signal Signal)> _waiting = new();
     private long _nextNumber = 1;
-    private long _urgentNumber;
+    private long _dueNumber;
 
     // Pieces under way, which come first, and the operations that they are in.
     private int _inFlight;
@@ -37,7 +37,7 @@ internal sealed class WriteQueue
     public long Incomplete { get; private set; }
 
     /// <summary>Adds data that lies within one frame: to a piece where it fits, else as a new one.</summary>
-    /// <param name="mayWait">It is sent only when <see cref="Urge"/> says so.</param>
+    /// <param name="mayWait">It is sent only when <see cref="MarkDue"/> says so.</param>
     /// <param name="mayContinue">It begins a piece, so that the rest has room, and is <see cref="Incomplete"/>.</param>
     /// <returns>How many bytes more are queued: fewer than the data where it replaces some.</returns>
     public int Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait,
@@ -71,18 +71,18 @@ internal sealed class WriteQueue
     public void Complete() => Incomplete = 0;
 
     /// <summary>Everything written so far is to be sent without waiting for more to join it.</summary>
-    public void Urge() => _urgentNumber = _nextNumber - 1;
+    public void MarkDue() => _dueNumber = _nextNumber - 1;
 
     /// <summary>
     /// A piece that may not wait for long waits for more data to join it, and nothing under way will send it.
     /// </summary>
-    public bool IsHeld => _inFlight == 0 && _pieces.Exists(p => !p.MayWait);
+    public bool IsDelayed => _inFlight == 0 && _pieces.Exists(p => !p.MayWait);
 
     /// <summary>
     /// Takes the pieces that are to be sent next, as many as go together. While an operation is under way others wait,
     /// so that writes gather, until there is enough for the next. When none is, all go at once if the last ends within
     /// a page, as the last write to a file does; else more is likely to follow, and they wait too, until
-    /// <see cref="Urge"/>. What may wait does until then.
+    /// <see cref="MarkDue"/>. What may wait does until then.
     /// </summary>
     /// <param name="bundle">Empty.</param>
     public bool TryNext(WriteBundle bundle)
@@ -91,7 +91,7 @@ internal sealed class WriteQueue
         {
             return false;
         }
-        bool gathers = (_inFlight > 0 || _pieces[^1].EndsWithPage) && !IsEnough();
+        bool gathers = (_inFlight > 0 || _pieces[^1].EndsWithPage) && !FillsOperation();
         while (_inFlight < _pieces.Count && IsDue(_pieces[_inFlight], gathers) && bundle.TryAdd(_pieces[_inFlight]))
         {
             _pieces[_inFlight].InFlight = true;
@@ -102,7 +102,7 @@ internal sealed class WriteQueue
     }
 
     /// <summary>Whether what waits fills an operation.</summary>
-    private bool IsEnough()
+    private bool FillsOperation()
     {
         int bytes = 0;
         for (int i = _inFlight; i < _pieces.Count; i++)
@@ -117,7 +117,7 @@ internal sealed class WriteQueue
     }
 
     private bool IsDue(WritePiece next, bool gathers) => next.Number != Incomplete
-        && (next.Number <= _urgentNumber || next.IsFull || !(gathers || next.MayWait)) && !ConflictsWithSent(next);
+        && (next.Number <= _dueNumber || next.IsFull || !(gathers || next.MayWait)) && !ConflictsWithSent(next);
 
     /// <summary>An operation has its result.</summary>
     public void Remove(WriteBundle bundle, Errno error)

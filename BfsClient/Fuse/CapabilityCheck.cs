@@ -9,7 +9,7 @@ namespace BfsClient.Fuse;
 /// of capabilities that an overlay lends. Or the caller's own capabilities pass each check.
 /// </summary>
 /// <param name="kernelReadsLists">The mount has extended attributes.</param>
-internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights, KernelNames names,
+internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights, KernelDentries names,
     bool kernelReadsLists, Func<Caller, ProcessCapabilities> capabilitiesOf)
 {
     /// <param name="request">Its caller counts as capable already, so that all its files can be examined.</param>
@@ -31,7 +31,7 @@ internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights
             bool needsMode = required.Access != 0;
             if (!(needsMode ? rights.HasMode(file) : rights.HasOwner(file))
                 || (required.Entry is { } entry && !names.IsUnambiguous(entry.Directory, entry.Name, file.Handle))
-                || (needsMode && FileRights.Of(file).ListCountsFor(caller.Uid) && !await HasListAsync(caller, file)))
+                || (needsMode && FileRights.Of(file).AclAppliesTo(caller.Uid) && !await KernelHasAclAsync(caller, file)))
             {
                 return false;
             }
@@ -39,15 +39,15 @@ internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights
         return true;
     }
 
-    private async ValueTask<bool> HasListAsync(Caller caller, FileAttributes file)
+    private async ValueTask<bool> KernelHasAclAsync(Caller caller, FileAttributes file)
     {
-        if (!FileRights.Of(file).HasAccessList)
+        if (!FileRights.Of(file).HasAcl)
         {
-            return rights.HasList(file.Handle.Packed, []);
+            return rights.HasAcl(file.Handle.Packed, []);
         }
         byte[] list = new byte[FileLimits.MaxExtendedBytes];
-        Outcome<int> length = await files.GetExtendedAsync(caller, file.Handle, FuseSession.AccessListName, list);
-        return kernelReadsLists && !length.Failed && rights.HasList(file.Handle.Packed, list.AsSpan(0, length.Value));
+        Outcome<int> length = await files.GetXattrAsync(caller, file.Handle, FuseSession.AclName, list);
+        return kernelReadsLists && !length.Failed && rights.HasAcl(file.Handle.Packed, list.AsSpan(0, length.Value));
     }
 
     private async ValueTask<bool> PassesAsync(Caller caller, List<Requirement> all)
@@ -78,7 +78,7 @@ internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights
 
     /// <summary>Linux ignores an ACL whose mask is empty, and goes by the mode. The replicas do not.</summary>
     private bool ModeGrants(Caller caller, Requirement required) => required is { Access: not 0, File: var file }
-        && !FileRights.Of(file).ListCountsFor(caller.Uid)
+        && !FileRights.Of(file).AclAppliesTo(caller.Uid)
         && ModeBits.Grant(file.Mode, file.Uid, caller.Uid, files.IsInGroup(caller, file.Gid), required.Access);
 
     private async ValueTask<bool> ReplicasGrantAsync(Caller caller, Requirement required) =>

@@ -7,28 +7,28 @@ namespace BfsClient.Fuse;
 /// keeps setuid, setgid and capabilities then, while a program's chown takes them. FUSE sends the same request for
 /// both (fuse_do_setattr), but only before a program's does the kernel ask for the capabilities (notify_change).
 /// </summary>
-internal sealed class CopiesUp
+internal sealed class CopyUpDetector
 {
     // Open files that were made without a name: whether the last thing done to them gave them a mode or an attribute.
-    private readonly Dictionary<FileHandle, bool> _unnamed = [];
+    private readonly Dictionary<FileHandle, bool> _tmpFiles = [];
 
-    public void MadeUnnamed(FileHandle file) => _unnamed[file] = false;
+    public void NoteTmpFile(FileHandle file) => _tmpFiles[file] = false;
 
-    public void Closed(FileHandle file) => _unnamed.Remove(file);
+    public void NoteClosed(FileHandle file) => _tmpFiles.Remove(file);
 
     /// <summary>It gets a mode, or an extended attribute.</summary>
-    public void Endowed(FileHandle file) => Note(file, isEndowed: true);
+    public void NoteMetadataSet(FileHandle file) => Note(file, isEndowed: true);
 
-    public void AskedForCapabilities(FileHandle file) => Note(file, isEndowed: false);
+    public void NoteCapabilitiesRead(FileHandle file) => Note(file, isEndowed: false);
 
     /// <summary>Whether another owner or size comes from an overlay.</summary>
-    public bool IsUnderWay(FileHandle file) => _unnamed.GetValueOrDefault(file);
+    public bool IsCopyUp(FileHandle file) => _tmpFiles.GetValueOrDefault(file);
 
     private void Note(FileHandle file, bool isEndowed)
     {
-        if (_unnamed.ContainsKey(file))
+        if (_tmpFiles.ContainsKey(file))
         {
-            _unnamed[file] = isEndowed;
+            _tmpFiles[file] = isEndowed;
         }
     }
 }

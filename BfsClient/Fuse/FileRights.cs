@@ -3,7 +3,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Fuse;
 
 /// <summary>What of a file's attributes says who may do what to it.</summary>
-internal readonly record struct FileRights(uint Mode, uint Uid, uint Gid, bool HasAccessList)
+internal readonly record struct FileRights(uint Mode, uint Uid, uint Gid, bool HasAcl)
 {
     private const uint GroupRights = 0x38;
 
@@ -14,5 +14,5 @@ internal readonly record struct FileRights(uint Mode, uint Uid, uint Gid, bool H
         file.Uid, file.Gid, (file.Flags & AttributeFlags.HasAccessList) != 0);
 
     /// <summary>Whether Linux asks for the access control list (acl_permission_check).</summary>
-    public bool ListCountsFor(uint user) => user != Uid && (Mode & GroupRights) != 0;
+    public bool AclAppliesTo(uint user) => user != Uid && (Mode & GroupRights) != 0;
 }

@@ -41,7 +41,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, Relay
             action => loop.AddTimer(TimeSpan.FromSeconds(1), action))
         {
             Started = OnStarted,
-            TakesRings = OpenRings,
+            AcceptsRings = OpenRings,
             IsSignalled = ProcessStatus.IsSignalled,
             CapabilitiesOf = ProcessCapabilities.Of,
             InvalidatePages = (file, size) =>
@@ -130,11 +130,11 @@ internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, Relay
     {
         try
         {
-            _syncs = !_session!.HearsOfSync && SyncListener.IsPossible ? new SyncListener(loop, files, warn) : null;
+            _syncs = !_session!.ReceivesSyncFs && SyncListener.IsPossible ? new SyncListener(loop, files, warn) : null;
         }
         catch (IOException e)
         {
-            warn(SyncListener.Unheard(e));
+            warn(SyncListener.Unavailable(e));
         }
     }
 

@@ -45,14 +45,14 @@ internal enum FuseOpcode : uint
     Destroy = 38,
     Ioctl = 39,
     BatchForget = 42,
-    Allocate = 43,
+    Fallocate = 43,
     ReadDirPlus = 44,
     Rename2 = 45,
-    Seek = 46,
-    Copy = 47,
-    SyncAll = 50,
-    CreateUnnamed = 51,
-    GetMoreAttr = 52,
+    Lseek = 46,
+    CopyFileRange = 47,
+    SyncFs = 50,
+    TmpFile = 51,
+    Statx = 52,
 }
 
 /// <summary>What both sides can do (FUSE_INIT flags); bits from 32 on travel in flags2.</summary>
@@ -90,7 +90,7 @@ internal enum FuseInitFlags : ulong
     RequestTimeout = 1UL << 42,
 
     /// <summary>Since 7.47 the kernel passes on sync(2) and syncfs(2), if root has mounted.</summary>
-    HasSyncAll = 1UL << 44,
+    HasSyncFs = 1UL << 44,
 }
 
 /// <summary>fuse_setattr_in.valid.</summary>
@@ -216,7 +216,7 @@ internal struct FuseAttrOut
 
 /// <summary>fuse_statx_in.</summary>
 [StructLayout(LayoutKind.Sequential)]
-internal struct FuseGetMoreAttrIn
+internal struct FuseStatxIn
 {
     public FuseGetAttrIn Get;
     public uint Flags;
@@ -234,7 +234,7 @@ internal struct FuseTime
 
 /// <summary>fuse_statx_out, with its fuse_statx.</summary>
 [StructLayout(LayoutKind.Sequential, Size = 288)]
-internal struct FuseMoreAttrOut
+internal struct FuseStatxOut
 {
     public ulong AttrValid;
     public uint AttrValidNanos;
@@ -430,7 +430,7 @@ internal struct FuseStatfsOut
 }
 
 [StructLayout(LayoutKind.Sequential)]
-internal struct FuseAllocateIn
+internal struct FuseFallocateIn
 {
     public ulong FileHandle;
     public ulong Offset;
@@ -440,7 +440,7 @@ internal struct FuseAllocateIn
 }
 
 [StructLayout(LayoutKind.Sequential)]
-internal struct FuseSeekIn
+internal struct FuseLseekIn
 {
     public ulong FileHandle;
     public ulong Offset;
@@ -449,7 +449,7 @@ internal struct FuseSeekIn
 }
 
 [StructLayout(LayoutKind.Sequential)]
-internal struct FuseSeekOut
+internal struct FuseLseekOut
 {
     public ulong Offset;
 }
@@ -478,7 +478,7 @@ internal struct FuseIoctlOut
 
 /// <summary>The request's node is the source.</summary>
 [StructLayout(LayoutKind.Sequential)]
-internal struct FuseCopyIn
+internal struct FuseCopyFileRangeIn
 {
     public ulong SourceHandle;
     public ulong SourceOffset;

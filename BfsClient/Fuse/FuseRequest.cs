@@ -21,7 +21,7 @@ internal sealed class FuseRequest : CallToken
     public Caller Caller { get; private set; }
 
     /// <summary>If it is refused, its caller may turn out to have capabilities.</summary>
-    public bool MayBeRepeated { get; private set; }
+    public bool MayBeRetried { get; private set; }
 
     /// <summary>Of one that may be repeated: what follows the header.</summary>
     public ReadOnlySpan<byte> Arguments => _arguments.AsSpan(0, _argumentBytes);
@@ -35,25 +35,25 @@ internal sealed class FuseRequest : CallToken
     /// <summary>Its caller was killed and got EINTR: the real reply is not sent.</summary>
     public bool Abandoned { get; set; }
 
-    /// <param name="takesRemoved">See <see cref="CallToken.TakesRemoved"/>.</param>
+    /// <param name="takesRemoved">See <see cref="CallToken.AcceptsRemoved"/>.</param>
     public void Begin(in FuseInHeader header, bool takesRemoved)
     {
         (Unique, Opcode) = (header.Unique, header.Opcode);
         Node = FileHandle.Unpack(header.NodeId);
         Caller = new Caller(header.Uid, header.Gid, header.Pid, this);
-        TakesRemoved = takesRemoved;
-        Interrupted = Signalled = Abandoned = EndsWithSignal = MayBeRepeated = false;
+        AcceptsRemoved = takesRemoved;
+        Interrupted = Signalled = Abandoned = EndsWithSignal = MayBeRetried = false;
     }
 
-    public void KeepToRepeat(ReadOnlySpan<byte> arguments)
+    public void SaveForRetry(ReadOnlySpan<byte> arguments)
     {
         if (_arguments.Length < arguments.Length)
         {
             _arguments = new byte[arguments.Length];
         }
         arguments.CopyTo(_arguments);
-        (_argumentBytes, MayBeRepeated) = (arguments.Length, true);
+        (_argumentBytes, MayBeRetried) = (arguments.Length, true);
     }
 
-    public void BecomeCapable() => (Caller, MayBeRepeated) = (Caller with { IsCapable = true }, false);
+    public void BecomeCapable() => (Caller, MayBeRetried) = (Caller with { IsCapable = true }, false);
 }

@@ -23,18 +23,18 @@ internal sealed partial class FuseSession
     private static bool IsCheckedByKernel(FuseOpcode opcode) => opcode is FuseOpcode.Lookup or FuseOpcode.SetAttr
         or FuseOpcode.Symlink or FuseOpcode.Mknod or FuseOpcode.Mkdir or FuseOpcode.Unlink or FuseOpcode.Rmdir
         or FuseOpcode.Rename or FuseOpcode.Rename2 or FuseOpcode.Link or FuseOpcode.Open or FuseOpcode.OpenDir
-        or FuseOpcode.Create or FuseOpcode.CreateUnnamed or FuseOpcode.SetXattr or FuseOpcode.GetXattr
+        or FuseOpcode.Create or FuseOpcode.TmpFile or FuseOpcode.SetXattr or FuseOpcode.GetXattr
         or FuseOpcode.RemoveXattr;
 
     /// <summary>
     /// The replicas refuse no opening, only what is done through it: that is too late. So they are asked beforehand,
     /// unless the mode that the kernel knows lets the caller in.
     /// </summary>
-    private bool IsOpeningDoubtful(FuseRequest request, uint wanted)
+    private bool NeedsAccessCheck(FuseRequest request, uint wanted)
     {
         Caller caller = request.Caller;
         return caller.Uid != 0 && _kernel.Rights.LastOf(request.Node.Packed) is { } file && file.Uid != caller.Uid
-            && (file.HasAccessList
+            && (file.HasAcl
                 || !ModeBits.Grant(file.Mode, file.Uid, caller.Uid, _files.IsInGroup(caller, file.Gid), wanted));
     }
 
@@ -50,7 +50,7 @@ internal sealed partial class FuseSession
     /// <summary>Where an overlay means something else for setuid than FUSE says.</summary>
     private SetAttrMask PrivilegesFor(FuseRequest request, SetAttrMask mask, bool isOpen) => mask switch
     {
-        SetAttrMask.Size or (SetAttrMask.Uid | SetAttrMask.Gid) when !isOpen && _copiesUp.IsUnderWay(request.Node) =>
+        SetAttrMask.Size or (SetAttrMask.Uid | SetAttrMask.Gid) when !isOpen && _copyUps.IsCopyUp(request.Node) =>
             SetAttrMask.KeepPrivileges,
         // A user is about to write through root's overlay. The kernel asks to take setuid, which FUSE leaves out of
         // the request (fuse_setattr); the write itself will be root's, and keep it.
@@ -62,13 +62,13 @@ internal sealed partial class FuseSession
     /// What the replicas would take from the file without an error, though only a capable caller gets so far: what an
     /// overlay copies up, and setgid for another group than the caller's.
     /// </summary>
-    private bool WouldLosePrivileges(FuseRequest request, in AttributeChange change) => request.MayBeRepeated
+    private bool WouldLosePrivileges(FuseRequest request, in AttributeChange change) => request.MayBeRetried
         && ((change.Mask & SetAttrMask.KeepPrivileges) != 0
             || ((change.Mask & (SetAttrMask.Mode | SetAttrMask.Gid)) == SetAttrMask.Mode
                 && (change.Mode & ModeBits.SetGid) != 0 && _kernel.Rights.LastOf(request.Node.Packed) is { } file
                 && !_files.IsInGroup(request.Caller, file.Gid)));
 
-    private async ValueTask RepeatIfCapableAsync(FuseRequest request, Errno refusal)
+    private async ValueTask RetryIfCapableAsync(FuseRequest request, Errno refusal)
     {
         request.BecomeCapable();
         if (await _capabilities.AllowsAsync(request) && !request.Abandoned)

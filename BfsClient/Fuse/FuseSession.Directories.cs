@@ -22,11 +22,11 @@ internal sealed partial class FuseSession
         {
             return path;
         }
-        Outcome<OpenFile> opened = await (IsOpeningDoubtful(request, AccessMask.Read)
+        Outcome<OpenFile> opened = await (NeedsAccessCheck(request, AccessMask.Read)
             ? CheckThenOpenAsync(request, AccessMask.Read, mode: null)
             : _files.OpenDirectoryAsync(request.Caller, request.Node));
         // Removed since this call found it: it is empty.
-        return opened.Error == Errno.ESTALE && request.TakesRemoved
+        return opened.Error == Errno.ESTALE && request.AcceptsRemoved
             ? _files.OpenDirectory(request.Caller, request.Node) : opened;
     }
 
@@ -44,7 +44,7 @@ internal sealed partial class FuseSession
         }
         else
         {
-            _repeated.End(request.Caller.Pid);
+            _retries.End(request.Caller.Pid);
             ReplyStruct(request, new FuseOpenOut { FileHandle = _handles.Add(outcome.Value) });
         }
     }
@@ -92,11 +92,11 @@ internal sealed partial class FuseSession
         if (plus)
         {
             // Without a node the kernel takes the name only: for the two dots, and while writes are on their way.
-            bool known = entry.Settled && !IsDots(entry.Name);
+            bool known = entry.HasValidAttributes && !IsDots(entry.Name);
             FuseEntryOut node = known ? EntryOf(entry.Attributes) : default;
             if (known)
             {
-                NoteName(directory.Handle, entry.Name.ToArray(), entry.Attributes.Handle, directory.Page!.Asked.Stamp);
+                NoteDentry(directory.Handle, entry.Name.ToArray(), entry.Attributes.Handle, directory.Page!.Stamp.Lease);
             }
             MemoryMarshal.Write(room, in node);
         }

@@ -54,7 +54,7 @@ internal sealed partial class FuseSession
         {
             return path;
         }
-        return await (IsOpeningDoubtful(request, wanted)
+        return await (NeedsAccessCheck(request, wanted)
             ? CheckThenOpenAsync(request, wanted, mode) : _files.OpenAsync(request.Caller, request.Node, mode));
     }
 
@@ -81,17 +81,17 @@ internal sealed partial class FuseSession
         Outcome<OpenFile> created = await _files.CreateAsync(request.Caller, request.Node, name, mode, open);
         if (!created.Failed)
         {
-            NoteName(request.Node, name, created.Value.Handle, stamp);
+            NoteDentry(request.Node, name, created.Value.Handle, stamp);
         }
         return created;
     }
 
     /// <summary>Nobody else can change the file, so its content may be kept however it was opened.</summary>
-    private ValueTask CreateUnnamed(FuseRequest request, ref FuseReader reader)
+    private ValueTask TmpFile(FuseRequest request, ref FuseReader reader)
     {
         FuseCreateIn create = reader.Take<FuseCreateIn>();
         return !reader.Ok ? default
-            : ReplyCreateAsync(request, _files.CreateUnnamedAsync(request.Caller, request.Node,
+            : ReplyCreateAsync(request, _files.CreateTmpFileAsync(request.Caller, request.Node,
                 Masked(create.Mode & PermissionBits, create.Umask), ModeOf(create.Flags) | OpenMode.WithContent));
     }
 
@@ -124,13 +124,13 @@ internal sealed partial class FuseSession
             Abandon(request, outcome.Value);
             return;
         }
-        if (outcome.Value.WasRemoved && !_repeated.Reached(request.Caller.Pid, request.Node.Packed))
+        if (outcome.Value.WasRemoved && !_retries.Reached(request.Caller.Pid, request.Node.Packed))
         {
             _files.Release(outcome.Value);
             ReplyError(request, Errno.ESTALE);
             return;
         }
-        _repeated.End(request.Caller.Pid);
+        _retries.End(request.Caller.Pid);
         ReplyStruct(request, OpenOutOf(outcome.Value));
     }
 
@@ -149,12 +149,12 @@ internal sealed partial class FuseSession
             return;
         }
         // Without extended attributes there is no overlay, and the kernel does not ask for capabilities.
-        if (request.Opcode == FuseOpcode.CreateUnnamed && _options.ExtendedAttributes)
+        if (request.Opcode == FuseOpcode.TmpFile && _options.ExtendedAttributes)
         {
-            _copiesUp.MadeUnnamed(outcome.Value.Handle);
+            _copyUps.NoteTmpFile(outcome.Value.Handle);
         }
         CreateReply reply = new() { Entry = EntryOf(outcome.Value.Attributes), Open = OpenOutOf(outcome.Value) };
-        _repeated.End(request.Caller.Pid);
+        _retries.End(request.Caller.Pid);
         ReplyStruct(request, reply);
     }
 
@@ -287,9 +287,9 @@ internal sealed partial class FuseSession
         return error != Errno.Ok ? error : await _files.FsyncAsync(file);
     }
 
-    private ValueTask Copy(FuseRequest request, ref FuseReader reader)
+    private ValueTask CopyFileRange(FuseRequest request, ref FuseReader reader)
     {
-        FuseCopyIn copy = reader.Take<FuseCopyIn>();
+        FuseCopyFileRangeIn copy = reader.Take<FuseCopyFileRangeIn>();
         if (!reader.Ok)
         {
             return default;
@@ -301,7 +301,7 @@ internal sealed partial class FuseSession
             : Refuse(request, Errno.EBADF);
     }
 
-    private async ValueTask ReplyCopiedAsync(FuseRequest request, FuseCopyIn copy, ValueTask<Outcome<uint>> pending)
+    private async ValueTask ReplyCopiedAsync(FuseRequest request, FuseCopyFileRangeIn copy, ValueTask<Outcome<uint>> pending)
     {
         Outcome<uint> outcome = await pending;
         if (outcome.Failed)
@@ -355,10 +355,10 @@ internal sealed partial class FuseSession
             : Refuse(request, Errno.EBADF);
     }
 
-    private ValueTask Allocate(FuseRequest request, ref FuseReader reader)
+    private ValueTask Fallocate(FuseRequest request, ref FuseReader reader)
     {
         const uint keepSize = 1, punchHole = 2, zeroRange = 0x10;
-        FuseAllocateIn allocate = reader.Take<FuseAllocateIn>();
+        FuseFallocateIn allocate = reader.Take<FuseFallocateIn>();
         if (!reader.Ok)
         {
             return default;
@@ -373,12 +373,12 @@ internal sealed partial class FuseSession
         };
         return _handles.Find(allocate.FileHandle) is not { } file ? Refuse(request, Errno.EBADF)
             : change is not { } known ? Refuse(request, Errno.EOPNOTSUPP)
-            : ReplyStatusAsync(request, AllocateAsync(request, file, allocate.Offset, allocate.Length, known,
+            : ReplyStatusAsync(request, FallocateAsync(request, file, allocate.Offset, allocate.Length, known,
                 clears: (allocate.Mode & zeroRange) != 0));
     }
 
     /// <param name="clears">Zeros for which there is room are a hole that was filled again.</param>
-    private async ValueTask<Errno> AllocateAsync(FuseRequest request, OpenFile file, ulong offset, ulong length,
+    private async ValueTask<Errno> FallocateAsync(FuseRequest request, OpenFile file, ulong offset, ulong length,
         AllocateChange change, bool clears)
     {
         Errno error =
@@ -391,18 +391,18 @@ internal sealed partial class FuseSession
         return error;
     }
 
-    private ValueTask Seek(FuseRequest request, ref FuseReader reader)
+    private ValueTask Lseek(FuseRequest request, ref FuseReader reader)
     {
         const uint toData = 3, toHole = 4;
-        FuseSeekIn seek = reader.Take<FuseSeekIn>();
+        FuseLseekIn seek = reader.Take<FuseLseekIn>();
         return !reader.Ok ? default
             : _handles.Find(seek.FileHandle) is not { } file ? Refuse(request, Errno.EBADF)
             : seek.Whence is not (toData or toHole) ? Refuse(request, Errno.EINVAL)
-            : ReplySoughtAsync(request, _files.SeekAsync(file, seek.Offset,
+            : ReplyLseekAsync(request, _files.SeekAsync(file, seek.Offset,
                 seek.Whence == toData ? SeekTarget.Data : SeekTarget.Hole, request));
     }
 
-    private async ValueTask ReplySoughtAsync(FuseRequest request, ValueTask<Outcome<ulong>> pending)
+    private async ValueTask ReplyLseekAsync(FuseRequest request, ValueTask<Outcome<ulong>> pending)
     {
         Outcome<ulong> outcome = await pending;
         if (outcome.Failed)
@@ -411,7 +411,7 @@ internal sealed partial class FuseSession
         }
         else
         {
-            ReplyStruct(request, new FuseSeekOut { Offset = outcome.Value });
+            ReplyStruct(request, new FuseLseekOut { Offset = outcome.Value });
         }
     }
 
@@ -424,9 +424,9 @@ internal sealed partial class FuseSession
         }
         if (_handles.Remove(release.FileHandle) is { } file)
         {
-            if (file.IsOnlyOpening)
+            if (file.IsOnlyOpen)
             {
-                _copiesUp.Closed(file.Handle);
+                _copyUps.NoteClosed(file.Handle);
             }
             _files.Release(file);
         }

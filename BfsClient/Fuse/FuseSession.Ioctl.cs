@@ -14,10 +14,10 @@ internal sealed partial class FuseSession
     private const uint AppendOnlyFlag = 0x20;
 
     /// <summary>FS_IOC_FSGETXATTR, by which the kernel asks for flags before it changes them.</summary>
-    private const uint GetMoreFlags = 0x801c_581f;
-    private const int MoreFlagsBytes = 28;
-    private const uint ImmutableAmongMore = 0x8;
-    private const uint AppendOnlyAmongMore = 0x10;
+    private const uint GetFsXattr = 0x801c_581f;
+    private const int FsXattrBytes = 28;
+    private const uint XflagImmutable = 0x8;
+    private const uint XflagAppend = 0x10;
 
     private ValueTask Ioctl(FuseRequest request, ref FuseReader reader)
     {
@@ -27,7 +27,7 @@ internal sealed partial class FuseSession
             return default;
         }
         if ((call.Command == GetFlags && call.OutSize == sizeof(uint))
-            || (call.Command == GetMoreFlags && call.OutSize == MoreFlagsBytes))
+            || (call.Command == GetFsXattr && call.OutSize == FsXattrBytes))
         {
             return ReplyFlagsAsync(request, _files.GetAttrAsync(request.Caller, request.Node), (int)call.OutSize);
         }
@@ -62,7 +62,7 @@ internal sealed partial class FuseSession
         {
             uint flags = outBytes == sizeof(uint)
                 ? FlagsOf(outcome.Value, ImmutableFlag, AppendOnlyFlag)
-                : FlagsOf(outcome.Value, ImmutableAmongMore, AppendOnlyAmongMore);
+                : FlagsOf(outcome.Value, XflagImmutable, XflagAppend);
             MemoryMarshal.Write(reply.AsSpan(Unsafe.SizeOf<FuseIoctlOut>()), in flags);
         }
         Reply(request, reply);

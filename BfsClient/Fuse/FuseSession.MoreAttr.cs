@@ -9,7 +9,7 @@ internal sealed partial class FuseSession
     /// <summary>STATX_BASIC_STATS and STATX_BTIME.</summary>
     private const uint BasicAndBirth = 0xfff;
 
-    private async ValueTask GetMoreAttrAsync(FuseRequest request)
+    private async ValueTask StatxAsync(FuseRequest request)
     {
         Outcome<FileAttributes> outcome = OrAsFound(request, await _files.GetAttrAsync(request.Caller, request.Node));
         if (outcome.Failed)
@@ -18,8 +18,8 @@ internal sealed partial class FuseSession
             return;
         }
         FileAttributes file = outcome.Value;
-        _kernel.Told(file);
-        ReplyStruct(request, new FuseMoreAttrOut
+        _kernel.NoteSent(file);
+        ReplyStruct(request, new FuseStatxOut
         {
             AttrValid = (ulong)(_options.AttributeMicros / MicrosPerSecond),
             AttrValidNanos = (uint)(_options.AttributeMicros % MicrosPerSecond * 1000),

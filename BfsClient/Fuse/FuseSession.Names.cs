@@ -29,10 +29,10 @@ internal sealed partial class FuseSession
         FuseInitFlags.AutoInvalidateData | FuseInitFlags.DoReadDirPlus |
         FuseInitFlags.AsyncDirectIo | FuseInitFlags.ParallelDirOps | FuseInitFlags.AbortError | FuseInitFlags.MaxPages |
         FuseInitFlags.HandleKillPrivV2 | FuseInitFlags.InitExt | FuseInitFlags.HasExpireOnly |
-        FuseInitFlags.DirectIoAllowMmap | FuseInitFlags.HasSyncAll;
+        FuseInitFlags.DirectIoAllowMmap | FuseInitFlags.HasSyncFs;
 
     /// <summary>The kernel asks for the access control lists of files that are not the caller's.</summary>
-    private const FuseInitFlags WantedForAccessLists = FuseInitFlags.PosixAcl | FuseInitFlags.DontMask;
+    private const FuseInitFlags WantedForAcls = FuseInitFlags.PosixAcl | FuseInitFlags.DontMask;
 
     private ValueTask Init(FuseRequest request, ref FuseReader reader)
     {
@@ -50,12 +50,12 @@ internal sealed partial class FuseSession
         {
             return Refuse(request, Errno.EPROTO);
         }
-        ulong agreed = offered & (ulong)(Wanted | (_options.ExtendedAttributes ? WantedForAccessLists : 0));
+        ulong agreed = offered & (ulong)(Wanted | (_options.ExtendedAttributes ? WantedForAcls : 0));
         _missesSignals = (offered & (ulong)FuseInitFlags.OverIoUring) != 0 && init.Major == FuseConstants.Major
-            && TakesRings();
+            && AcceptsRings();
         agreed |= _missesSignals ? (ulong)FuseInitFlags.OverIoUring : 0;
         _appendsUsePages = (agreed & (ulong)FuseInitFlags.DirectIoAllowMmap) == 0;
-        HearsOfSync = (agreed & (ulong)FuseInitFlags.HasSyncAll) != 0;
+        ReceivesSyncFs = (agreed & (ulong)FuseInitFlags.HasSyncFs) != 0;
         FuseInitOut reply = new()
         {
             Major = FuseConstants.Major,
@@ -93,11 +93,11 @@ internal sealed partial class FuseSession
         // seek; programs ask without.
         FuseGetAttrIn get = reader.Remaining >= Unsafe.SizeOf<FuseGetAttrIn>() ? reader.Take<FuseGetAttrIn>() : default;
         if ((get.Flags & FuseConstants.GetAttrHasHandle) != 0 && _handles.Find(get.FileHandle) is { } file
-            && _files.TryGetOwnSize(file, out FileAttributes attributes))
+            && _files.TryGetDirtySize(file, out FileAttributes attributes))
         {
             // Not valid for any time: who asks for more gets what is at the replicas.
             _kernel.SizeOffered(request.Node.Packed, attributes.SizeBytes);
-            _kernel.Rights.Told(attributes);
+            _kernel.Rights.NoteSent(attributes);
             ReplyStruct(request, new FuseAttrOut { Attr = AttrOf(attributes) });
             return default;
         }
@@ -117,7 +117,7 @@ internal sealed partial class FuseSession
         SetAttrMask mask = request.Sets = MaskOf(set.Valid);
         if ((mask & SetAttrMask.Mode) != 0)
         {
-            _copiesUp.Endowed(request.Node);
+            _copyUps.NoteMetadataSet(request.Node);
         }
         mask |= PrivilegesFor(request, mask, isOpen: open is not null);
         AttributeChange change = new(mask, set.Mode & PermissionBits, set.Uid, set.Gid, set.Size,
@@ -147,7 +147,7 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> target = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyMadeAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+            : ReplyCreatedAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
                 _files.SymlinkAsync(request.Caller, request.Node, name, target));
     }
 
@@ -157,7 +157,7 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyMadeAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+            : ReplyCreatedAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
                 _files.MknodAsync(request.Caller, request.Node, name, Masked(mknod.Mode, mknod.Umask), mknod.Rdev));
     }
 
@@ -167,7 +167,7 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyMadeAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+            : ReplyCreatedAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
                 _files.MkdirAsync(request.Caller, request.Node, name,
                     Masked(mkdir.Mode & PermissionBits, mkdir.Umask)));
     }
@@ -223,12 +223,12 @@ internal sealed partial class FuseSession
     private async ValueTask<Errno> RenameAsync(FuseRequest request, byte[] name, FileHandle newParent, byte[] newName,
         RenameFlags flags)
     {
-        KernelNames.Place from = new(request.Node, name, _files.Drive.LeaseStampOf(request.Node));
-        KernelNames.Place to = new(newParent, newName, _files.Drive.LeaseStampOf(newParent));
+        KernelDentries.Place from = new(request.Node, name, _files.Drive.LeaseStampOf(request.Node));
+        KernelDentries.Place to = new(newParent, newName, _files.Drive.LeaseStampOf(newParent));
         Errno status = await _files.RenameAsync(request.Caller, request.Node, name, newParent, newName, flags);
         if (status == Errno.Ok)
         {
-            _names.Renamed(from, to, exchanges: (flags & RenameFlags.Exchange) != 0);
+            _dentries.Renamed(from, to, exchanges: (flags & RenameFlags.Exchange) != 0);
         }
         return status;
     }
@@ -245,9 +245,9 @@ internal sealed partial class FuseSession
     /// <summary>The kernel does not look the source up again after ENOENT, which a replaced file gives.</summary>
     private async ValueTask LinkAsync(FuseRequest request, FileHandle file, byte[] name)
     {
-        bool isFirst = !_repeated.HasFailed(request.Caller.Pid);
+        bool isFirst = !_retries.HasFailed(request.Caller.Pid);
         long stamp = _files.Drive.LeaseStampOf(request.Node);
-        Errno path = isFirst ? await _names.CheckAsync(request.Caller, file) : Errno.Ok;
+        Errno path = isFirst ? await _dentries.CheckAsync(request.Caller, file) : Errno.Ok;
         Outcome<FileAttributes> linked =
             path != Errno.Ok ? path : await _files.LinkAsync(request.Caller, file, request.Node, name);
         ReplyNamed(request, name, stamp, isFirst && linked.Error == Errno.ENOENT ? Errno.ESTALE : linked);
@@ -319,7 +319,7 @@ internal sealed partial class FuseSession
             ReplyError(request, outcome.Error);
             return;
         }
-        _kernel.Told(outcome.Value);
+        _kernel.NoteSent(outcome.Value);
         if (request is { Opcode: FuseOpcode.SetAttr, Abandoned: false })
         {
             _kernel.Rights.Set(request.Node.Packed, request.Sets);
@@ -347,8 +347,8 @@ internal sealed partial class FuseSession
     /// <summary>A name that the kernel gets, with the node behind it.</summary>
     private FuseEntryOut EntryOf(in FileAttributes attributes, FuseOpcode opcode = FuseOpcode.Lookup)
     {
-        _kernel.Told(attributes, lookups: 1);
-        (long entryMicros, long attributeMicros) = (CachesNames ? _options.EntryMicros : 0, AttributeMicrosFor(opcode));
+        _kernel.NoteSent(attributes, lookups: 1);
+        (long entryMicros, long attributeMicros) = (CachesDentries ? _options.EntryMicros : 0, AttributeMicrosFor(opcode));
         return new FuseEntryOut
         {
             NodeId = attributes.Handle.Packed,

@@ -9,9 +9,9 @@ namespace BfsClient.Fuse;
 internal sealed partial class FuseSession
 {
     /// <summary>Lookups of a name that is replaced each time before a link is read, or a file pinned.</summary>
-    private const int MostLookups = 64;
+    private const int MaxLookups = 64;
 
-    private readonly RepeatedCalls _repeated;
+    private readonly StaleRetries _retries;
     private bool _isTicking;
 
     // Requests that were in progress at the last tick.
@@ -20,24 +20,24 @@ internal sealed partial class FuseSession
     /// <summary>
     /// Not while a call may be repeated: its thread's next call must show by its lookups that it is another one.
     /// </summary>
-    private bool CachesNames => _options.EntryMicros > 0 && _repeated.IsEmpty;
+    private bool CachesDentries => _options.EntryMicros > 0 && _retries.IsEmpty;
 
     /// <summary>ESTALE if the call may have reached its node through a name that is out of date.</summary>
     private ValueTask<Errno> CheckPathAsync(FuseRequest request) =>
-        _repeated.Reached(request.Caller.Pid, request.Node.Packed)
-            ? new(Errno.Ok) : _names.CheckAsync(request.Caller, request.Node);
+        _retries.Reached(request.Caller.Pid, request.Node.Packed)
+            ? new(Errno.Ok) : _dentries.CheckAsync(request.Caller, request.Node);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask LookUpAsync(FuseRequest request, byte[] name)
     {
         (Caller caller, FileHandle parent) = (request.Caller, request.Node);
-        bool isRepeated = _repeated.LooksUp(caller.Pid, parent.Packed, name);
-        request.TakesRemoved &= isRepeated;
+        bool isRepeated = _retries.LooksUp(caller.Pid, parent.Packed, name);
+        request.AcceptsRemoved &= isRepeated;
         long stamp = _files.Drive.LeaseStampOf(parent);
         Outcome<FileAttributes> found =
-            await (isRepeated ? LookUpAgainAsync(caller, parent, name) : _files.LookupAsync(caller, parent, name));
+            await (isRepeated ? LookUpForRetryAsync(caller, parent, name) : _files.LookupAsync(caller, parent, name));
         if (found.Error == Errno.ESTALE
-            || (found.Error == Errno.ENOENT && !isRepeated && await _names.CheckAsync(caller, parent) == Errno.ESTALE))
+            || (found.Error == Errno.ENOENT && !isRepeated && await _dentries.CheckAsync(caller, parent) == Errno.ESTALE))
         {
             found = await LookUpInSuccessorAsync(caller, parent, name, found.Error);
         }
@@ -45,9 +45,9 @@ internal sealed partial class FuseSession
     }
 
     /// <summary>A lookup of a repeated call. What it finds must stay usable, as there is no third attempt.</summary>
-    private async ValueTask<Outcome<FileAttributes>> LookUpAgainAsync(Caller caller, FileHandle parent, byte[] name)
+    private async ValueTask<Outcome<FileAttributes>> LookUpForRetryAsync(Caller caller, FileHandle parent, byte[] name)
     {
-        await _files.KeepRemovedFilesAsync();
+        await _files.RetainRemovedFilesAsync();
         for (int attempt = 1; ; attempt++)
         {
             long removals = _files.Removals;
@@ -62,21 +62,21 @@ internal sealed partial class FuseSession
                 // The replicas keep only regular files after their removal.
                 target = new byte[FileLimits.MaxSymlinkBytes];
                 Outcome<int> length = await _files.ReadlinkAsync(caller, found.Value.Handle, target);
-                if (length.Error == Errno.ESTALE && attempt < MostLookups)
+                if (length.Error == Errno.ESTALE && attempt < MaxLookups)
                 {
                     continue;
                 }
                 target = length.Failed ? null : target[..length.Value];
             }
             // Against this mount's own removals, a file is kept only while it is in use here.
-            Node? pinned = null;
+            OpenInode? pinned = null;
             if ((found.Value.Mode & ModeBits.TypeMask) == ModeBits.Regular
                 && (pinned = await _files.PinAsync(caller, found.Value.Handle, removals)) is null
-                && attempt < MostLookups)
+                && attempt < MaxLookups)
             {
                 continue;
             }
-            _repeated.Finds(caller.Pid, found.Value, target, pinned);
+            _retries.Finds(caller.Pid, found.Value, target, pinned);
             return found;
         }
     }
@@ -90,7 +90,7 @@ internal sealed partial class FuseSession
     /// <param name="error">ESTALE if the directory was removed, else ENOENT.</param>
     private async ValueTask<Errno> LookUpInSuccessorAsync(Caller caller, FileHandle directory, byte[] name, Errno error)
     {
-        Outcome<FileHandle> now = await _names.ResolveAgainAsync(caller, directory);
+        Outcome<FileHandle> now = await _dentries.ResolveAgainAsync(caller, directory);
         if (now.Failed || now.Value == directory)
         {
             return now.Error == Errno.ESTALE ? Errno.ESTALE : error;
@@ -102,7 +102,7 @@ internal sealed partial class FuseSession
     private async ValueTask<Outcome<int>> ReadTargetAsync(FuseRequest request, Memory<byte> target)
     {
         Errno path = await CheckPathAsync(request);
-        if (_repeated.Follows(request.Caller.Pid, request.Node.Packed) is { } known)
+        if (_retries.Follows(request.Caller.Pid, request.Node.Packed) is { } known)
         {
             known.CopyTo(target);
             return known.Length;
@@ -112,7 +112,7 @@ internal sealed partial class FuseSession
 
     /// <param name="stamp">Of the directory's lease before the name was made.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ReplyMadeAsync(FuseRequest request, byte[] name, long stamp,
+    private async ValueTask ReplyCreatedAsync(FuseRequest request, byte[] name, long stamp,
         ValueTask<Outcome<FileAttributes>> pending) => ReplyNamed(request, name, stamp, await pending);
 
     private void ReplyNamed(FuseRequest request, byte[] name, long stamp, in Outcome<FileAttributes> named)
@@ -124,32 +124,32 @@ internal sealed partial class FuseSession
         }
         if (!IsDots(name))
         {
-            NoteName(request.Node, name, named.Value.Handle, stamp);
+            NoteDentry(request.Node, name, named.Value.Handle, stamp);
         }
         ReplyStruct(request, EntryOf(named.Value, request.Opcode));
     }
 
-    private void NoteName(FileHandle parent, byte[] name, FileHandle file, long stamp)
+    private void NoteDentry(FileHandle parent, byte[] name, FileHandle file, long stamp)
     {
-        _names.Told(new KernelNames.Place(parent, name, stamp), file, CachesNames);
+        _dentries.NoteSent(new KernelDentries.Place(parent, name, stamp), file, CachesDentries);
         KeepTicking();
     }
 
     /// <summary>A repeated call sees a file that has gone since its lookup as that found it.</summary>
     private Outcome<FileAttributes> OrAsFound(FuseRequest request, in Outcome<FileAttributes> outcome) =>
-        outcome.Error == Errno.ESTALE && _repeated.Found(request.Caller.Pid, request.Node.Packed) is { } found
+        outcome.Error == Errno.ESTALE && _retries.Found(request.Caller.Pid, request.Node.Packed) is { } found
             ? found : outcome;
 
     /// <returns>What to reply in place of ESTALE.</returns>
     private Errno NoteStale(FuseRequest request)
     {
-        if (request.TakesRemoved && request.Opcode is not (FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.Link))
+        if (request.AcceptsRemoved && request.Opcode is not (FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.Link))
         {
             // It was removed during the call, which a local file system answers like this.
             return request.Opcode == FuseOpcode.GetXattr ? Errno.ENODATA : Errno.ENOENT;
         }
         bool opens = request.Opcode is FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.OpenDir;
-        _repeated.Fails(request.Caller.Pid, request.Node.Packed, opens);
+        _retries.Fails(request.Caller.Pid, request.Node.Packed, opens);
         KeepTicking();
         return Errno.ESTALE;
     }
@@ -172,11 +172,11 @@ internal sealed partial class FuseSession
         _isTicking = false;
         if (!_activeAtTick.Any(_active.ContainsKey))
         {
-            _names.Tick();
-            _repeated.Tick();
+            _dentries.Tick();
+            _retries.Tick();
         }
         _activeAtTick = [.. _active.Values.Where(r => r.Opcode != FuseOpcode.SetLockWait).Select(r => r.Unique)];
-        if (!_names.IsEmpty || !_repeated.IsEmpty)
+        if (!_dentries.IsEmpty || !_retries.IsEmpty)
         {
             KeepTicking();
         }

@@ -5,7 +5,7 @@ namespace BfsClient.Fuse;
 // Signals for programs that wait for a reply.
 internal sealed partial class FuseSession
 {
-    private bool _lookingAgain;
+    private bool _isSignalPollArmed;
 
     /// <summary>
     /// Over io_uring the kernel does not tell of a signal that comes before the request has arrived
@@ -51,22 +51,22 @@ internal sealed partial class FuseSession
         }
         if (waiting)
         {
-            LookAgainLater();
+            ArmSignalPoll();
         }
     }
 
-    private void LookAgainLater()
+    private void ArmSignalPoll()
     {
-        if (!_lookingAgain)
+        if (!_isSignalPollArmed)
         {
-            _lookingAgain = true;
-            _later(LookAgain);
+            _isSignalPollArmed = true;
+            _later(PollSignals);
         }
     }
 
-    private void LookAgain()
+    private void PollSignals()
     {
-        _lookingAgain = false;
+        _isSignalPollArmed = false;
         foreach (FuseRequest request in _active.Values.Where(r => r.MayBeSignalled))
         {
             request.MayBeSignalled = false;

@@ -7,7 +7,7 @@ namespace BfsClient.Fuse;
 // Extended attributes (xattr(7)).
 internal sealed partial class FuseSession
 {
-    public static ReadOnlySpan<byte> AccessListName => "system.posix_acl_access"u8;
+    public static ReadOnlySpan<byte> AclName => "system.posix_acl_access"u8;
 
     private static ReadOnlySpan<byte> CapabilitiesName => "security.capability"u8;
 
@@ -16,14 +16,14 @@ internal sealed partial class FuseSession
         FuseSetXattrIn set = reader.Take<FuseSetXattrIn>();
         ReadOnlySpan<byte> name = reader.Name();
         ReadOnlySpan<byte> value = reader.Bytes(set.Size);
-        _copiesUp.Endowed(request.Node);
+        _copyUps.NoteMetadataSet(request.Node);
         NoteChange(request.Node, name);
         return !reader.Ok ? default
             : set.Flags > (uint)ExtendedChange.Replace ? Refuse(request, Errno.EINVAL)
             // Older kernels pass this on from anybody, unchecked: its sender would be taken for capable.
             : value.IsEmpty && name.SequenceEqual(CapabilitiesName) ? Refuse(request, Errno.EINVAL)
             : value.Length > FileLimits.MaxExtendedBytes ? Refuse(request, Errno.ENOSPC)
-            : ReplyStatusAsync(request, _files.SetExtendedAsync(request.Caller, request.Node, name,
+            : ReplyStatusAsync(request, _files.SetXattrAsync(request.Caller, request.Node, name,
                 (ExtendedChange)set.Flags, value));
     }
 
@@ -32,15 +32,15 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         NoteChange(request.Node, name);
         return !reader.Ok ? default
-            : ReplyStatusAsync(request, _files.SetExtendedAsync(request.Caller, request.Node, name,
+            : ReplyStatusAsync(request, _files.SetXattrAsync(request.Caller, request.Node, name,
                 ExtendedChange.Remove, default));
     }
 
     private void NoteChange(FileHandle file, ReadOnlySpan<byte> name)
     {
-        if (name.SequenceEqual(AccessListName))
+        if (name.SequenceEqual(AclName))
         {
-            _kernel.Rights.DropList(file.Packed);
+            _kernel.Rights.InvalidateAcl(file.Packed);
         }
     }
 
@@ -54,24 +54,24 @@ internal sealed partial class FuseSession
         }
         if (name.SequenceEqual(CapabilitiesName))
         {
-            _copiesUp.AskedForCapabilities(request.Node);
+            _copyUps.NoteCapabilitiesRead(request.Node);
         }
         byte[] buffer = _readBuffers.Rent(FileLimits.MaxExtendedBytes);
         Memory<byte> room = buffer.AsMemory(Unsafe.SizeOf<FuseOutHeader>(), FileLimits.MaxExtendedBytes);
         return ReplyXattrAsync(request, (int)Math.Min(get.Size, FileLimits.MaxExtendedBytes), buffer,
-            lists ? _files.ListExtendedAsync(request.Caller, request.Node, room)
-            : name.SequenceEqual(AccessListName) ? GetAccessListAsync(request, room)
-            : _files.GetExtendedAsync(request.Caller, request.Node, name, room));
+            lists ? _files.ListXattrAsync(request.Caller, request.Node, room)
+            : name.SequenceEqual(AclName) ? GetAclAsync(request, room)
+            : _files.GetXattrAsync(request.Caller, request.Node, name, room));
     }
 
     /// <summary>The kernel keeps it, and lets callers in by it.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<int>> GetAccessListAsync(FuseRequest request, Memory<byte> room)
+    private async ValueTask<Outcome<int>> GetAclAsync(FuseRequest request, Memory<byte> room)
     {
-        Outcome<int> length = await _files.GetExtendedAsync(request.Caller, request.Node, AccessListName, room);
+        Outcome<int> length = await _files.GetXattrAsync(request.Caller, request.Node, AclName, room);
         if (length.Error is Errno.Ok or Errno.ENODATA)
         {
-            _kernel.Rights.ToldList(request.Node.Packed, room.Span[..(length.Failed ? 0 : length.Value)]);
+            _kernel.Rights.NoteAclSent(request.Node.Packed, room.Span[..(length.Failed ? 0 : length.Value)]);
         }
         return length;
     }

@@ -45,8 +45,8 @@ internal sealed partial class FuseSession
     private readonly Action<Action> _later;
     private readonly KernelView _kernel = new();
     private readonly KernelPages _pages;
-    private readonly KernelNames _names;
-    private readonly CopiesUp _copiesUp = new();
+    private readonly KernelDentries _dentries;
+    private readonly CopyUpDetector _copyUps = new();
     private readonly Dictionary<ulong, FuseRequest> _active = [];
     private readonly Stack<FuseRequest> _pool = new();
     private readonly HandleTable _handles = new();
@@ -62,13 +62,13 @@ internal sealed partial class FuseSession
     {
         (_files, _replies, _options, _isKilled, _later) = (files, replies, options, isKilled, later);
         _pages = new KernelPages(_kernel, (file, leastSize) => InvalidatePages(file, leastSize));
-        _names = new KernelNames(files, options.EntryMicros);
+        _dentries = new KernelDentries(files, options.EntryMicros);
         files.AttributesOutdated = InvalidateAttributes;
         files.WriteBackPages = _pages.DropAsync;
         files.InvalidateCaches = InvalidateCachesAsync;
         _work = new BackgroundWork(Fail);
-        _repeated = new RepeatedCalls(files.Unpin);
-        _capabilities = new CapabilityCheck(files, _kernel.Rights, _names, options.ExtendedAttributes,
+        _retries = new StaleRetries(files.Unpin);
+        _capabilities = new CapabilityCheck(files, _kernel.Rights, _dentries, options.ExtendedAttributes,
             caller => CapabilitiesOf(caller));
     }
 
@@ -82,10 +82,10 @@ internal sealed partial class FuseSession
     public Action? Started { get; set; }
 
     /// <summary>Asked when the kernel offers to send its requests over io_uring.</summary>
-    public Func<bool> TakesRings { get; init; } = () => false;
+    public Func<bool> AcceptsRings { get; init; } = () => false;
 
     /// <summary>Whether the kernel has offered to tell of sync(2).</summary>
-    public bool HearsOfSync { get; private set; }
+    public bool ReceivesSyncFs { get; private set; }
 
     /// <summary>Files and directories that programs have open.</summary>
     public int OpenFiles => _handles.Count;
@@ -155,7 +155,7 @@ internal sealed partial class FuseSession
         FuseRequest request = Begin(header);
         if (header.Uid != 0 && IsCheckedByKernel(header.Opcode))
         {
-            request.KeepToRepeat(arguments);
+            request.SaveForRetry(arguments);
         }
         ValueTask handled = Dispatch(request, header.Opcode, ref reader);
         if (reader.Ok)
@@ -175,7 +175,7 @@ internal sealed partial class FuseSession
         FuseOpcode.Destroy => Done(request),
         FuseOpcode.Lookup => Lookup(request, ref reader),
         FuseOpcode.GetAttr => GetAttr(request, ref reader),
-        FuseOpcode.GetMoreAttr => GetMoreAttrAsync(request),
+        FuseOpcode.Statx => StatxAsync(request),
         FuseOpcode.SetAttr => SetAttr(request, ref reader),
         FuseOpcode.Readlink => ReadlinkAsync(request),
         FuseOpcode.Symlink => Symlink(request, ref reader),
@@ -188,13 +188,13 @@ internal sealed partial class FuseSession
         FuseOpcode.Link => Link(request, ref reader),
         FuseOpcode.Open => Open(request, ref reader),
         FuseOpcode.Create => Create(request, ref reader),
-        FuseOpcode.CreateUnnamed => CreateUnnamed(request, ref reader),
+        FuseOpcode.TmpFile => TmpFile(request, ref reader),
         FuseOpcode.Read => Read(request, ref reader),
         FuseOpcode.Write => Write(request, ref reader),
         FuseOpcode.Flush => Flush(request, ref reader),
         FuseOpcode.Fsync => Fsync(request, ref reader),
         FuseOpcode.FsyncDir => Fsync(request, ref reader),
-        FuseOpcode.SyncAll => ReplyStatusAsync(request, _files.SyncAllAsync()),
+        FuseOpcode.SyncFs => ReplyStatusAsync(request, _files.SyncFsAsync()),
         FuseOpcode.Release => Release(request, ref reader),
         FuseOpcode.ReleaseDir => Release(request, ref reader),
         FuseOpcode.OpenDir => OpenDir(request, ref reader),
@@ -206,9 +206,9 @@ internal sealed partial class FuseSession
         FuseOpcode.GetXattr when _options.ExtendedAttributes => GetXattr(request, lists: false, ref reader),
         FuseOpcode.ListXattr when _options.ExtendedAttributes => GetXattr(request, lists: true, ref reader),
         FuseOpcode.RemoveXattr when _options.ExtendedAttributes => RemoveXattr(request, ref reader),
-        FuseOpcode.Allocate => Allocate(request, ref reader),
-        FuseOpcode.Copy => Copy(request, ref reader),
-        FuseOpcode.Seek => Seek(request, ref reader),
+        FuseOpcode.Fallocate => Fallocate(request, ref reader),
+        FuseOpcode.CopyFileRange => CopyFileRange(request, ref reader),
+        FuseOpcode.Lseek => Lseek(request, ref reader),
         FuseOpcode.GetLock => GetLock(request, ref reader),
         FuseOpcode.SetLock => SetLock(request, waits: false, ref reader),
         FuseOpcode.SetLockWait => SetLock(request, waits: true, ref reader),
@@ -222,12 +222,12 @@ internal sealed partial class FuseSession
         {
             request = new FuseRequest();
         }
-        request.Begin(header, _repeated.HasFound(header.Pid, header.NodeId));
+        request.Begin(header, _retries.HasFound(header.Pid, header.NodeId));
         _active.Add(header.Unique, request);
         request.MayBeSignalled = _missesSignals;
         if (_missesSignals)
         {
-            LookAgainLater();
+            ArmSignalPoll();
         }
         return request;
     }
@@ -245,7 +245,7 @@ internal sealed partial class FuseSession
     {
         if (_kernel.Forget(node, lookups))
         {
-            _names.Forget(node);
+            _dentries.Forget(node);
         }
     }
 
@@ -298,10 +298,10 @@ internal sealed partial class FuseSession
 
     private void ReplyError(FuseRequest request, Errno error)
     {
-        if (error is Errno.EACCES or Errno.EPERM && request.MayBeRepeated)
+        if (error is Errno.EACCES or Errno.EPERM && request.MayBeRetried)
         {
             ulong unique = request.Unique;
-            _work.Start(RepeatIfCapableAsync(request, error), unique);
+            _work.Start(RetryIfCapableAsync(request, error), unique);
             return;
         }
         error = error == Errno.ESTALE ? NoteStale(request) : error;

@@ -10,17 +10,17 @@ namespace BfsClient.Fuse;
 /// the kernel was given others in their place: a thread may have passed one before that.
 /// </summary>
 /// <param name="entryMicros">How long the kernel caches a name.</param>
-internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
+internal sealed class KernelDentries(RemoteFileSystem files, long entryMicros)
 {
     /// <summary>At some 200 bytes each. With more, no path is trusted until these have expired.</summary>
-    public const int Most = 1 << 19;
+    public const int MaxEntries = 1 << 19;
 
     /// <summary>Seconds for a thread to get from a cached name to its request.</summary>
     private const int SlackTicks = 3;
 
     /// <summary>With more names above a node, or more to look up, it is cheaper to let the kernel walk again.</summary>
-    private const int MostVisited = 256;
-    private const int MostDoubtful = 32;
+    private const int MaxVisited = 256;
+    private const int MaxUnverified = 32;
 
     private readonly long _lifeTicks = SlackTicks + ((entryMicros + 999_999) / 1_000_000);
 
@@ -46,7 +46,7 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
 
     /// <summary>The kernel is given a name.</summary>
     /// <param name="isCached">If not, the name only links the node to the cached names above it.</param>
-    public void Told(Place place, FileHandle node, bool isCached)
+    public void NoteSent(Place place, FileHandle node, bool isCached)
     {
         long stamp = files.Drive.LeaseHolds(place.Parent, place.Stamp)
             ? place.Stamp : files.Drive.LeaseStampOf(place.Parent, place.Name, node);
@@ -74,7 +74,7 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
         {
             if (entry is not null)
             {
-                Add(IsLeased(entry) ? place : place with { Stamp = Asked.NoStamp }, entry.Node,
+                Add(IsLeased(entry) ? place : place with { Stamp = CacheStamp.NoLease }, entry.Node,
                     isCached: _now < entry.CachedUntil);
             }
         }
@@ -132,7 +132,7 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
                 {
                     (doubtful ??= []).Add(entry);
                 }
-                if (++visited > MostVisited || doubtful?.Count > MostDoubtful)
+                if (++visited > MaxVisited || doubtful?.Count > MaxUnverified)
                 {
                     return new(Errno.ESTALE);
                 }
@@ -148,7 +148,7 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
     {
         Stack<Entry> path = new();
         FileHandle now = directory;
-        while (path.Count < MostVisited && Newest(now.Packed) is var entry && IsLive(entry))
+        while (path.Count < MaxVisited && Newest(now.Packed) is var entry && IsLive(entry))
         {
             path.Push(entry);
             now = entry.Place.Parent;
@@ -220,7 +220,7 @@ internal sealed class KernelNames(RemoteFileSystem files, long entryMicros)
         {
             Remove(entry);
         }
-        else if (_count < Most)
+        else if (_count < MaxEntries)
         {
             entry = new Entry(key, node);
         }

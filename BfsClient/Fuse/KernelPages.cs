@@ -11,10 +11,10 @@ namespace BfsClient.Fuse;
 internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, ValueTask> invalidate)
 {
     /// <summary>Readers that keep coming delay an invalidation by so many reads.</summary>
-    private const int MostReadsAwaited = 8;
+    private const int MaxReadsAwaited = 8;
 
     // By node. Invalidations of a file take turns, so that calls which need the same one share it.
-    private readonly Dictionary<ulong, Arrival> _turns = new(HandleComparer.Instance);
+    private readonly Dictionary<ulong, Latch> _turns = new(HandleComparer.Instance);
     private readonly Dictionary<ulong, int> _reads = new(HandleComparer.Instance);
     private readonly Dictionary<ulong, Signal> _awaitingRead = new(HandleComparer.Instance);
 
@@ -29,8 +29,8 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         await TakeTurnAsync(file.Handle);
         try
         {
-            FileAttributes newest = file.Node.Known.Newest(current.Value);
-            file.Node.Known.RevalidateIfInexact(newest);
+            FileAttributes newest = file.Inode.Cached.Newest(current.Value);
+            file.Inode.Cached.RevalidateIfInexact(newest);
             if (current.Failed)
             {
                 await InvalidateAsync(file.Handle, leastSize: 0);
@@ -52,7 +52,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     /// </summary>
     public ValueTask ExtendAsync(OpenFile file)
     {
-        file.Node.Known.RevalidateIfInexact(file.Attributes);
+        file.Inode.Cached.RevalidateIfInexact(file.Attributes);
         return _turns.ContainsKey(file.Handle.Packed) || MayEndEarlier(file) ? ExtendInTurnAsync(file) : default;
     }
 
@@ -84,15 +84,15 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         }
     }
 
-    private bool MayEndEarlier(OpenFile file) => view.SizeOf(file.Handle.Packed).Least < file.Attributes.SizeBytes;
+    private bool MayEndEarlier(OpenFile file) => view.SizeOf(file.Handle.Packed).Min < file.Attributes.SizeBytes;
 
     private async ValueTask ExtendInTurnAsync(OpenFile file)
     {
         await TakeTurnAsync(file.Handle);
         try
         {
-            file.Attributes = file.Node.Known.Newest(file.Attributes);
-            file.Node.Known.RevalidateIfInexact(file.Attributes);
+            file.Attributes = file.Inode.Cached.Newest(file.Attributes);
+            file.Inode.Cached.RevalidateIfInexact(file.Attributes);
             if (MayEndEarlier(file))
             {
                 FileAttributes attributes = file.Attributes;
@@ -118,12 +118,12 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     /// </summary>
     private async ValueTask TakeTurnAsync(FileHandle file)
     {
-        while (_turns.TryGetValue(file.Packed, out Arrival? earlier))
+        while (_turns.TryGetValue(file.Packed, out Latch? earlier))
         {
             await earlier.WaitAsync();
         }
-        _turns.Add(file.Packed, new Arrival());
-        for (int i = 0; i < MostReadsAwaited && _reads.ContainsKey(file.Packed); i++)
+        _turns.Add(file.Packed, new Latch());
+        for (int i = 0; i < MaxReadsAwaited && _reads.ContainsKey(file.Packed); i++)
         {
             var signal = Signal.Rent();
             _awaitingRead.Add(file.Packed, signal);
@@ -133,7 +133,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
 
     private void EndTurn(FileHandle file)
     {
-        _turns.Remove(file.Packed, out Arrival? turn);
-        turn!.Come();
+        _turns.Remove(file.Packed, out Latch? turn);
+        turn!.Set();
     }
 }

@@ -26,7 +26,7 @@ internal sealed class KernelRights
 
     /// <summary>The kernel is sent these attributes.</summary>
     /// <param name="lookups">How many more times it has to forget the node.</param>
-    public void Told(in FileAttributes attributes, ulong lookups = 0)
+    public void NoteSent(in FileAttributes attributes, ulong lookups = 0)
     {
         FileRights rights = FileRights.Of(attributes);
         ref Entry entry =
@@ -35,7 +35,7 @@ internal sealed class KernelRights
         (entry.Last, entry.Lookups) = (rights, entry.Lookups + lookups);
     }
 
-    /// <summary>After <see cref="Told"/>: that was the reply to a SETATTR of these fields.</summary>
+    /// <summary>After <see cref="NoteSent"/>: that was the reply to a SETATTR of these fields.</summary>
     public void Set(ulong node, SetAttrMask mask)
     {
         if (_entries.TryGetValue(node, out Entry entry))
@@ -47,12 +47,12 @@ internal sealed class KernelRights
         }
         if ((mask & SetAttrMask.Mode) != 0)
         {
-            DropList(node);
+            InvalidateAcl(node);
         }
     }
 
     /// <param name="list">A node's ACL; empty if it has none.</param>
-    public void ToldList(ulong node, ReadOnlySpan<byte> list)
+    public void NoteAclSent(ulong node, ReadOnlySpan<byte> list)
     {
         if (_entries.TryGetValue(node, out Entry entry))
         {
@@ -63,7 +63,7 @@ internal sealed class KernelRights
     }
 
     /// <summary>The kernel drops its cached ACL, as it does when it sets the mode or the ACL.</summary>
-    public void DropList(ulong node)
+    public void InvalidateAcl(ulong node)
     {
         if (_entries.TryGetValue(node, out Entry entry))
         {
@@ -90,7 +90,7 @@ internal sealed class KernelRights
     public bool HasMode(in FileAttributes file) => Has(file, Ambiguous.Uid | Ambiguous.Gid | Ambiguous.Mode);
 
     /// <summary>Whether it has this ACL or none cached, in which case no check of its has needed one.</summary>
-    public bool HasList(ulong node, ReadOnlySpan<byte> list) => _entries.TryGetValue(node, out Entry entry)
+    public bool HasAcl(ulong node, ReadOnlySpan<byte> list) => _entries.TryGetValue(node, out Entry entry)
         && (entry.Ambiguous & Ambiguous.AccessList) == 0 && (entry.List is null || list.SequenceEqual(entry.List));
 
     private bool Has(in FileAttributes file, Ambiguous fields) =>

@@ -27,7 +27,7 @@ internal sealed class KernelView
 
     /// <summary>The kernel gets these attributes.</summary>
     /// <param name="lookups">How many more times it has to forget the node.</param>
-    public void Told(in FileAttributes attributes, ulong lookups = 0)
+    public void NoteSent(in FileAttributes attributes, ulong lookups = 0)
     {
         ulong node = attributes.Handle.Packed;
         long ctime = attributes.CtimeNanos;
@@ -36,13 +36,13 @@ internal sealed class KernelView
             entry.Attributes = _isComplete ? ctime : 0;
             entry.Size = KernelSize.First(attributes.SizeBytes, isSure: _isComplete);
         }
-        Rights.Told(attributes, lookups);
+        Rights.NoteSent(attributes, lookups);
         // Older ones that are on their way as well may be the ones that it takes.
-        Keep(node, entry with
+        Store(node, entry with
         {
-            Told = ctime,
+            Sent = ctime,
             Attributes = ctime < entry.Attributes ? 0 : entry.Attributes,
-            Pages = ctime < entry.Told ? 0 : entry.Pages,
+            Pages = ctime < entry.Sent ? 0 : entry.Pages,
             Size = entry.Size.Offered(attributes.SizeBytes),
             Lookups = entry.Lookups + lookups,
         });
@@ -57,26 +57,26 @@ internal sealed class KernelView
         ulong node = attributes.Handle.Packed;
         long ctime = attributes.CtimeNanos;
         Entry entry = EntryOf(node);
-        if (ctime < entry.Told)
+        if (ctime < entry.Sent)
         {
             // A power failure may have undone a change that the kernel has seen.
             (entry.Attributes, entry.Pages) = (0, 0);
         }
         attributesHold = entry.Attributes == ctime;
-        Keep(node, entry with { Told = ctime, Attributes = ctime });
+        Store(node, entry with { Sent = ctime, Attributes = ctime });
         return entry.Pages == ctime;
     }
 
     /// <summary>Whether the kernel has no attributes or pages of the file but those of this version.</summary>
     public bool IsCurrent(in FileAttributes attributes) =>
-        _entries.TryGetValue(attributes.Handle.Packed, out Entry entry) && entry.Told == attributes.CtimeNanos
-            && entry.Attributes == entry.Told && entry.Pages == entry.Told;
+        _entries.TryGetValue(attributes.Handle.Packed, out Entry entry) && entry.Sent == attributes.CtimeNanos
+            && entry.Attributes == entry.Sent && entry.Pages == entry.Sent;
 
     /// <summary>The kernel has dropped attributes and pages of the file since it became this version.</summary>
     public void Invalidated(in FileAttributes attributes)
     {
         (ulong node, long ctime) = (attributes.Handle.Packed, attributes.CtimeNanos);
-        Keep(node, EntryOf(node) with { Told = ctime, Attributes = ctime, Pages = ctime });
+        Store(node, EntryOf(node) with { Sent = ctime, Attributes = ctime, Pages = ctime });
     }
 
     public KernelSize SizeOf(ulong node) => EntryOf(node).Size;
@@ -113,7 +113,7 @@ internal sealed class KernelView
     /// outdated all the same.
     /// </summary>
     public bool MayHavePages(ulong node) =>
-        _entries.TryGetValue(node, out Entry entry) && entry.Pages != 0 && entry.Pages == entry.Told;
+        _entries.TryGetValue(node, out Entry entry) && entry.Pages != 0 && entry.Pages == entry.Sent;
 
     /// <summary>The file was written to here, so that the next open finds another change time.</summary>
     public void Written(ulong node)
@@ -155,29 +155,29 @@ internal sealed class KernelView
     private Entry EntryOf(ulong node) => _entries.TryGetValue(node, out Entry entry)
         ? entry : new Entry { Size = KernelSize.First(0, isSure: false) };
 
-    private void Keep(ulong node, Entry entry)
+    private void Store(ulong node, Entry entry)
     {
         if (_entries.Count >= MaxNodes && !_entries.ContainsKey(node))
         {
             // Calls that are under way are about the others.
             foreach ((ulong old, Entry known) in _entries)
             {
-                if (known.Kept < _now - (MaxNodes / 2))
+                if (known.LastUsed < _now - (MaxNodes / 2))
                 {
                     _entries.Remove(old);
                 }
             }
             _isComplete = false;
         }
-        _entries[node] = entry with { Kept = _now++ };
+        _entries[node] = entry with { LastUsed = _now++ };
     }
 
-    /// <param name="Told">Change time in the attributes last given to the kernel.</param>
+    /// <param name="Sent">Change time in the attributes last given to the kernel.</param>
     /// <param name="Attributes">The kernel's attributes, if it has any that count, are of this change time or a later
     /// one; 0: not known.</param>
     /// <param name="Pages">The same of the pages that it has cached.</param>
     /// <param name="Size">Bounds of the size that it has cached.</param>
     /// <param name="Lookups">How many times it has to forget the node.</param>
-    /// <param name="Kept"><see cref="_now"/> when it was last told of the node.</param>
-    private record struct Entry(long Told, long Attributes, long Pages, KernelSize Size, ulong Lookups, long Kept);
+    /// <param name="LastUsed"><see cref="_now"/> when it was last told of the node.</param>
+    private record struct Entry(long Sent, long Attributes, long Pages, KernelSize Size, ulong Lookups, long LastUsed);
 }

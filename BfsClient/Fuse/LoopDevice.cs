@@ -9,10 +9,10 @@ internal sealed unsafe class LoopDevice(string path, int descriptor) : IDisposab
     private const string Control = "/dev/loop-control";
     private const nuint FindFree = 0x4C82;
     private const nuint Configure = 0x4C0A;
-    private const uint GoesWhenClosed = 4;
+    private const uint AutoClear = 4;
 
     /// <summary>Others may take the device that was found free.</summary>
-    private const int MostTries = 16;
+    private const int MaxTries = 16;
 
     public string Path => path;
 
@@ -23,7 +23,7 @@ internal sealed unsafe class LoopDevice(string path, int descriptor) : IDisposab
         using SafeHandle control = Native.Own(Native.Open(Control, Native.OpenReadWrite | Native.OpenCloseOnExec),
             "cannot open " + Control);
         using SafeHandle content = Native.Own(Native.NewMemoryFile(name, Native.MemoryFileCloseOnExec), "memfd_create");
-        Configuration configuration = new() { File = content.Number(), Flags = GoesWhenClosed };
+        Configuration configuration = new() { File = content.Number(), Flags = AutoClear };
         for (int tries = 1; ; tries++)
         {
             string path = $"/dev/loop{Native.Check(Native.Control(control.Number(), FindFree, null), Control)}";
@@ -35,7 +35,7 @@ internal sealed unsafe class LoopDevice(string path, int descriptor) : IDisposab
             }
             int error = Marshal.GetLastPInvokeError();
             _ = Native.Close(device);
-            if (error != Native.EBUSY || tries == MostTries)
+            if (error != Native.EBUSY || tries == MaxTries)
             {
                 throw new IOException($"cannot set {path} up: {Native.ErrorText(error)}");
             }

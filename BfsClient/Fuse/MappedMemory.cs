@@ -39,7 +39,7 @@ internal sealed unsafe class MappedMemory : SafeHandle
     }
 
     /// <summary>Makes sparse memory what it was at first.</summary>
-    public void GiveBack() => _ = Native.Advise(handle, _bytes, DontNeed);
+    public void Discard() => _ = Native.Advise(handle, _bytes, DontNeed);
 
     protected override bool ReleaseHandle() => Native.Unmap(handle, _bytes) == 0;
 }

@@ -13,7 +13,7 @@ internal sealed class ReadBuffers
     private const int SmallBytes = 128 * 1024;
 
     private const int LargeBytes = FuseConstants.MaxTransferBytes + FuseConstants.PageBytes;
-    private const int MostKept = 8;
+    private const int MaxPooled = 8;
 
     private readonly Stack<byte[]> _large = new();
 
@@ -32,7 +32,7 @@ internal sealed class ReadBuffers
         {
             ArrayPool<byte>.Shared.Return(buffer);
         }
-        else if (_large.Count < MostKept)
+        else if (_large.Count < MaxPooled)
         {
             _large.Push(buffer);
         }

@@ -9,16 +9,16 @@ namespace BfsClient.Fuse;
 /// or, as the kernel follows ".." without a lookup, in one above it.
 /// </summary>
 /// <param name="unpin">Takes each pinned file when its call is forgotten.</param>
-internal sealed class RepeatedCalls(Action<Node> unpin)
+internal sealed class StaleRetries(Action<OpenInode> unpin)
 {
     /// <summary>A thread is forgotten so many seconds after the last lookup of its repetition.</summary>
-    private const int LifeTicks = 3;
+    private const int TtlTicks = 3;
 
     /// <summary>Of a longer path only the end is remembered.</summary>
-    private const int MostFound = 64;
+    private const int MaxFound = 64;
 
     /// <summary>More lookups of one name in a row are a program that polls it.</summary>
-    private const int MostAgain = 32;
+    private const int MaxSameLookups = 32;
 
     /// <summary>All threads outside the relay's PID namespace: their chains cannot be told apart.</summary>
     private const uint UnknownThread = 0;
@@ -45,33 +45,33 @@ internal sealed class RepeatedCalls(Action<Node> unpin)
     /// <returns>Whether the lookup belongs to a repetition.</returns>
     public bool LooksUp(uint thread, ulong parent, ReadOnlySpan<byte> name)
     {
-        if (Repetition(thread) is not { } call)
+        if (RetryOf(thread) is not { } call)
         {
             return false;
         }
         // A name is looked up again each time that the kernel has another file under it, which other threads add to.
         (ulong, ulong) lookup = (parent, NameHash.KeyOf(name));
-        (call.Lookup, call.Again) = (lookup, lookup == call.Lookup ? call.Again + 1 : 0);
+        (call.Lookup, call.SameLookups) = (lookup, lookup == call.Lookup ? call.SameLookups + 1 : 0);
         call.IsOver = thread != UnknownThread
-            && (call.Again > 0 ? call.Again > MostAgain : !call.MayGoOnIn(parent));
-        if (call.Searched.Count < MostFound)
+            && (call.SameLookups > 0 ? call.SameLookups > MaxSameLookups : !call.MayContinueIn(parent));
+        if (call.Searched.Count < MaxFound)
         {
             call.Searched.Add(parent);
         }
-        (call.Node, call.Directory, call.GoesOnAnywhere) = (parent, 0, false);
+        (call.Node, call.Directory, call.ContinuesAnywhere) = (parent, 0, false);
         return !call.IsOver;
     }
 
     /// <param name="target">Of a symbolic link.</param>
     /// <param name="pinned">Of a regular file.</param>
-    public void Finds(uint thread, in FileAttributes file, byte[]? target, Node? pinned)
+    public void Finds(uint thread, in FileAttributes file, byte[]? target, OpenInode? pinned)
     {
-        if (Repetition(thread) is not { } call)
+        if (RetryOf(thread) is not { } call)
         {
             Unpin(pinned);
             return;
         }
-        if (call.Found.Count == MostFound)
+        if (call.Found.Count == MaxFound)
         {
             Unpin(call.Found[0].Pinned);
             call.Found.RemoveAt(0);
@@ -85,22 +85,22 @@ internal sealed class RepeatedCalls(Action<Node> unpin)
     /// <returns>The target, if a repetition has found the link.</returns>
     public byte[]? Follows(uint thread, ulong link)
     {
-        if (Repetition(thread) is not { } call || call.IndexOf(link) is not (>= 0 and int at))
+        if (RetryOf(thread) is not { } call || call.IndexOf(link) is not (>= 0 and int at))
         {
             return null;
         }
-        call.GoesOnAnywhere = true;
+        call.ContinuesAnywhere = true;
         return call.Found[at].Target;
     }
 
     /// <summary>The node's attributes when the thread's repetition looked it up; null if it did not.</summary>
     public FileAttributes? Found(uint thread, ulong node) =>
-        Repetition(thread) is { } call && call.IndexOf(node) is >= 0 and int at ? call.Found[at].File : null;
+        RetryOf(thread) is { } call && call.IndexOf(node) is >= 0 and int at ? call.Found[at].File : null;
 
-    public bool HasFound(uint thread, ulong node) => Repetition(thread)?.IndexOf(node) >= 0;
+    public bool HasFound(uint thread, ulong node) => RetryOf(thread)?.IndexOf(node) >= 0;
 
     /// <summary>Whether a repetition has found the node, or starts from it: no cached name has led there.</summary>
-    public bool Reached(uint thread, ulong node) => Repetition(thread) is { } call
+    public bool Reached(uint thread, ulong node) => RetryOf(thread) is { } call
         && (call.Node == node || call.IndexOf(node) >= 0 || (call.Directory != 0 && call.Searched.Contains(node)));
 
     /// <summary>The thread's call has succeeded.</summary>
@@ -117,7 +117,7 @@ internal sealed class RepeatedCalls(Action<Node> unpin)
     {
         foreach ((uint thread, Call call) in _calls)
         {
-            if (++call.Age == LifeTicks)
+            if (++call.Age == TtlTicks)
             {
                 Forget(thread);
             }
@@ -132,7 +132,7 @@ internal sealed class RepeatedCalls(Action<Node> unpin)
         }
     }
 
-    private void Unpin(Node? pinned)
+    private void Unpin(OpenInode? pinned)
     {
         if (pinned is not null)
         {
@@ -140,12 +140,12 @@ internal sealed class RepeatedCalls(Action<Node> unpin)
         }
     }
 
-    private Call? Repetition(uint thread) =>
+    private Call? RetryOf(uint thread) =>
         _calls.Count > 0 && _calls.TryGetValue(thread, out Call? call) && !call.IsOver ? call : null;
 
     private sealed class Call
     {
-        public List<(FileAttributes File, byte[]? Target, Node? Pinned)> Found { get; } = [];
+        public List<(FileAttributes File, byte[]? Target, OpenInode? Pinned)> Found { get; } = [];
 
         /// <summary>The directories of its lookups.</summary>
         public HashSet<ulong> Searched { get; } = [];
@@ -160,21 +160,21 @@ internal sealed class RepeatedCalls(Action<Node> unpin)
         public (ulong, ulong) Lookup { get; set; }
 
         /// <summary>How often it has come again.</summary>
-        public int Again { get; set; }
+        public int SameLookups { get; set; }
 
         /// <summary>What the last lookup found, if the path can go on there; else 0.</summary>
         public ulong Directory { get; set; }
 
         /// <summary>At the start, and after a symbolic link.</summary>
-        public bool GoesOnAnywhere { get; set; } = true;
+        public bool ContinuesAnywhere { get; set; } = true;
 
         /// <summary>The thread has begun another path.</summary>
         public bool IsOver { get; set; }
 
         public int Age { get; set; }
 
-        public bool MayGoOnIn(ulong parent) =>
-            GoesOnAnywhere || parent == Directory || (Directory != 0 && (Opens || Searched.Contains(parent)));
+        public bool MayContinueIn(ulong parent) =>
+            ContinuesAnywhere || parent == Directory || (Directory != 0 && (Opens || Searched.Contains(parent)));
 
         public int IndexOf(ulong node) => Found.FindLastIndex(found => found.File.Handle.Packed == node);
     }

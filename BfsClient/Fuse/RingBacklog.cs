@@ -10,7 +10,7 @@ namespace BfsClient.Fuse;
 /// </summary>
 internal sealed class RingBacklog(string mountPoint) : IDisposable
 {
-    private const long PatienceMillis = 200;
+    private const long IntervalMillis = 200;
     private const int CallsAtATime = 64;
 
     private Process? _caller;
@@ -20,7 +20,7 @@ internal sealed class RingBacklog(string mountPoint) : IDisposable
     /// <summary>When <see cref="PullIfDue"/> has something to do, as <see cref="Environment.TickCount64"/>.</summary>
     public long DueMillis { get; private set; } = long.MaxValue;
 
-    public void NotePossible() => DueMillis = Math.Min(DueMillis, Environment.TickCount64 + PatienceMillis);
+    public void NotePossible() => DueMillis = Math.Min(DueMillis, Environment.TickCount64 + IntervalMillis);
 
     /// <summary>An entry has got no request after its reply.</summary>
     public void NoteEmpty() => DueMillis = long.MaxValue;
@@ -32,7 +32,7 @@ internal sealed class RingBacklog(string mountPoint) : IDisposable
         {
             return;
         }
-        DueMillis = nowMillis + PatienceMillis;
+        DueMillis = nowMillis + IntervalMillis;
         // The one before may have joined the backlog itself.
         Dispose();
         try

@@ -16,9 +16,9 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
     private const int PayloadAt = FuseConstants.PageBytes;
 
     /// <summary>The kernel counts in its own pages, which may be larger.</summary>
-    private static readonly int s_mostPayloadBytes = FuseConstants.MaxPages * Environment.SystemPageSize;
+    private static readonly int s_maxPayloadBytes = FuseConstants.MaxPages * Environment.SystemPageSize;
 
-    private readonly MappedMemory _memory = MappedMemory.Sparse(PayloadAt + s_mostPayloadBytes);
+    private readonly MappedMemory _memory = MappedMemory.Sparse(PayloadAt + s_maxPayloadBytes);
 
     public RingQueue Queue => queue;
 
@@ -47,7 +47,7 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
     public void PutReply(ReadOnlySpan<byte> message)
     {
         *(FuseOutHeader*)_memory.Start = MemoryMarshal.Read<FuseOutHeader>(message);
-        message[sizeof(FuseOutHeader)..].CopyTo(new Span<byte>(_memory.Start + PayloadAt, s_mostPayloadBytes));
+        message[sizeof(FuseOutHeader)..].CopyTo(new Span<byte>(_memory.Start + PayloadAt, s_maxPayloadBytes));
         PayloadBytes = message.Length - sizeof(FuseOutHeader);
     }
 
@@ -56,7 +56,7 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
     {
         var parts = (Native.IoVector*)(_memory.Start + HeadersBytes);
         parts[0] = new Native.IoVector { Base = _memory.Start, Length = HeadersBytes };
-        parts[1] = new Native.IoVector { Base = _memory.Start + PayloadAt, Length = s_mostPayloadBytes };
+        parts[1] = new Native.IoVector { Base = _memory.Start + PayloadAt, Length = s_maxPayloadBytes };
         return Command(device, Register) with { Address = parts, Length = 2 };
     }
 
@@ -64,7 +64,7 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
     public IoRing.Submission Commit(int device) => Command(device, CommitAndFetch) with { Unique = Unique };
 
     /// <summary>Gives back the memory that data has taken; not while it is held.</summary>
-    public void Trim() => _memory.GiveBack();
+    public void Trim() => _memory.Discard();
 
     public void Dispose() => _memory.Dispose();
 

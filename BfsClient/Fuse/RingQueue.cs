@@ -111,7 +111,7 @@ internal sealed unsafe class RingQueue : IDisposable
         long round = _rings.Round;
         int replies = CommitReplies();
         bool onlyLooks = round != Round || !_answered.IsEmpty || (replies > 0 && _backlog.IsPossible);
-        _ring.Enter(onlyLooks ? TimeSpan.Zero : Patience());
+        _ring.Enter(onlyLooks ? TimeSpan.Zero : WaitTimeout());
         TakeCompletions();
         if (_arrived.Count < replies)
         {
@@ -205,7 +205,7 @@ internal sealed unsafe class RingQueue : IDisposable
         _rings.OnRoundEnded();
     }
 
-    private TimeSpan? Patience() => Math.Min(_trimAtMillis, _backlog.DueMillis) is var due and < long.MaxValue
+    private TimeSpan? WaitTimeout() => Math.Min(_trimAtMillis, _backlog.DueMillis) is var due and < long.MaxValue
         ? TimeSpan.FromMilliseconds(Math.Max(0, due - Environment.TickCount64)) : null;
 
     private void Tidy()

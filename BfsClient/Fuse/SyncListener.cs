@@ -18,7 +18,7 @@ internal sealed class SyncListener : IDisposable
     /// After this the kernel gives up, within 15 s more. A relay that was frozen before the machine is suspended never
     /// answers.
     /// </summary>
-    private const ushort PatienceSeconds = 60;
+    private const ushort TimeoutSeconds = 60;
 
     /// <summary>When nothing has changed for so long, all is brought to the disks.</summary>
     private static readonly TimeSpan s_quietTime = TimeSpan.FromSeconds(2);
@@ -43,7 +43,7 @@ internal sealed class SyncListener : IDisposable
 
     public static bool IsPossible => Native.EffectiveUser() == 0 && Environment.OSVersion.Version >= new Version(6, 18);
 
-    public static string Unheard(IOException why) => $"sync without a file does not wait for this drive: {why.Message}";
+    public static string Unavailable(IOException why) => $"sync without a file does not wait for this drive: {why.Message}";
 
     public void Dispose()
     {
@@ -74,7 +74,7 @@ internal sealed class SyncListener : IDisposable
         {
             if (_failure != e.Message)
             {
-                _warn(Unheard(e));
+                _warn(Unavailable(e));
             }
             _failure = e.Message;
         }
@@ -128,15 +128,15 @@ internal sealed class SyncListener : IDisposable
         }
         else if (result != FuseReadResult.Empty)
         {
-            _loop.Defer(() => ListenAnew(hidden));
+            _loop.Defer(() => Restart(hidden));
         }
     }
 
-    private void ListenAnew(HiddenFileSystem ended)
+    private void Restart(HiddenFileSystem ended)
     {
         if (_hidden == ended)
         {
-            _warn($"sync has returned after {PatienceSeconds} s, though the replicas' disks may lack the last changes");
+            _warn($"sync has returned after {TimeoutSeconds} s, though the replicas' disks may lack the last changes");
             StopListening();
             Listen();
         }
@@ -145,7 +145,7 @@ internal sealed class SyncListener : IDisposable
     private void Receive(HiddenFileSystem hidden, in FuseInHeader request)
     {
         // No name leads here, so nothing else is asked.
-        if (request.Opcode == FuseOpcode.SyncAll)
+        if (request.Opcode == FuseOpcode.SyncFs)
         {
             _work.Start(SyncAsync(hidden, request.Unique));
         }
@@ -157,7 +157,7 @@ internal sealed class SyncListener : IDisposable
                 Minor = FuseConstants.Minor,
                 Flags = (uint)FuseInitFlags.InitExt,
                 Flags2 = (uint)((ulong)FuseInitFlags.RequestTimeout >> 32),
-                RequestTimeoutSeconds = PatienceSeconds,
+                RequestTimeoutSeconds = TimeoutSeconds,
             });
         }
     }

@@ -10,7 +10,7 @@ namespace BfsClient.Fuse;
 internal static class UnmountWatch
 {
     /// <summary>So long the kernel has to say it itself.</summary>
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(1);
 
     /// <param name="mountPoint">Where the drive is mounted now.</param>
     /// <param name="unmounted">Called on another thread, a second after the drive has gone from the table.</param>
@@ -23,7 +23,7 @@ internal static class UnmountWatch
         Thread thread = new(() =>
         {
             WaitUntilGone(entry.Device);
-            Thread.Sleep(s_patience);
+            Thread.Sleep(s_gracePeriod);
             unmounted();
         })
         {

@@ -37,7 +37,7 @@ internal static class DirectoryListing
         {
             if (!entry.Name.SequenceEqual("."u8) && !entry.Name.SequenceEqual(".."u8))
             {
-                visit(WindowsName.FromBytes(entry.Name), entry.Attributes, entry.Settled);
+                visit(WindowsName.FromBytes(entry.Name), entry.Attributes, entry.HasValidAttributes);
             }
             cookie = entry.NextCookie;
             files.NextEntry(open);

@@ -168,7 +168,7 @@ internal sealed partial class WindowsFileSystem
 
     private async ValueTask<Outcome<long>> SizeAsync(OpenFile open)
     {
-        if (_files.TryGetOwnSize(open, out FileAttributes own))
+        if (_files.TryGetDirtySize(open, out FileAttributes own))
         {
             return (long)own.SizeBytes;
         }

@@ -20,7 +20,7 @@ internal sealed class MountNode : SimNode
     private readonly PriorityQueue<Action, (long Micros, long Order)> _timers = new();
     private readonly EventQueue _events;
     private readonly NodePort _port;
-    private readonly MountParts _parts;
+    private readonly MountStack _parts;
     private readonly FuseSession _session;
     private long _timersAdded;
     private long _lastRequestMicros;
@@ -36,7 +36,7 @@ internal sealed class MountNode : SimNode
         _port = new NodePort(network, this, config.N);
         Invoker = new SimInvoker(handler =>
             new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
-        _parts = new MountParts(Invoker, options, new Caller(0, 0), NowMicros, After,
+        _parts = new MountStack(Invoker, options, new Caller(0, 0), NowMicros, After,
             Log);
         Invoker.Client.OperationsLost = () => throw new SimulationException($"{Name} reports a rollback");
         _ = _parts.TrackRollbacks();
@@ -78,7 +78,7 @@ internal sealed class MountNode : SimNode
     public bool AreNamesDrained => IsDrained || _lastNamingMicros < DrainedMicros;
 
     /// <summary>Files and requests that the relay still has.</summary>
-    public int Leftovers => _session.OpenFiles + _session.ActiveRequests + _parts.Files.NodesInUse;
+    public int Leftovers => _session.OpenFiles + _session.ActiveRequests + _parts.Files.OpenInodes;
 
     protected override long NextDeadlineMicros => _isSuspended ? long.MaxValue
         : Math.Min(Invoker.Client.NextDeadlineMicros, _timers.TryPeek(out _, out var due) ? due.Micros : long.MaxValue);

@@ -8,7 +8,7 @@ public class ArrivalTests
     public void All_who_wait_go_on_where_it_comes()
     {
         LeasingService.RunContinuationsHere();
-        Arrival arrival = new();
+        Latch arrival = new();
         List<int> threads = [];
         async void Wait()
         {
@@ -19,7 +19,7 @@ public class ArrivalTests
         Wait();
         Wait();
         Assert.Empty(threads);
-        arrival.Come();
+        arrival.Set();
         Wait();
         Assert.Equal(Enumerable.Repeat(Environment.CurrentManagedThreadId, 4), threads);
     }

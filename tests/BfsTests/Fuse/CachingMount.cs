@@ -48,7 +48,7 @@ internal sealed class CachingMount : IDisposable
     public List<ulong> Invalidations { get; } = [];
 
     /// <summary>If set, invalidations end when it comes.</summary>
-    public Arrival? Invalidating { get; set; }
+    public Latch? Invalidating { get; set; }
 
     public void Dispose() => Service.Dispose();
 

@@ -11,12 +11,12 @@ namespace BfsTests.Fuse;
 public sealed class ChangeQueueTests
 {
     private static readonly int s_largest = FileLimits.MaxTransferBytes + 600;
-    private static readonly int s_headBytes = new Asker(0, 0, []).EncodedBytes + FileHandle.SizeBytes;
+    private static readonly int s_headBytes = new Credentials(0, 0, []).EncodedBytes + FileHandle.SizeBytes;
 
     private readonly Replicas _replicas = new();
     private readonly ManualTimers _timers;
     private readonly List<(int Number, Errno Status)> _settled = [];
-    private readonly ChangeQueue _queue;
+    private readonly MutationQueue _queue;
     private long _timeNanos;
     private int _made;
     private int _late;
@@ -24,7 +24,7 @@ public sealed class ChangeQueueTests
     public ChangeQueueTests()
     {
         _timers = new ManualTimers(() => _timeNanos);
-        _queue = new ChangeQueue(_replicas, new Asker(0, 0, []), (change, _, status, _) =>
+        _queue = new MutationQueue(_replicas, new Credentials(0, 0, []), (change, _, status, _) =>
             _settled.Add(((int)change.File.Inode, status)), () => _late++, _timers.After);
     }
 
@@ -32,7 +32,7 @@ public sealed class ChangeQueueTests
     private void Add(int bytes)
     {
         var file = new FileHandle((uint)_made++, 0);
-        _queue.Add(_made, _timeNanos, default, new OtherChange(FileOp.ReleaseOrphan, new Asker(0, 0, []), file,
+        _queue.Add(_made, _timeNanos, default, new OpaqueMutation(FileOp.ReleaseOrphan, new Credentials(0, 0, []), file,
             new byte[Math.Max(0, bytes - s_headBytes)]));
     }
 
@@ -61,10 +61,10 @@ public sealed class ChangeQueueTests
                     Add(random.PerMille(30) ? s_largest : 4 + random.Below(3000));
                     break;
                 case 14:
-                    waiting.Add((_made, _queue.DrainAsync().AsTask()));
+                    waiting.Add((_made, _queue.FlushAsync().AsTask()));
                     break;
                 case 15:
-                    waiting.Add((0, _queue.WhenRoomAsync().AsTask()));
+                    waiting.Add((0, _queue.ThrottleAsync().AsTask()));
                     break;
                 case 16:
                     Pass(random.Below(8));
@@ -152,7 +152,7 @@ public sealed class ChangeQueueTests
         {
             Add(bytes);
         }
-        while (_queue.WhenRoomAsync().AsTask().IsCompleted);
+        while (_queue.ThrottleAsync().AsTask().IsCompleted);
         Assert.Equal(changes, _made - 1);
     }
 
@@ -317,7 +317,7 @@ public sealed class ChangeQueueTests
                 Execute(ref reader, ref body);
             }
             LeasingService.RunContinuationsHere();
-            task.SetResult(new InvokeResult(status, status == Errno.Ok ? body.Length : 0, MayBeKept: true));
+            task.SetResult(new InvokeResult(status, status == Errno.Ok ? body.Length : 0, IsLeased: true));
             return true;
         }
 
@@ -329,7 +329,7 @@ public sealed class ChangeQueueTests
             {
                 reader.I64();
                 reader.Handle();
-                Executed.Add(new WireReader(reader.Bytes((int)reader.U32())[new Asker(0, 0, []).EncodedBytes..]).I32());
+                Executed.Add(new WireReader(reader.Bytes((int)reader.U32())[new Credentials(0, 0, []).EncodedBytes..]).I32());
                 body.I32(0);
                 body.U16(0);
             }

@@ -37,7 +37,7 @@ public sealed class ClientLimitsTests
         calls.SetAttr(shared, SetAttrMask.Gid, gid: Foreign);
 
         mount.Drive.Rights = service.Rights = calls.AsLimited().Rights;
-        mount.Drive.ChangeAhead(new Asker(1000, 1000, []), () => service.TimeNanos / 1000, timers.After);
+        mount.Drive.ChangeAhead(new Credentials(1000, 1000, []), () => service.TimeNanos / 1000, timers.After);
         calls.Groups = [Foreign];
         FileHandle home = calls.NewDirectory(Root, "home");
         FileHandle[] own = [.. Enumerable.Range(0, 20).Select(i => calls.NewFile(home, $"{i}"))];

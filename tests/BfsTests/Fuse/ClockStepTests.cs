@@ -34,7 +34,7 @@ public sealed class ClockStepTests : IDisposable
             mount.Write(old, 0, "after  the step");
         }
         FileHandle directory = mount.Mkdir("directory");
-        (long foreseen, long mistaken) = (mount.Cache.Foreseen, mount.Cache.Mistaken);
+        (long foreseen, long mistaken) = (mount.Cache.Predicted, mount.Cache.Mispredicted);
         OpenFile file = mount.Create("new", directory);
         mount.Write(file, 0, "data");
         Caller root = FileSystemFixture.Root;
@@ -44,7 +44,7 @@ public sealed class ClockStepTests : IDisposable
         _drive.Wait(mount.Files.RenameAsync(root, directory, "link"u8, directory, "moved"u8, RenameFlags.None));
         _drive.Wait(mount.Files.UnlinkAsync(root, directory, "moved"u8));
         Assert.Equal((Errno.Ok, Errno.Ok), (mount.Fsync(file), mount.Fsync(old)));
-        Assert.Equal((foreseen + 6, mistaken), (mount.Cache.Foreseen, mount.Cache.Mistaken));
+        Assert.Equal((foreseen + 6, mistaken), (mount.Cache.Predicted, mount.Cache.Mispredicted));
         FileAttributes made = mount.Stat(file.Handle);
         Assert.All([made.AtimeNanos, made.MtimeNanos, made.CtimeDateNanos, made.BtimeNanos], AssertIsNow);
         AssertIsNow(mount.Stat(directory).MtimeNanos);

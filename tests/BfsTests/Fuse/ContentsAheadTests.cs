@@ -224,7 +224,7 @@ public sealed class ContentsAheadTests : IDisposable
 
     private int WaitsOfWalk(FileHandle directory)
     {
-        (Asker root, DirectoryPage page) = (new Asker(0, 0, []), new DirectoryPage());
+        (Credentials root, DirectoryPage page) = (new Credentials(0, 0, []), new DirectoryPage());
         bool isKnown = _invoker.Drive.TryList(root, directory, 0, FileLimits.MaxTransferBytes, page);
         Task listed = isKnown ? Task.CompletedTask
             : _invoker.Drive.AskForListingAsync(root, directory, 0, FileLimits.MaxTransferBytes, page, null).AsTask();

@@ -20,10 +20,10 @@ public sealed class DelegationHolderTests : IDisposable
     {
         _timers = new ManualTimers(() => _service.TimeNanos);
         _service.Pass(TimeSpan.FromHours(1));
-        _delegation = new Delegation(_service, _service, new Asker(0, 0, []), (_, _, status, isForeseen) =>
+        _delegation = new Delegation(_service, _service, new Credentials(0, 0, []), (_, _, status, isForeseen) =>
             _unforeseen += status == Errno.Ok && isForeseen ? 0 : 1,
             () => { }, () => _service.TimeNanos / 1000, _timers.After);
-        _service.Changed = _delegation.GiveBackIfLost;
+        _service.Changed = _delegation.ReturnIfRecalled;
     }
 
     public void Dispose() => _service.Dispose();
@@ -35,7 +35,7 @@ public sealed class DelegationHolderTests : IDisposable
 
     private Errno Others(byte[] operation) => (Errno)BitConverter.ToInt32(_service.Execute(operation, own: false));
 
-    private Errno Recall() => Others(new Asker(0, 0, []).Encode(FileOp.Recall));
+    private Errno Recall() => Others(new Credentials(0, 0, []).Encode(FileOp.Recall));
 
     private void Use(int times)
     {
@@ -107,8 +107,8 @@ public sealed class DelegationHolderTests : IDisposable
         LeasingService.RunContinuationsHere();
         if (_delegation.IsHeld && _delegation.TryTakeInode(out FileHandle inode))
         {
-            _delegation.Changes.Add(0, _delegation.NextTime(), default,
-                new OtherChange(FileOp.ReleaseOrphan, new Asker(0, 0, []), inode, []));
+            _delegation.Queue.Add(0, _delegation.NextTime(), default,
+                new OpaqueMutation(FileOp.ReleaseOrphan, new Credentials(0, 0, []), inode, []));
         }
         _delegation.Use();
     }
@@ -141,7 +141,7 @@ public sealed class DelegationHolderTests : IDisposable
         {
             Use(4);
             CompleteAll(random);
-            _delegation.GiveBack();
+            _delegation.Return();
             CompleteAll(random);
         }
         Assert.InRange(before - FreeInodes(), 1ul, 2ul * FileLimits.MaxReserved);

@@ -19,16 +19,16 @@ internal sealed class DriveInBytes : IInvoker
     }
 
     public KnownDrive Drive { get; }
-    public long Answered => Drive.Answered;
-    public long Foreseen => Drive.Foreseen;
-    public long Mistaken => Drive.Mistaken;
+    public long Answered => Drive.Hits;
+    public long Foreseen => Drive.Predicted;
+    public long Mistaken => Drive.Mispredicted;
     public int Outstanding => Drive.Outstanding;
 
     public void CancelQueued(CallToken call) => Drive.CancelQueued(call);
 
     /// <summary>From now on changes are answered before the replicas know of them.</summary>
     public void ChangeAhead(Func<long> nowMicros, Action<TimeSpan, Action> after) =>
-        Drive.ChangeAhead(new Asker(0, 0, []), nowMicros, after);
+        Drive.ChangeAhead(new Credentials(0, 0, []), nowMicros, after);
 
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null)
@@ -36,7 +36,7 @@ internal sealed class DriveInBytes : IInvoker
         WireReader reader = new(operation.Span);
         var op = (FileOp)reader.U16();
         int groups = reader.U16();
-        Asker by = new(reader.U32(), reader.U32(), new uint[groups]);
+        Credentials by = new(reader.U32(), reader.U32(), new uint[groups]);
         for (int i = 0; i < groups; i++)
         {
             by.Groups[i] = reader.U32();
@@ -51,7 +51,7 @@ internal sealed class DriveInBytes : IInvoker
         };
     }
 
-    private OpBuffer Encoded(FileOp op, in Asker by, FileHandle file, byte[] rest)
+    private OpBuffer Encoded(FileOp op, in Credentials by, FileHandle file, byte[] rest)
     {
         OpBuffer buffer = Drive.Rent();
         WireWriter writer = buffer.Begin(op, by, file);
@@ -61,7 +61,7 @@ internal sealed class DriveInBytes : IInvoker
 
     private static async ValueTask<InvokeResult> StatusAsync(ValueTask<Errno> pending) => new(await pending, 0);
 
-    private async ValueTask<InvokeResult> AskAsync(FileOp op, Asker by, FileHandle file, byte[] rest, Memory<byte> body)
+    private async ValueTask<InvokeResult> AskAsync(FileOp op, Credentials by, FileHandle file, byte[] rest, Memory<byte> body)
     {
         switch (op)
         {
@@ -115,7 +115,7 @@ internal sealed class DriveInBytes : IInvoker
         return new InvokeResult(outcome.Error, writer.Length);
     }
 
-    private async ValueTask<InvokeResult> OpenAsync(Asker by, FileHandle file, uint wanted, Memory<byte> body)
+    private async ValueTask<InvokeResult> OpenAsync(Credentials by, FileHandle file, uint wanted, Memory<byte> body)
     {
         Outcome<FileAttributes> opened = await Drive.OpenAsync(by, file, withContent: true, null);
         if (opened.Failed || (opened.Value.Mode & ModeBits.TypeMask) != ModeBits.Regular
@@ -128,7 +128,7 @@ internal sealed class DriveInBytes : IInvoker
         return new InvokeResult(Errno.Ok, Encode(opened, body).BodyBytes + read.BodyBytes);
     }
 
-    private async ValueTask<InvokeResult> ReadAsync(Asker by, FileHandle file, ulong offset, Memory<byte> destination)
+    private async ValueTask<InvokeResult> ReadAsync(Credentials by, FileHandle file, ulong offset, Memory<byte> destination)
     {
         if (Drive.TryRead(by, Drive.FileOf(file), offset, destination.Span, mayBeOld: false, out int count))
         {
@@ -138,7 +138,7 @@ internal sealed class DriveInBytes : IInvoker
         return new InvokeResult(read.Error, read.Value);
     }
 
-    private async ValueTask<InvokeResult> ListAsync(Asker by, FileHandle directory, ulong cookie, int count,
+    private async ValueTask<InvokeResult> ListAsync(Credentials by, FileHandle directory, ulong cookie, int count,
         Memory<byte> body)
     {
         var page = new DirectoryPage();
@@ -159,14 +159,14 @@ internal sealed class DriveInBytes : IInvoker
         return writer.Length;
     }
 
-    private async ValueTask<InvokeResult> ChangeAsync(Change change, Memory<byte> body)
+    private async ValueTask<InvokeResult> ChangeAsync(Mutation change, Memory<byte> body)
     {
-        if (change is DataWriting writing)
+        if (change is WriteMutation writing)
         {
             Write(writing);
         }
         Errno status = await Drive.ChangeAsync(change, null);
-        if (change is DataWriting && --_writing[change.File.Packed] == 0)
+        if (change is WriteMutation && --_writing[change.File.Packed] == 0)
         {
             Drive.EndWriting(Drive.FileOf(change.File));
         }
@@ -174,14 +174,14 @@ internal sealed class DriveInBytes : IInvoker
     }
 
     /// <summary>As programs write: but never to one place twice at a time.</summary>
-    private void Write(DataWriting change)
+    private void Write(WriteMutation change)
     {
-        KnownFile file = Drive.FileOf(change.File);
+        CachedInode file = Drive.FileOf(change.File);
         int others = _writing.GetValueOrDefault(change.File.Packed);
         _writing[change.File.Packed] = others + 1;
         foreach (WritePiece piece in change.Bundle.Pieces)
         {
-            Drive.Write(file, piece.Offset, piece.Data, piece.Appends, KnownContents.MostBytesOfFile);
+            Drive.Write(file, piece.Offset, piece.Data, piece.Appends, DataCache.MaxFileBytes);
         }
         if (others > 0)
         {
@@ -189,29 +189,29 @@ internal sealed class DriveInBytes : IInvoker
         }
     }
 
-    private Change ChangeOf(FileOp op, Asker by, FileHandle file, byte[] rest)
+    private Mutation ChangeOf(FileOp op, Credentials by, FileHandle file, byte[] rest)
     {
         WireReader reader = new(rest);
         switch (op)
         {
             case FileOp.Create or FileOp.Mkdir or FileOp.Mknod:
-                return new NewFile(op, by, file, reader.Name().ToArray(), reader.U32(),
+                return new CreateMutation(op, by, file, reader.Name().ToArray(), reader.U32(),
                     rdev: op == FileOp.Mknod ? reader.U32() : 0, mayExist: op == FileOp.Create && reader.U8() == 0);
             case FileOp.Symlink:
-                return new NewFile(op, by, file, reader.Name().ToArray(), 0, target: reader.Name().ToArray());
+                return new CreateMutation(op, by, file, reader.Name().ToArray(), 0, target: reader.Name().ToArray());
             case FileOp.Unlink or FileOp.Rmdir:
-                return new NameRemoval(op, by, file, reader.Name().ToArray(), InUse(ref reader));
+                return new RemoveMutation(op, by, file, reader.Name().ToArray(), InUse(ref reader));
             case FileOp.Rename:
-                return new Renaming(by, file, reader.Name().ToArray(), reader.Handle(), reader.Name().ToArray(),
+                return new RenameMutation(by, file, reader.Name().ToArray(), reader.Handle(), reader.Name().ToArray(),
                     (RenameFlags)reader.U32(), InUse(ref reader));
             case FileOp.Link:
-                return new Linking(by, file, reader.Handle(), reader.Name().ToArray());
+                return new LinkMutation(by, file, reader.Handle(), reader.Name().ToArray());
             case FileOp.SetAttr:
-                return new AttributeSetting(by, file, new AttributeChange((SetAttrMask)reader.U32(), reader.U32(),
+                return new SetAttrMutation(by, file, new AttributeChange((SetAttrMask)reader.U32(), reader.U32(),
                     reader.U32(), reader.U32(), reader.U64(), reader.I64(), reader.I64()));
             case FileOp.Write:
                 ulong offset = reader.U64();
-                return new DataWriting(Bundle(by, file, reader.U8(), [(offset, reader.ToEnd().ToArray())]));
+                return new WriteMutation(Bundle(by, file, reader.U8(), [(offset, reader.ToEnd().ToArray())]));
             case FileOp.WriteParts:
                 byte flags = reader.U8();
                 (ulong Offset, byte[] Data)[] parts = new (ulong, byte[])[reader.U8()];
@@ -223,15 +223,15 @@ internal sealed class DriveInBytes : IInvoker
                 {
                     reader.Bytes(data.Length).CopyTo(data);
                 }
-                return new DataWriting(Bundle(by, file, flags, parts));
+                return new WriteMutation(Bundle(by, file, flags, parts));
             default:
-                return new OtherChange(op, by, file, rest);
+                return new OpaqueMutation(op, by, file, rest);
         }
     }
 
-    private WriteBundle Bundle(Asker by, FileHandle file, byte flags, (ulong Offset, byte[] Data)[] parts)
+    private WriteBundle Bundle(Credentials by, FileHandle file, byte flags, (ulong Offset, byte[] Data)[] parts)
     {
-        OpenFile open = new(new Node(Drive.FileOf(file)), by, OpenMode.Write);
+        OpenFile open = new(new OpenInode(Drive.FileOf(file)), by, OpenMode.Write);
         var bundle = new WriteBundle();
         foreach ((ulong offset, byte[] data) in parts)
         {
@@ -254,34 +254,34 @@ internal sealed class DriveInBytes : IInvoker
         return count < 0xFFFF ? files : [.. Enumerable.Range(0, FileLimits.MaxHeldHandles + 1).Select(i => (ulong)i)];
     }
 
-    private static int Encode(Change change, Span<byte> body)
+    private static int Encode(Mutation change, Span<byte> body)
     {
         WireWriter writer = new(body);
-        ChangeResult result = change.Result;
+        MutationResult result = change.Result;
         switch (change)
         {
-            case NewFile or OtherChange { Op: FileOp.CreateUnnamed }:
+            case CreateMutation or OpaqueMutation { Op: FileOp.CreateUnnamed }:
                 if (change.Op == FileOp.Create)
                 {
                     writer.U8(result.Existed ? (byte)1 : (byte)0);
                 }
-                writer.Attributes(result.Made);
+                writer.Attributes(result.Created);
                 writer.Attributes(result.First);
                 break;
-            case NameRemoval or Renaming:
+            case RemoveMutation or RenameMutation:
                 writer.U8(result.IsOrphaned ? (byte)1 : (byte)0);
-                writer.Handle(result.Lost);
+                writer.Handle(result.Unlinked);
                 writer.Attributes(result.First);
-                if (change is Renaming)
+                if (change is RenameMutation)
                 {
                     writer.Attributes(result.Second);
                 }
                 break;
-            case Linking:
+            case LinkMutation:
                 writer.Attributes(result.First);
                 writer.Attributes(result.Second);
                 break;
-            case OtherChange { Op: FileOp.ReleaseOrphan }:
+            case OpaqueMutation { Op: FileOp.ReleaseOrphan }:
                 break;
             default:
                 writer.Attributes(result.First);

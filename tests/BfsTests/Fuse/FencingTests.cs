@@ -231,13 +231,13 @@ public sealed class FencingTests : IDisposable
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
         Assert.True(_mount.Files.BeforeUnlockAsync(_file, s_flock.Owner).AsTask().IsCompleted);
         Assert.Equal(Errno.Ok, _mount.Lock(_file, LockKind.None));
-        Arrival written = new();
+        Latch written = new();
         _mount.Files.WriteBackPages = _ => written.WaitAsync();
         OtherTakesOver(writes: false, unlocks: true);
         ValueTask<Errno> again = _mount.Files.SetLockAsync(_file, s_flock, waits: false, call: null);
         _drive.Idle(0.1);
         Assert.Equal((Errno.EIO, "before"), (_drive.Wait(WriteAsync(places: 1)), ReadThere()));
-        written.Come();
+        written.Set();
         Assert.Equal(Errno.Ok, _drive.Wait(again));
     }
 

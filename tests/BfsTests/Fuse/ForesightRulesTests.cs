@@ -21,7 +21,7 @@ public sealed class ForesightRulesTests : IDisposable
 
     private readonly LeasingService _service = new() { StepNanos = 50_000 };
     private readonly ManualTimers _timers;
-    private readonly List<LostChange?> _lost = [];
+    private readonly List<LostMutation?> _lost = [];
     private readonly DriveInBytes _invoker;
     private readonly List<FileHandle> _directories = [FileHandle.Root];
     private readonly List<FileHandle> _files = [FileHandle.Root];
@@ -199,20 +199,20 @@ public sealed class ForesightRulesTests : IDisposable
         }
         else if (!_service.IsReadOnly(pending.Operation))
         {
-            ChangeResult changed = ChangeResult.Read(op, ref body);
-            if (changed.Made.Handle != default)
+            MutationResult changed = MutationResult.Read(op, ref body);
+            if (changed.Created.Handle != default)
             {
-                List<FileHandle> known = (changed.Made.Mode & ModeBits.TypeMask) == ModeBits.Directory
+                List<FileHandle> known = (changed.Created.Mode & ModeBits.TypeMask) == ModeBits.Directory
                     ? _directories : _files;
-                known.Remove(changed.Made.Handle);
-                known.Add(changed.Made.Handle);
+                known.Remove(changed.Created.Handle);
+                known.Add(changed.Created.Handle);
                 if (known.Count > 12)
                 {
                     _told.Remove(known[1]);
                     known.RemoveAt(1);
                 }
             }
-            Tell(changed.Made);
+            Tell(changed.Created);
             Tell(changed.First);
             Tell(changed.Second);
         }

@@ -21,7 +21,7 @@ public sealed class ForesightTests : IDisposable
     private readonly LeasingService _service = new() { StepNanos = 50_000_000 };
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
     private readonly ManualTimers _timers;
-    private readonly List<LostChange?> _lost = [];
+    private readonly List<LostMutation?> _lost = [];
     private readonly DriveInBytes _invoker;
 
     public ForesightTests()
@@ -203,7 +203,7 @@ public sealed class ForesightTests : IDisposable
         byte[] result;
         while (BitConverter.ToInt32(result = _service.Execute(operation, own: false)) == (int)Errno.EDELEGATED)
         {
-            _service.Execute(new Asker(0, 0, []).Encode(FileOp.Recall), own: false);
+            _service.Execute(new Credentials(0, 0, []).Encode(FileOp.Recall), own: false);
         }
         return result;
     }

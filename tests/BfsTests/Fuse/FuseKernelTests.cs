@@ -20,8 +20,8 @@ public class FuseKernelTests
             ("fuse_forget_one", Unsafe.SizeOf<FuseForgetOne>(), 16),
             ("fuse_batch_forget_in", Unsafe.SizeOf<FuseBatchForgetIn>(), 8),
             ("fuse_getattr_in", Unsafe.SizeOf<FuseGetAttrIn>(), 16),
-            ("fuse_statx_in", Unsafe.SizeOf<FuseGetMoreAttrIn>(), 24),
-            ("fuse_statx_out", Unsafe.SizeOf<FuseMoreAttrOut>(), 288),
+            ("fuse_statx_in", Unsafe.SizeOf<FuseStatxIn>(), 24),
+            ("fuse_statx_out", Unsafe.SizeOf<FuseStatxOut>(), 288),
             ("fuse_setattr_in", Unsafe.SizeOf<FuseSetAttrIn>(), 88),
             ("fuse_mknod_in", Unsafe.SizeOf<FuseMknodIn>(), 16),
             ("fuse_mkdir_in", Unsafe.SizeOf<FuseMkdirIn>(), 8),
@@ -37,10 +37,10 @@ public class FuseKernelTests
             ("fuse_write_in", Unsafe.SizeOf<FuseWriteIn>(), 40),
             ("fuse_write_out", Unsafe.SizeOf<FuseWriteOut>(), 8),
             ("fuse_kstatfs", Unsafe.SizeOf<FuseStatfsOut>(), 80),
-            ("fuse_copy_file_range_in", Unsafe.SizeOf<FuseCopyIn>(), 56),
+            ("fuse_copy_file_range_in", Unsafe.SizeOf<FuseCopyFileRangeIn>(), 56),
             ("fuse_ioctl_in", Unsafe.SizeOf<FuseIoctlIn>(), 32),
             ("fuse_ioctl_out", Unsafe.SizeOf<FuseIoctlOut>(), 16),
-            ("fuse_lseek_in", Unsafe.SizeOf<FuseSeekIn>(), 24),
+            ("fuse_lseek_in", Unsafe.SizeOf<FuseLseekIn>(), 24),
             ("fuse_fsync_in", Unsafe.SizeOf<FuseFsyncIn>(), 16),
             ("fuse_access_in", Unsafe.SizeOf<FuseAccessIn>(), 8),
             ("fuse_init_in without flags2", Unsafe.SizeOf<FuseInitIn>(), 16),
@@ -58,9 +58,9 @@ public class FuseKernelTests
         Assert.Equal(24, Offset<FuseInHeader>(nameof(FuseInHeader.Uid)));
         Assert.Equal(4, Offset<FuseOutHeader>(nameof(FuseOutHeader.Error)));
         Assert.Equal(60, Offset<FuseAttr>(nameof(FuseAttr.Mode)));
-        Assert.Equal(32 + 32, Offset<FuseMoreAttrOut>(nameof(FuseMoreAttrOut.Inode)));
-        Assert.Equal(32 + 80, Offset<FuseMoreAttrOut>(nameof(FuseMoreAttrOut.Btime)));
-        Assert.Equal(32 + 128, Offset<FuseMoreAttrOut>(nameof(FuseMoreAttrOut.RdevMajor)));
+        Assert.Equal(32 + 32, Offset<FuseStatxOut>(nameof(FuseStatxOut.Inode)));
+        Assert.Equal(32 + 80, Offset<FuseStatxOut>(nameof(FuseStatxOut.Btime)));
+        Assert.Equal(32 + 128, Offset<FuseStatxOut>(nameof(FuseStatxOut.RdevMajor)));
         Assert.Equal(80, Offset<FuseAttr>(nameof(FuseAttr.BlockSize)));
         Assert.Equal(32, Offset<FuseEntryOut>(nameof(FuseEntryOut.EntryValidNanos)));
         Assert.Equal(40, Offset<FuseEntryOut>(nameof(FuseEntryOut.Attr)));

@@ -66,7 +66,7 @@ public sealed class FuseSessionTests : IDisposable
         Assert.Equal(0, Ask(FuseOpcode.Release, entry.NodeId, Bytes(new FuseReleaseIn { FileHandle = handle })).Error);
         Assert.Equal(-9,
             Ask(FuseOpcode.Read, entry.NodeId, Bytes(new FuseReadIn { FileHandle = handle, Size = 100 })).Error);
-        Assert.Equal(0, _fixture.Files.NodesInUse);
+        Assert.Equal(0, _fixture.Files.OpenInodes);
         // The kernel said nothing of killing setuid, so the bits are kept.
         Assert.Equal([(3ul, 4, (byte)2)], _fixture.Drive.Writes);
     }
@@ -93,10 +93,10 @@ public sealed class FuseSessionTests : IDisposable
         {
             _fixture.Wait(_fixture.Files.WriteAsync(_fixture.Create(name), 0, new byte[4096], keepSetId: true));
         }
-        Assert.Equal(0, Ask(FuseOpcode.SyncAll, 1, new byte[8]).Error);
+        Assert.Equal(0, Ask(FuseOpcode.SyncFs, 1, new byte[8]).Error);
         int operations = _fixture.Invoker.Submitted.Count;
         Assert.Equal((2, operations), (_fixture.Drive.Writes.Count, _fixture.Invoker.Durable));
-        Assert.Equal(0, Ask(FuseOpcode.SyncAll, 1, new byte[8]).Error);
+        Assert.Equal(0, Ask(FuseOpcode.SyncFs, 1, new byte[8]).Error);
         Assert.Equal(operations, _fixture.Invoker.Submitted.Count);
     }
 
@@ -352,7 +352,7 @@ public sealed class FuseSessionTests : IDisposable
         Assert.Equal([100ul, 102ul], _kernel.Sent.Select(m => MemoryMarshal.Read<FuseOutHeader>(m).Unique));
         Assert.Equal(0, _kernel.Session.ActiveRequests);
         // The file that was opened in vain is closed; the one that created it is still open.
-        Assert.Equal(1, _fixture.Files.NodesInUse);
+        Assert.Equal(1, _fixture.Files.OpenInodes);
     }
 
     [Fact]

@@ -18,7 +18,7 @@ public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
 
     public InternalErrorTests()
     {
-        MountParts parts = new(this, new BfsClient.MountOptions(), FileSystemFixture.Root, () => 0, (_, _) => { },
+        MountStack parts = new(this, new BfsClient.MountOptions(), FileSystemFixture.Root, () => 0, (_, _) => { },
             _log.Add);
         _session = new FuseSession(parts.Files, this,
             new FuseSessionOptions { AttributeMicros = 0, EntryMicros = 0, Strict = false, ReadaheadBytes = 0 },

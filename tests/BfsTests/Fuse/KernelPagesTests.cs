@@ -24,12 +24,12 @@ public sealed class KernelPagesTests : IDisposable
     {
         (ulong file, ulong handle) = OpenAndRead("old");
         _mount.WriteElsewhere(file, 0, "longer");
-        _mount.Invalidating = new Arrival();
+        _mount.Invalidating = new Latch();
         _mount.Kernel.Sent.Clear();
         Lock(_mount, file, handle, Shared, owner: 1);
         Lock(_mount, file, handle, Shared, owner: 2);
         Assert.Empty(_mount.Kernel.Sent);
-        _mount.Invalidating.Come();
+        _mount.Invalidating.Set();
         Assert.Equal([0, 0], _mount.Kernel.Sent.Select(reply => MemoryMarshal.Read<FuseOutHeader>(reply).Error));
         Assert.Equal([6ul], _mount.Invalidations);
         Assert.Equal("longer", _mount.Read(file, handle));
@@ -69,15 +69,15 @@ public sealed class KernelPagesTests : IDisposable
         mount.MakeElsewhere(Root, "f", "old");
         ulong file = mount.LookUp(Root, "f"), handle = mount.Open(file, ReadWrite);
         Lock(mount, file, handle, Exclusive);
-        mount.Invalidating = new Arrival();
+        mount.Invalidating = new Latch();
         Lock(mount, file, handle, Unlocked);
         Task shared = delegates ? mount.Files.ShareLocksAsync().AsTask() : Task.CompletedTask;
         Assert.Single(mount.Invalidations);
         mount.Write(file, handle, 0, "new");
         Assert.True(delegates ? !shared.IsCompleted : mount.Kernel.Session.ActiveRequests == 1);
-        mount.Invalidating.Come();
+        mount.Invalidating.Set();
         Assert.Equal((true, 0, 0L),
-            (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Files.UnwrittenBytes));
+            (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Files.DirtyBytes));
     }
 
     [Theory]
@@ -124,10 +124,10 @@ public sealed class KernelPagesTests : IDisposable
         _mount.MakeElsewhere(Root, "f", new string('o', page.Length));
         ulong file = _mount.LookUp(Root, "f"), handle = _mount.Open(file, WriteOnly);
         _mount.Write(file, handle, 0, page);
-        Assert.Equal(page.Length, _mount.Files.UnwrittenBytes);
+        Assert.Equal(page.Length, _mount.Files.DirtyBytes);
         // As a prefetch does.
         Task fetched = _mount.Files.Drive
-            .OpenAsync(new Asker(0, 0, []), FileHandle.Unpack(file), withContent: true, null).AsTask();
+            .OpenAsync(new Credentials(0, 0, []), FileHandle.Unpack(file), withContent: true, null).AsTask();
         Assert.True(fetched.IsCompletedSuccessfully);
         _mount.Close(file, handle);
         Assert.Equal(page, _mount.Read(file, _mount.Open(file)));
@@ -156,8 +156,8 @@ public sealed class KernelPagesTests : IDisposable
         (ulong file, ulong handle) = OpenAndRead("data");
         _mount.WriteElsewhere(file, offset, "data");
         _mount.Operations = 0;
-        Assert.Equal(Errno.Ok, _mount.Status(FuseOpcode.Allocate, file,
-            Bytes(new FuseAllocateIn { FileHandle = handle, Length = 1ul << 32, Mode = punch })));
+        Assert.Equal(Errno.Ok, _mount.Status(FuseOpcode.Fallocate, file,
+            Bytes(new FuseFallocateIn { FileHandle = handle, Length = 1ul << 32, Mode = punch })));
         Assert.InRange(_mount.Operations, 1, mostOperations);
         Assert.Equal(new byte[4], _mount.Kernel.Ask(FuseOpcode.Read, file,
             Bytes(new FuseReadIn { FileHandle = handle, Offset = offset, Size = 4096 })).Body);

@@ -15,16 +15,16 @@ public class KernelViewTests
     [Fact]
     public void TheFirstAttributesOfANodeHold()
     {
-        _view.Told(Of(5, ctime: 1), lookups: 1);
+        _view.NoteSent(Of(5, ctime: 1), lookups: 1);
         Assert.True(Hold(Of(5, ctime: 1)));
     }
 
     [Fact]
     public void OlderAttributesThatComeLaterMayBeThoseThatTheKernelTakes()
     {
-        _view.Told(Of(5, ctime: 2), lookups: 1);
-        _view.Told(Of(5, ctime: 1), lookups: 1);
-        _view.Told(Of(5, ctime: 2), lookups: 1);
+        _view.NoteSent(Of(5, ctime: 2), lookups: 1);
+        _view.NoteSent(Of(5, ctime: 1), lookups: 1);
+        _view.NoteSent(Of(5, ctime: 2), lookups: 1);
         Assert.False(Hold(Of(5, ctime: 2)));
         Assert.True(Hold(Of(5, ctime: 2)));
     }
@@ -32,10 +32,10 @@ public class KernelViewTests
     [Fact]
     public void PagesDoNotHoldAfterAChangeWasUndone()
     {
-        _view.Told(Of(5, ctime: 1), lookups: 1);
+        _view.NoteSent(Of(5, ctime: 1), lookups: 1);
         _view.PagesDropped(Of(5, ctime: 1));
         Assert.True(_view.Opened(Of(5, ctime: 1), out _));
-        _view.Told(Of(5, ctime: 2));
+        _view.NoteSent(Of(5, ctime: 2));
         Assert.False(_view.Opened(Of(5, ctime: 1), out bool attributesHold) || attributesHold);
         _view.PagesDropped(Of(5, ctime: 1));
         _view.InvalidateAll();
@@ -45,12 +45,12 @@ public class KernelViewTests
     [Fact]
     public void WhatWasDroppedForWantOfRoomIsNotTakenForNew()
     {
-        _view.Told(Of(5, ctime: 1), lookups: 1);
+        _view.NoteSent(Of(5, ctime: 1), lookups: 1);
         for (uint inode = 6; inode < 5 + KernelView.MaxNodes + 1; inode++)
         {
-            _view.Told(Of(inode, ctime: 1), lookups: 1);
+            _view.NoteSent(Of(inode, ctime: 1), lookups: 1);
         }
-        _view.Told(Of(5, ctime: 2), lookups: 1);
+        _view.NoteSent(Of(5, ctime: 2), lookups: 1);
         Assert.False(Hold(Of(5, ctime: 2)));
     }
 
@@ -59,7 +59,7 @@ public class KernelViewTests
     {
         for (uint inode = 1; inode <= KernelView.MaxNodes + 1; inode++)
         {
-            _view.Told(Of(inode, ctime: 1) with { Mode = 0x81a4 }, lookups: 1);
+            _view.NoteSent(Of(inode, ctime: 1) with { Mode = 0x81a4 }, lookups: 1);
         }
         Assert.False(Hold(Of(1, ctime: 1)));
         Assert.True(Hold(Of(KernelView.MaxNodes, ctime: 1)));

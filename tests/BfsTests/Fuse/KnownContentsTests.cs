@@ -8,25 +8,25 @@ public sealed class KnownContentsTests
 {
     private static readonly Validity s_validity = new(lease: null, maxAgeMicros: 1000, () => 0);
 
-    private static KnownFile NewFile(int number) => new(new FileHandle((uint)number, 1), 0, s_validity);
+    private static CachedInode NewFile(int number) => new(new FileHandle((uint)number, 1), 0, s_validity);
 
     [Fact]
     public void What_was_not_used_for_longest_makes_room()
     {
         // Memory is taken in powers of two.
-        var contents = new KnownContents(mostBytes: 3 * 128);
-        KnownFile[] files = [.. Enumerable.Range(1, 4).Select(NewFile)];
-        foreach (KnownFile file in files[..3])
+        var contents = new DataCache(mostBytes: 3 * 128);
+        CachedInode[] files = [.. Enumerable.Range(1, 4).Select(NewFile)];
+        foreach (CachedInode file in files[..3])
         {
-            contents.Keep(file, ctimeNanos: 1, default, new byte[100]);
+            contents.Store(file, ctimeNanos: 1, default, new byte[100]);
         }
-        contents.Use(files[0].Content!);
-        contents.Keep(files[3], ctimeNanos: 1, default, new byte[100]);
-        Assert.Equal([true, false, true, true], files.Select(f => f.Content is not null));
-        contents.Keep(files[3], ctimeNanos: 2, default, new byte[250]);
-        Assert.Equal([true, false, false, true], files.Select(f => f.Content is not null));
-        contents.Keep(files[3], ctimeNanos: 2, default, new byte[400]);
-        Assert.Equal([false, false, false, false], files.Select(f => f.Content is not null));
+        contents.Touch(files[0].Data!);
+        contents.Store(files[3], ctimeNanos: 1, default, new byte[100]);
+        Assert.Equal([true, false, true, true], files.Select(f => f.Data is not null));
+        contents.Store(files[3], ctimeNanos: 2, default, new byte[250]);
+        Assert.Equal([true, false, false, true], files.Select(f => f.Data is not null));
+        contents.Store(files[3], ctimeNanos: 2, default, new byte[400]);
+        Assert.Equal([false, false, false, false], files.Select(f => f.Data is not null));
     }
 
     /// <summary>Anything that is done to a content gives what it does to a string of bytes.</summary>
@@ -37,10 +37,10 @@ public sealed class KnownContentsTests
     public void A_content_is_a_string_of_bytes(int seed)
     {
         var random = new Random(seed);
-        var contents = new KnownContents(mostBytes: 4 << 20);
-        KnownFile file = NewFile(1);
+        var contents = new DataCache(mostBytes: 4 << 20);
+        CachedInode file = NewFile(1);
         byte[] model = [];
-        contents.Keep(file, 0, default, model);
+        contents.Store(file, 0, default, model);
         for (int i = 0; i < 2000; i++)
         {
             byte[] data = new byte[random.Next(10) == 0 ? random.Next(100_000) : random.Next(300)];
@@ -49,12 +49,12 @@ public sealed class KnownContentsTests
             if (random.Next(20) == 0)
             {
                 int length = random.Next(Math.Max(model.Length, 1000));
-                contents.Resize(file.Content!, (ulong)length);
+                contents.Resize(file.Data!, (ulong)length);
                 Array.Resize(ref model, length);
             }
             else if (offset + data.Length < 1 << 20)
             {
-                contents.Write(file.Content!, (ulong)offset, data, 1 << 20);
+                contents.Write(file.Data!, (ulong)offset, data, 1 << 20);
                 if (data.Length > 0)
                 {
                     Array.Resize(ref model, Math.Max(model.Length, offset + data.Length));
@@ -63,7 +63,7 @@ public sealed class KnownContentsTests
             }
             byte[] read = new byte[random.Next(1, 70_000)];
             int from = random.Next(model.Length + 10);
-            int count = file.Content!.Read((ulong)from, read);
+            int count = file.Data!.Read((ulong)from, read);
             Assert.Equal(Math.Clamp(model.Length - from, 0, read.Length), count);
             Assert.True(read.AsSpan(0, count).SequenceEqual(model.AsSpan(Math.Min(from, model.Length), count)));
         }

@@ -16,7 +16,7 @@ public sealed class KnownNamesTests
     [Fact]
     public void Names_that_come_and_go_in_a_directory_that_is_known_whole_leave_nothing()
     {
-        var names = new KnownNames { CompleteBelow = FileLimits.EndCookie };
+        var names = new DentryCache { CompleteBelow = FileLimits.EndCookie };
         for (int i = 0; i < 100; i++)
         {
             names.Set(Name(i), s_file);
@@ -30,11 +30,11 @@ public sealed class KnownNamesTests
     [Fact]
     public void Names_that_were_looked_for_in_vain_are_forgotten_when_they_are_many()
     {
-        var names = new KnownNames();
-        for (int i = 0; i <= 3 * KnownNames.Most; i++)
+        var names = new DentryCache();
+        for (int i = 0; i <= 3 * DentryCache.MaxEntries; i++)
         {
             names.Set(Name(i), default);
-            Assert.InRange(names.Count, 0, KnownNames.Most);
+            Assert.InRange(names.Count, 0, DentryCache.MaxEntries);
         }
         Assert.False(names.TryFind(Name(0), out _));
     }
@@ -42,12 +42,12 @@ public sealed class KnownNamesTests
     [Fact]
     public void A_directory_that_grows_too_large_is_not_known_whole()
     {
-        var names = new KnownNames { CompleteBelow = FileLimits.EndCookie };
-        for (int i = 0; i <= KnownNames.Most; i++)
+        var names = new DentryCache { CompleteBelow = FileLimits.EndCookie };
+        for (int i = 0; i <= DentryCache.MaxEntries; i++)
         {
             names.Set(Name(i), s_file);
         }
         Assert.False(names.IsComplete);
-        Assert.False(names.TryFind(Name(3 * KnownNames.Most), out _));
+        Assert.False(names.TryFind(Name(3 * DentryCache.MaxEntries), out _));
     }
 }

@@ -176,7 +176,7 @@ public sealed class ListingAheadTests : IDisposable
         while (_fixture.Files.TryPeekEntry(directory, out DirectoryEntry entry))
         {
             names.Add(Encoding.UTF8.GetString(entry.Name));
-            Assert.Equal(names[^1] != unsettled, entry.Settled);
+            Assert.Equal(names[^1] != unsettled, entry.HasValidAttributes);
             _fixture.Files.NextEntry(directory);
         }
         return string.Join(' ', names.Order(StringComparer.Ordinal));

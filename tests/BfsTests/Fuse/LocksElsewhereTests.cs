@@ -121,7 +121,7 @@ public sealed class LocksElsewhereTests : IDisposable
             Assert.Equal(Errno.Ok, Lock(_fixture, file));
             _fixture.Files.Release(file);
             Settle();
-            Assert.Equal(0, _fixture.Files.NodesInUse);
+            Assert.Equal(0, _fixture.Files.OpenInodes);
         }
         Assert.Equal(madeHere, Told == 0);
     }
@@ -164,7 +164,7 @@ public sealed class LocksElsewhereTests : IDisposable
         Assert.All(files, file => Assert.Equal(Errno.Ok, Lock(_fixture, file)));
         _fixture.Timers.Single(timer => timer.Time == TimeSpan.FromSeconds(10)).Action();
         _fixture.Files.Release(files[^1]);
-        while (_fixture.Files.NodesInUse == files.Length)
+        while (_fixture.Files.OpenInodes == files.Length)
         {
             _fixture.Loop.RunOnce();
         }

@@ -9,7 +9,7 @@ namespace BfsTests.Fuse;
 /// </summary>
 public class OpenContentTests
 {
-    private const int Most = KnownContents.MostBytesOfFile;
+    private const int Most = DataCache.MaxFileBytes;
 
     [Theory]
     [InlineData(1)]
@@ -187,7 +187,7 @@ public class OpenContentTests
         Assert.All(opened, f => Assert.Equal(100, Read(fixture, f, 0, new byte[200])));
         Assert.Equal(10, fixture.Drive.Log.Count(o => o == FileOp.Read));
         Assert.All(opened, fixture.Files.Release);
-        Assert.Equal(0, fixture.Files.NodesInUse);
+        Assert.Equal(0, fixture.Files.OpenInodes);
     }
 
     [Fact]
@@ -196,7 +196,7 @@ public class OpenContentTests
         using FileSystemFixture fixture = new();
         Outcome<OpenFile> outcome =
             fixture.Wait(fixture.Files.OpenAsync(FileSystemFixture.Root, new FileHandle(77, 7), OpenMode.WithContent));
-        Assert.Equal((Errno.ESTALE, 0), (outcome.Error, fixture.Files.NodesInUse));
+        Assert.Equal((Errno.ESTALE, 0), (outcome.Error, fixture.Files.OpenInodes));
     }
 
     private static FileHandle NewFile(FileSystemFixture fixture, int bytes, string name = "a")

@@ -11,7 +11,7 @@ namespace BfsTests.Fuse;
 public class OwnContentTests
 {
     private const OpenMode Mode = OpenMode.ReadWrite | OpenMode.WithContent;
-    private const int Most = 2 * KnownContent.ChunkBytes;
+    private const int Most = 2 * CachedData.ChunkBytes;
 
     [Fact]
     public void PartsAreReadBackAndGoTogetherWhenTheFileIsClosed()
@@ -28,7 +28,7 @@ public class OwnContentTests
             byte[] data = Pattern(count, offset);
             data.CopyTo(expected, offset);
             Write(fixture, file, offset, data);
-            Assert.True(fixture.Files.TryGetOwnSize(file, out Attributes attributes));
+            Assert.True(fixture.Files.TryGetDirtySize(file, out Attributes attributes));
             byte[] read = new byte[20_000];
             Assert.Equal((int)attributes.SizeBytes, Read(fixture, file, 0, read));
             Assert.Equal(expected[..(int)attributes.SizeBytes], read[..(int)attributes.SizeBytes]);
@@ -38,7 +38,7 @@ public class OwnContentTests
         Assert.Equal(expected, fixture.Drive[file.Handle].Data);
         Assert.Equal([FileOp.WriteParts], fixture.Drive.Log);
         Assert.Equal(5, fixture.Drive.Writes.Count);
-        Assert.False(fixture.Files.TryGetOwnSize(file, out _));
+        Assert.False(fixture.Files.TryGetDirtySize(file, out _));
     }
 
     /// <summary>Anything that programs do to a file gives what it does to a string of bytes.</summary>
@@ -121,7 +121,7 @@ public class OwnContentTests
         Write(fixture, file, 100, Pattern(50, 0));
         Write(fixture, file, 0, Pattern(50, 1));
         Assert.Equal([], fixture.Drive.Writes);
-        for (int i = 0; i < 1000 && fixture.Files.UnwrittenBytes > 0; i++)
+        for (int i = 0; i < 1000 && fixture.Files.DirtyBytes > 0; i++)
         {
             fixture.Loop.RunOnce();
         }
@@ -152,15 +152,15 @@ public class OwnContentTests
     {
         using FileSystemFixture fixture = new();
         OpenFile file = fixture.Create("a", Mode);
-        Write(fixture, file, KnownContents.MostBytesOfOwn - 10, Pattern(10, 0));
-        Assert.Equal(KnownContents.MostBytesOfOwn, file.Node.Known.Content!.Length);
+        Write(fixture, file, DataCache.MaxReadWriteFileBytes - 10, Pattern(10, 0));
+        Assert.Equal(DataCache.MaxReadWriteFileBytes, file.Inode.Cached.Data!.Length);
         byte[] read = new byte[30];
-        Assert.Equal(20, Read(fixture, file, KnownContents.MostBytesOfOwn - 20, read));
+        Assert.Equal(20, Read(fixture, file, DataCache.MaxReadWriteFileBytes - 20, read));
         Assert.Equal([.. new byte[10], .. Pattern(10, 0)], read[..20]);
         Assert.DoesNotContain(FileOp.Read, fixture.Drive.Log);
-        Write(fixture, file, KnownContents.MostBytesOfOwn, Pattern(1, 0));
-        Assert.Null(file.Node.Known.Content);
-        Assert.Equal(21, Read(fixture, file, KnownContents.MostBytesOfOwn - 20, read));
+        Write(fixture, file, DataCache.MaxReadWriteFileBytes, Pattern(1, 0));
+        Assert.Null(file.Inode.Cached.Data);
+        Assert.Equal(21, Read(fixture, file, DataCache.MaxReadWriteFileBytes - 20, read));
         Assert.Contains(FileOp.Read, fixture.Drive.Log);
     }
 
@@ -172,7 +172,7 @@ public class OwnContentTests
         OpenFile file = fixture.Create("a", Mode);
         // A part that waits for more, and more data behind it than may be outstanding.
         Write(fixture, file, 100, Pattern(10, 0));
-        Write(fixture, file, frame, Pattern(KnownContents.MostBytesOfOwn - frame, 0));
+        Write(fixture, file, frame, Pattern(DataCache.MaxReadWriteFileBytes - frame, 0));
         Assert.Empty(fixture.Drive.Writes);
         Task<Errno>[] writes = [.. new[] { "b", "c" }.Select(name =>
             fixture.Files.WriteAsync(fixture.Create(name, Mode), 100, Pattern(frame - 200, 0), true).AsTask())];
@@ -182,7 +182,7 @@ public class OwnContentTests
             fixture.Loop.RunOnce();
         }
         Assert.All(writes, w => Assert.True(w.IsCompletedSuccessfully));
-        Assert.True(fixture.Files.UnwrittenBytes <= WriteBehind.MaxOutstandingBytes);
+        Assert.True(fixture.Files.DirtyBytes <= WriteBuffer.MaxDirtyBytes);
         Assert.NotEmpty(fixture.Drive.Writes);
     }
 
@@ -192,7 +192,7 @@ public class OwnContentTests
         using FileSystemFixture fixture = new(mostContentBytes: 2 << 20);
         OpenFile[] files = [.. Enumerable.Range(0, 4).Select(i => fixture.Create($"{i}", Mode))];
         Assert.All(files, file => Write(fixture, file, (1 << 20) - 10, Pattern(10, 0)));
-        Assert.Equal([false, false, true, true], files.Select(f => f.Node.Known.Content is not null));
+        Assert.Equal([false, false, true, true], files.Select(f => f.Inode.Cached.Data is not null));
     }
 
     [Fact]
@@ -210,7 +210,7 @@ public class OwnContentTests
         Assert.Equal(Pattern(200, 5), read[..200]);
         // What is written from now on is not all there is.
         Write(fixture, file, 0, Pattern(10, 6));
-        Assert.False(fixture.Files.TryGetOwnSize(file, out _));
+        Assert.False(fixture.Files.TryGetDirtySize(file, out _));
         Assert.Equal(200, Read(fixture, file, 0, read));
     }
 
@@ -244,7 +244,7 @@ public class OwnContentTests
         using FileSystemFixture fixture = new(strict, attributeMicros: attributeMicros);
         OpenFile file = fixture.Create("a", Mode);
         Write(fixture, file, 10, Pattern(50, 0));
-        Assert.False(fixture.Files.TryGetOwnSize(file, out _));
+        Assert.False(fixture.Files.TryGetDirtySize(file, out _));
         Assert.Equal(60, Read(fixture, file, 0, new byte[300]));
         Assert.Contains(FileOp.Read, fixture.Drive.Log);
     }

@@ -26,7 +26,7 @@ public sealed class ProgramLocksTests
             bool excluded = wanted.Kind != LockKind.None && Enumerable.Range(first, last - first + 1).Any(at =>
                 Enumerable.Range(0, Owners).Any(o => o != owner && model[o, at] != LockKind.None
                     && (model[o, at] == LockKind.Exclusive || wanted.Kind == LockKind.Exclusive)));
-            Assert.Equal(excluded, wanted.Kind != LockKind.None && locks.WhatExcludes(wanted) is not null);
+            Assert.Equal(excluded, wanted.Kind != LockKind.None && locks.FindConflict(wanted) is not null);
             if (excluded)
             {
                 continue;
@@ -66,8 +66,8 @@ public sealed class ProgramLocksTests
         var later = new FileLock(LockKind.Exclusive, OfWhole: false, Owner: 1, 10, 19);
         FileLock earlier = later with { Kind = LockKind.Shared, First = 1, Last = 4 };
         ProgramLocks locks = ProgramLocks.None.With(later).With(earlier);
-        Assert.Equal(earlier, locks.WhatExcludes(later with { Owner = 2, First = 0 }));
-        Assert.Equal(later, locks.WhatExcludes(later with { Owner = 2, First = 5 }));
+        Assert.Equal(earlier, locks.FindConflict(later with { Owner = 2, First = 0 }));
+        Assert.Equal(later, locks.FindConflict(later with { Owner = 2, First = 5 }));
     }
 
     [Fact]
@@ -75,8 +75,8 @@ public sealed class ProgramLocksTests
     {
         var whole = new FileLock(LockKind.Exclusive, OfWhole: true, Owner: 1, 0, ulong.MaxValue);
         ProgramLocks locks = ProgramLocks.None.With(whole);
-        Assert.Null(locks.WhatExcludes(whole with { OfWhole = false, Owner = 2 }));
-        Assert.Equal(whole, locks.WhatExcludes(whole with { Kind = LockKind.Shared, Owner = 2 }));
+        Assert.Null(locks.FindConflict(whole with { OfWhole = false, Owner = 2 }));
+        Assert.Equal(whole, locks.FindConflict(whole with { Kind = LockKind.Shared, Owner = 2 }));
         Assert.Single(locks.With(whole with { OfWhole = false, Kind = LockKind.None }).Held);
     }
 }

@@ -181,10 +181,10 @@ public sealed class ReadAheadTests : IDisposable
         OpenFile file = Open();
         ReadInOrder(file, parts: 8);
         _fixture.Invoker.ExecuteAll();
-        Assert.True(file.Ahead!.DropOld(file.Node.Known));
+        Assert.True(file.Readahead!.DropExpired(file.Inode.Cached));
         _nowMicros += 1_000_000;
         _fixture.Timers[^1].Action();
-        Assert.False(file.Ahead.DropOld(file.Node.Known) || file.Ahead.IsWatched);
+        Assert.False(file.Readahead.DropExpired(file.Inode.Cached) || file.Readahead.HasExpiryTimer);
     }
 
     [Fact]

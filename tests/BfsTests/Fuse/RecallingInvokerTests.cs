@@ -8,7 +8,7 @@ namespace BfsTests.Fuse;
 /// <summary>Operations wait while another mount has the delegation, and are executed when it is returned.</summary>
 public sealed class RecallingInvokerTests : IDisposable
 {
-    private static readonly Asker s_root = new(0, 0, []);
+    private static readonly Credentials s_root = new(0, 0, []);
     private static readonly byte[] s_getAttr = TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) =>
         w.Handle(FileHandle.Root));
 

@@ -48,7 +48,7 @@ public class RemoteFileSystemTests
         fixture.Invoker.ExecuteAll();
         Assert.Equal(Errno.Ok, fixture.Wait(flushed));
         Assert.Equal(Pattern(100), fixture.Drive[file.Handle].Data);
-        Assert.Equal(0, fixture.Files.UnwrittenBytes);
+        Assert.Equal(0, fixture.Files.DirtyBytes);
     }
 
     [Theory]
@@ -79,7 +79,7 @@ public class RemoteFileSystemTests
             _ = fixture.Files.WriteAsync(file, 0, Filled(8192, 1), true);
         }
         Assert.Empty(fixture.Drive.Writes);
-        while (fixture.Files.UnwrittenBytes > 0)
+        while (fixture.Files.DirtyBytes > 0)
         {
             fixture.Loop.RunOnce();
         }
@@ -163,7 +163,7 @@ public class RemoteFileSystemTests
         fixture.Drive.WriteErrors.Enqueue(Errno.ENOSPC);
         fixture.Drive.WriteErrors.Enqueue(Errno.ENOSPC);
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.WriteAsync(file, 0, Pattern(10), true)));
-        while (fixture.Files.UnwrittenBytes > 0)
+        while (fixture.Files.DirtyBytes > 0)
         {
             fixture.Loop.RunOnce();
         }
@@ -232,7 +232,7 @@ public class RemoteFileSystemTests
         _ = fixture.Files.WriteAsync(file, 3 * Piece, Filled(4096, 3), true);
         bool ended = false;
         fixture.Loop.AddTimer(TimeSpan.FromSeconds(20), () => ended = true);
-        while (!ended && fixture.Files.UnwrittenBytes > 0)
+        while (!ended && fixture.Files.DirtyBytes > 0)
         {
             fixture.Loop.RunOnce();
         }
@@ -269,7 +269,7 @@ public class RemoteFileSystemTests
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.FsyncAsync(synced)));
         int operations = fixture.Invoker.Submitted.Count;
         Assert.Equal((1, operations), (fixture.Drive.Writes.Count, fixture.Invoker.Durable));
-        Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.SyncAllAsync()));
+        Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.SyncFsAsync()));
         Assert.Equal(operations, fixture.Invoker.Submitted.Count);
 
         // For a while the next one has little to wait for.
@@ -320,7 +320,7 @@ public class RemoteFileSystemTests
         Dictionary<string, bool> settled = [];
         while (fixture.Files.TryPeekEntry(root, out DirectoryEntry entry))
         {
-            settled[System.Text.Encoding.UTF8.GetString(entry.Name)] = entry.Settled;
+            settled[System.Text.Encoding.UTF8.GetString(entry.Name)] = entry.HasValidAttributes;
             fixture.Files.NextEntry(root);
         }
         Assert.Equal([".", "..", "a", "b"], settled.Keys);
@@ -347,7 +347,7 @@ public class RemoteFileSystemTests
         fixture.Invoker.Held = false;
         fixture.Invoker.ExecuteAll();
         fixture.Files.Release(file);
-        Assert.Equal(0, fixture.Files.UnwrittenBytes);
+        Assert.Equal(0, fixture.Files.DirtyBytes);
         late();
         if (lookup is not null)
         {
@@ -357,7 +357,7 @@ public class RemoteFileSystemTests
         Assert.Equal(Errno.Ok, fixture.Wait(listing!));
         while (fixture.Files.TryPeekEntry(root, out DirectoryEntry entry))
         {
-            Assert.True(!entry.Name.SequenceEqual("a"u8) || !entry.Settled);
+            Assert.True(!entry.Name.SequenceEqual("a"u8) || !entry.HasValidAttributes);
             fixture.Files.NextEntry(root);
         }
     }
@@ -453,7 +453,7 @@ public class RemoteFileSystemTests
         fixture.Files.Release(second);
         Settle(fixture);
         Assert.Equal([first.Handle], fixture.Drive.Released);
-        Assert.Equal(0, fixture.Files.NodesInUse);
+        Assert.Equal(0, fixture.Files.OpenInodes);
     }
 
     [Fact]

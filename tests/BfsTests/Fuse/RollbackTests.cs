@@ -71,7 +71,7 @@ public sealed class RollbackTests : IDisposable
         OpenFile reader = _mount.Open(_file.Handle, OpenMode.Read);
         Assert.Equal((Errno.EIO, Errno.Ok), (_mount.Fsync(reader), _mount.Fsync(reader)));
         Assert.Equal((Errno.EIO, Errno.Ok),
-            (_drive.Wait(_mount.Files.SyncAllAsync()), _drive.Wait(_mount.Files.SyncAllAsync())));
+            (_drive.Wait(_mount.Files.SyncFsAsync()), _drive.Wait(_mount.Files.SyncFsAsync())));
     }
 
     [Fact]
@@ -146,10 +146,10 @@ public sealed class RollbackTests : IDisposable
         Assert.Equal(Errno.Ok, other.Fsync(theirs));
         _drive.Pass(TimeSpan.FromSeconds(3));
         _mount.WarmUp();
-        long foreseen = _mount.Cache.Foreseen;
+        long foreseen = _mount.Cache.Predicted;
         _mount.Stat(_file.Handle);
         _drive.Wait(_mount.Files.WriteAsync(_file, 0, "late"u8, keepSetId: false));
-        Assert.Equal((Errno.Ok, foreseen + 1), (_mount.Flush(_file), _mount.Cache.Foreseen));
+        Assert.Equal((Errno.Ok, foreseen + 1), (_mount.Flush(_file), _mount.Cache.Predicted));
         _drive.LosePower();
         // The other mount's write is then dated before the delegation, and executed before the holder's.
         _drive.MoveClock(TimeSpan.FromSeconds(-3));

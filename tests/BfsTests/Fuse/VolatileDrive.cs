@@ -47,7 +47,7 @@ internal sealed class VolatileDrive : IDisposable
     public (RemoteFileSystem Files, KnownDrive Drive) Mount(bool delegates)
     {
         long Now() => _elapsedNanos / 1000;
-        Asker root = new(0, 0, []);
+        Credentials root = new(0, 0, []);
         Connection connection = new(this, new ClientId(Limits.FirstClientId + _connections.Count));
         _connections.Add(connection);
         KnownDrive drive = new(new RecallingInvoker(connection, root, _timers.After), connection, 1_000_000, Now);
@@ -145,7 +145,7 @@ internal sealed class VolatileDrive : IDisposable
         TouchedParts parts = new();
         int length = _service.Execute(context with { Parts = parts }, operation, _result);
         _result.AsSpan(sizeof(int), length - sizeof(int)).CopyTo(body);
-        InvokeResult result = new((Errno)BitConverter.ToInt32(_result), length - sizeof(int), MayBeKept: true);
+        InvokeResult result = new((Errno)BitConverter.ToInt32(_result), length - sizeof(int), IsLeased: true);
         if (!readOnly)
         {
             _log.Add((context, operation.ToArray()));

@@ -22,7 +22,7 @@ public sealed class WritingAloneTests : IDisposable
         var timers = new ManualTimers(() => _service.TimeNanos);
         long Now() => _service.TimeNanos / 1000;
         _drive = new KnownDrive(_service, _service, maxAgeMicros: 1_000_000, Now);
-        _drive.ChangeAhead(new Asker(0, 0, []), Now, timers.After);
+        _drive.ChangeAhead(new Credentials(0, 0, []), Now, timers.After);
         _files = new RemoteFileSystem(_drive, new FileSystemOptions(1_000_000, false, s_root), Now, timers.After);
         for (int i = 0; i < 10; i++)
         {
@@ -102,6 +102,6 @@ public sealed class WritingAloneTests : IDisposable
     {
         _service.Holds = false;
         _service.CompleteInAnyOrder(new SimRandom(1));
-        Assert.Equal((Errno.Ok, 0), (AtOnce(_files.FsyncAsync(file)), _drive.Mistaken));
+        Assert.Equal((Errno.Ok, 0), (AtOnce(_files.FsyncAsync(file)), _drive.Mispredicted));
     }
 }

@@ -62,7 +62,7 @@ public class DokanRequestTests
         drive.GiveAway("theirs", reason == "mode" ? Mode755 : 0x1FF);
         if (reason == "access list")
         {
-            drive.AsRoot("theirs", (files, file) => files.SetExtendedAsync(FileSystemFixture.Root, file,
+            drive.AsRoot("theirs", (files, file) => files.SetXattrAsync(FileSystemFixture.Root, file,
                 "system.posix_acl_access"u8, ExtendedChange.Set,
                 Snfsd.TestVolume.Acl((2, WindowsDrive.User, 5), 7)));
         }
