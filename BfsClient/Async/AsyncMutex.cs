@@ -1,4 +1,4 @@
-namespace BfsClient.FileSystem;
+namespace BfsClient.Async;
 
 /// <summary>Mutual exclusion across awaits on the loop's thread, first come first served.</summary>
 internal sealed class AsyncMutex

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Async;
 
 /// <summary>
 /// Work has failed that acknowledged changes, locks or the delegation depend on. Nobody handles this: the relay ends.

@@ -1,4 +1,4 @@
-namespace BfsClient.FileSystem;
+namespace BfsClient.Async;
 
 /// <summary>
 /// Something that several wait for on the loop's thread, where all of them go on. Of those who await one Task only the

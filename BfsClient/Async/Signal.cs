@@ -1,6 +1,6 @@
 using System.Threading.Tasks.Sources;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Async;
 
 /// <summary>Something to wait for on the loop's thread. Pooled; who waits continues inside <see cref="Set"/>.</summary>
 internal sealed class Signal : IValueTaskSource
@@ -19,6 +19,9 @@ internal sealed class Signal : IValueTaskSource
     public ValueTask Task => new(this, _source.Version);
 
     public void Set() => _source.SetResult(true);
+
+    /// <summary>The waiter gets an exception instead.</summary>
+    public void Fail(Exception failure) => _source.SetException(failure);
 
     public void GetResult(short token)
     {

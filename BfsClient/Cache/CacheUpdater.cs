@@ -1,360 +1,276 @@
-using System.Runtime.CompilerServices;
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
+using static BfsClient.Rpc.FileTypes;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
-// Changes of this mount: on their way to the replicas, and what they do to what is known.
-internal sealed partial class KnownDrive
+/// <summary>A mutation between <see cref="CacheUpdater.Begin"/> and <see cref="CacheUpdater.End"/>.</summary>
+/// <param name="First">The file or directory that it names first.</param>
+/// <param name="Second">The directory that it names second, if that is another.</param>
+internal readonly record struct PendingMutation(CachedInode First, CachedInode? Second, CacheStamp Stamp);
+
+/// <summary>The files whose names a rename has changed, where the cache knows them; zero otherwise.</summary>
+internal readonly record struct RenamedFiles(FileHandle Moved, FileHandle Exchanged);
+
+/// <summary>Applies this mount's writes and mutations to the cache, or invalidates what they leave unknown.</summary>
+internal sealed class CacheUpdater(ClientCache cache)
 {
-    /// <summary>Told of each change and each write, before their callers are.</summary>
-    public Action? Changed { get; set; }
+    private readonly InodeTable _inodes = cache.Inodes;
+    private readonly DataCache _data = cache.Data;
 
-    /// <summary>
-    /// Has a change made. When it is done, its result says what came of it: at once where that is known before the
-    /// replicas know of the change.
-    /// </summary>
-    public ValueTask<Errno> ChangeAsync(Mutation change, CallToken? call)
+    // Files without a name that are open here.
+    private readonly HashSet<FileHandle> _orphans = [];
+
+    /// <summary>Posted for each write and each completed mutation, before its caller gets the result.</summary>
+    public EventQueue<Unit> Updates { get; } = new();
+
+    public bool IsOrphan(FileHandle file) => _orphans.Contains(file);
+
+    /// <summary>Mutations did not take effect as recorded, so the data and the set of orphans are wrong.</summary>
+    public void InvalidateLocalEffects()
     {
-        ValueTask<Errno> made = TryForesee(change, out ForeseenChange foreseen) ? AcknowledgeAsync(change, foreseen)
-            : MayTakeTurn(change.Op) ? ChangeInTurnAsync(change, call)
-            : ChangeUnforeseenAsync(change, call);
-        _quotas?.Refresh();
-        return made;
+        _data.InvalidateAll();
+        _orphans.Clear();
     }
 
-    /// <summary>
-    /// A program has written to a file, and the replicas will hear of it: after what was written before to the same
-    /// place. What is known of the file's content has it from now on.
-    /// </summary>
-    /// <param name="appends">It goes to the end, wherever that is then.</param>
-    /// <param name="mostBytesOfFile">A file that grows longer is not kept.</param>
-    public void Write(CachedInode file, ulong offset, ReadOnlySpan<byte> data, bool appends, int mostBytesOfFile)
+    /// <summary>Applies a write that has entered the write buffer to the cached data.</summary>
+    /// <param name="appends">It goes to the end of the file as it is then.</param>
+    /// <param name="maxFileBytes">A file that grows beyond this is evicted.</param>
+    public void Write(CachedInode inode, ulong offset, ReadOnlySpan<byte> bytes, bool appends, int maxFileBytes)
     {
-        file.Touch(++_changes);
-        file.HasPendingWrites |= data.Length > 0;
-        Changed?.Invoke();
-        if (file.Data is not { } content)
+        inode.Touch(_inodes.NextMutation());
+        inode.HasPendingWrites |= bytes.Length > 0;
+        Updates.Post(default);
+        if (inode.Data is not { } data)
         {
             return;
         }
-        if (file.ReshapesInFlight > 0 || !file.IsValid(content.Stamp))
+        if (inode.ReshapesInFlight > 0 || !inode.IsValid(data.Stamp))
         {
-            _contents.Invalidate(file);
+            _data.Invalidate(inode);
             return;
         }
-        content.HasAppended |= appends;
-        _contents.Write(content, appends ? (ulong)content.Length : offset, data, mostBytesOfFile);
+        data.HasAppended |= appends;
+        _data.Write(data, appends ? (ulong)data.Length : offset, bytes, maxFileBytes);
     }
 
-    /// <summary>All that was written to a file is at the replicas, or about to be, and has its results.</summary>
-    public void EndWriting(CachedInode file)
+    /// <summary>All writes to the file have their results, predicted or real.</summary>
+    public void EndWriting(CachedInode inode)
     {
-        file.HasPendingWrites = false;
-        if (file is { Data: { } content, MutationsInFlight: 0 })
+        inode.HasPendingWrites = false;
+        if (inode is { Data: { } data, MutationsInFlight: 0 })
         {
-            content.HasAppended = false;
-            if ((ulong)content.Length != file.Last.SizeBytes)
+            data.HasAppended = false;
+            if ((ulong)data.Length != inode.Last.SizeBytes)
             {
-                // Others have written to it too.
-                _contents.Invalidate(file);
+                // Another mount has written to it too.
+                _data.Invalidate(inode);
             }
         }
     }
 
-    /// <summary>What a file holds will be asked for.</summary>
-    public void ForgetContent(CachedInode file) => _contents.Invalidate(file);
-
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Errno> ChangeUnforeseenAsync(Mutation change, CallToken? call)
+    /// <summary>Until <see cref="End"/>, the inodes that the mutation names are neither served nor evicted.</summary>
+    public PendingMutation Begin(Mutation mutation)
     {
-        UnderWay underWay = Begin(change);
-        _unforeseen++;
-        if (!IsDrained)
-        {
-            await _delegation!.Queue.FlushAsync();
-        }
-        (Errno status, bool isPromised) = await SendAsync(change, call);
-        if (status != Errno.Ok && HasDelegation && change.Op == FileOp.WriteParts)
-        {
-            await SeePartsAsync(change);
-        }
-        _unforeseen--;
-        if (_delegation?.NoteUnpredicted(change.Op, status) is { } mostBlocks)
-        {
-            TakeUnforeseen(change, mostBlocks);
-        }
-        End(underWay, change, status, isPromised);
-        _delegation?.Use();
-        if (change.Op == FileOp.SetQuota)
-        {
-            // What is older than the limit is counted while nobody has it.
-            _delegation?.Return();
-        }
-        return status;
+        CacheStamp stamp = cache.Validity.Stamp(_inodes.LastMutation + 1);
+        // The first is marked before the second is added, which could evict it.
+        CachedInode first = _inodes.GetOrAdd(mutation.File);
+        first.BeginMutation(_inodes.NextMutation(), stamp);
+        first.ReshapesInFlight += mutation.Reshapes ? 1 : 0;
+        CachedInode? second = mutation.SecondDirectory == default || mutation.SecondDirectory == mutation.File
+            ? null : _inodes.GetOrAdd(mutation.SecondDirectory);
+        second?.BeginMutation(_inodes.NextMutation(), stamp);
+        return new PendingMutation(first, second, stamp with { Mutation = _inodes.LastMutation });
     }
 
-    private async ValueTask<(Errno Status, bool IsPromised)> SendAsync(Mutation change, CallToken? call)
+    /// <param name="isLeased">The lease covers the mutation's result.</param>
+    public RenamedFiles End(in PendingMutation pending, Mutation mutation, Errno status, bool isLeased)
     {
-        OpBuffer buffer = Rent();
-        InvokeResult result =
-            await _replicas.InvokeAsync(change.Encode(buffer), readOnly: false, buffer.Body, call);
-        WireReader body = buffer.Result(result);
-        change.Result = result.Status == Errno.Ok ? MutationResult.Read(change.Op, ref body) : default;
-        Errno status = result.Status == Errno.Ok && !body.Ok ? Errno.EIO : result.Status;
-        Return(buffer);
-        return (status, result.IsLeased);
+        long number = _inodes.NextMutation();
+        Updates.Post(default);
+        (CachedInode first, CachedInode? second) = (pending.First, pending.Second);
+        first.ReshapesInFlight -= mutation.Reshapes ? 1 : 0;
+        if (status != Errno.Ok && mutation.Op is FileOp.Write or FileOp.WriteParts)
+        {
+            _data.Invalidate(first);
+        }
+        if (status == Errno.EDQUOT && mutation.Op is not (FileOp.WriteParts or FileOp.Rename))
+        {
+            // Nothing changed. A program that keeps retrying must not keep the directory uncached for others.
+            first.EndUnchanged(number);
+            second?.EndUnchanged(number);
+            return default;
+        }
+        if (status == Errno.Ok && mutation.Reshapes)
+        {
+            Reshape(first, mutation);
+        }
+        DentryCache? firstDentries = first.DentriesAfterMutation();
+        DentryCache? secondDentries = second is null ? firstDentries : second.DentriesAfterMutation();
+        first.EndMutation(number, mutation.Result.Of(first.Handle), isLeased);
+        second?.EndMutation(number, mutation.Result.Of(second.Handle), isLeased);
+        if (status != Errno.Ok)
+        {
+            _data.Invalidate(first);
+            return default;
+        }
+        cache.Access.NoteAccepted(mutation.Credentials.Uid);
+        if (mutation.Credentials.Uid == 0 && RequiresUnsquashedRoot(mutation))
+        {
+            cache.Access.NoteRootUnsquashed();
+        }
+        return Apply(mutation, pending, isLeased, firstDentries, secondDentries);
     }
 
-    /// <summary>
-    /// Parts of a write may have been made before one was refused. When, only the file tells; and changes that are
-    /// answered here have to come later.
-    /// </summary>
-    private async ValueTask SeePartsAsync(Mutation change)
+    /// <summary>Whether a successful mutation by root would have failed, or differed, for a squashed root.</summary>
+    private static bool RequiresUnsquashedRoot(Mutation mutation) => mutation switch
     {
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.GetAttr, change.Credentials, change.File);
-        InvokeResult result =
-            await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body);
-        _delegation!.NoteTime(result.Status == Errno.Ok ? buffer.Result(result).Attributes().CtimeNanos : 0);
-        Return(buffer);
-    }
+        CreateMutation => !mutation.Result.Existed && mutation.Result.Created.Uid == 0,
+        // The attributes are those of the file, or of the directory that lost a name.
+        { Op: FileOp.Write or FileOp.WriteParts } or SetAttrMutation or RemoveMutation or RenameMutation =>
+            AccessCache.DeniesSquashedWrite(mutation.Result.First),
+        _ => false,
+    };
 
-    /// <summary>A change that is under way.</summary>
-    /// <param name="First">The file that it names first, or the directory.</param>
-    /// <param name="Second">The directory that it names second; else null.</param>
-    private readonly record struct UnderWay(CachedInode First, CachedInode? Second, CacheStamp Asked);
-
-    private UnderWay Begin(Mutation change)
+    /// <summary>Only a truncation with no other mutation in flight can be applied to the cached data.</summary>
+    private void Reshape(CachedInode inode, Mutation mutation)
     {
-        CacheStamp asked = _validity.Stamp(_changes + 1);
-        // One after the other: what is not being changed may be forgotten when another is looked for.
-        CachedInode first = FileOf(change.File);
-        first.BeginMutation(++_changes, asked);
-        first.ReshapesInFlight += change.Reshapes ? 1 : 0;
-        CachedInode? second = change.SecondDirectory == default || change.SecondDirectory == change.File
-            ? null : FileOf(change.SecondDirectory);
-        second?.BeginMutation(++_changes, asked);
-        return new UnderWay(first, second, asked with { Mutation = _changes });
-    }
-
-    private void End(in UnderWay underWay, Mutation change, Errno status, bool isPromised)
-    {
-        _changes++;
-        Changed?.Invoke();
-        (CachedInode first, CachedInode? second) = (underWay.First, underWay.Second);
-        first.ReshapesInFlight -= change.Reshapes ? 1 : 0;
-        if (status != Errno.Ok && change.Op is FileOp.Write or FileOp.WriteParts)
-        {
-            _contents.Invalidate(first);
-        }
-        if (status == Errno.EDQUOT && change.Op is not (FileOp.WriteParts or FileOp.Rename))
-        {
-            // Who tries again and again does not keep others from knowing the directory.
-            first.EndUnchanged(_changes);
-            second?.EndUnchanged(_changes);
-            return;
-        }
-        if (status == Errno.Ok && change.Reshapes)
-        {
-            Reshape(first, change);
-        }
-        DentryCache? firstNames = first.DentriesAfterMutation(), secondNames = second is null
-            ? firstNames : second.DentriesAfterMutation();
-        first.EndMutation(_changes, change.Result.Of(first.Handle), isPromised);
-        second?.EndMutation(_changes, change.Result.Of(second.Handle), isPromised);
-        if (status == Errno.Ok)
-        {
-            NoteUnsynced(change.File);
-            NoteUnsynced(change.SecondDirectory);
-            NoteUnsynced(change.Result.Created.Handle);
-            _users.Add(change.Credentials.Uid);
-            _rootIsItself |= change.Credentials.Uid == 0 && NobodyMayNot(change);
-            FileAttributes made = change.Result.Created;
-            _delegation?.NoteTime(Math.Max(made.CtimeNanos,
-                Math.Max(change.Result.First.CtimeNanos, change.Result.Second.CtimeNanos)));
-            Follow(change, underWay, isPromised, firstNames, secondNames);
-        }
-        else
-        {
-            _contents.Invalidate(first);
-        }
-    }
-
-    private void NoteUnsynced(FileHandle file)
-    {
-        if (file != default)
-        {
-            Unsynced?.Add(UnsyncedKind.Change, file);
-        }
-    }
-
-    /// <summary>Bytes of a file have moved, if it is known how.</summary>
-    private void Reshape(CachedInode file, Mutation change)
-    {
-        if (file.Data is not { } content)
+        if (inode.Data is not { } data)
         {
             return;
         }
-        if (change is SetAttrMutation && file.MutationsInFlight == 1 && file.IsValid(content.Stamp))
+        if (mutation is SetAttrMutation && inode.MutationsInFlight == 1 && inode.IsValid(data.Stamp))
         {
-            _contents.Resize(content, change.Result.First.SizeBytes);
+            _data.Resize(data, mutation.Result.First.SizeBytes);
         }
         else
         {
-            _contents.Invalidate(file);
+            _data.Invalidate(inode);
         }
     }
 
-    /// <summary>Names, and what they stand for, are as a change has made them.</summary>
-    /// <param name="first">Those of the directory that it names first, if they are known; so for the second.</param>
-    private void Follow(Mutation change, in UnderWay underWay, bool isPromised, DentryCache? first, DentryCache? second)
+    /// <summary>Updates dentries, and the inodes behind them, after a successful mutation.</summary>
+    /// <param name="first">The dentries of the directory that it names first, if cached; likewise the second.</param>
+    private RenamedFiles Apply(Mutation mutation, in PendingMutation pending, bool isLeased, DentryCache? first,
+        DentryCache? second)
     {
-        MutationResult result = change.Result;
-        ChangeTime time = isPromised ? ChangeTime.Of(result.First) : default;
+        MutationResult result = mutation.Result;
+        ChangeTime time = isLeased ? ChangeTime.Of(result.First) : default;
         if (result.Unlinked != default)
         {
             _ = result.IsOrphaned && _orphans.Add(result.Unlinked);
-            FollowName(result.Unlinked, links: -1, time);
+            UpdateLinks(result.Unlinked, links: -1, time);
         }
-        switch (change)
+        switch (mutation)
         {
-            case CreateMutation made:
-                first?.Set(made.Name, result.Created.Handle);
-                LearnMade(made, underWay, isPromised);
+            case CreateMutation create:
+                first?.Set(create.Name, result.Created.Handle);
+                StoreCreated(create, pending, isLeased);
                 break;
-            case RemoveMutation removed:
-                first?.Set(removed.Name, default);
+            case RemoveMutation remove:
+                first?.Set(remove.Name, default);
                 break;
-            case RenameMutation renamed:
-                FollowRename(renamed, underWay, first, second, time);
-                break;
-            case LinkMutation linked:
-                _orphans.Remove(linked.File);
-                second?.Set(linked.Name, linked.File);
+            case RenameMutation rename:
+                return ApplyRename(rename, pending, first, second, time);
+            case LinkMutation link:
+                _orphans.Remove(link.File);
+                second?.Set(link.Name, link.File);
                 break;
             case OpaqueMutation { Op: FileOp.CreateUnnamed }:
                 _orphans.Add(result.Created.Handle);
-                LearnMade(change, underWay, isPromised);
+                StoreCreated(mutation, pending, isLeased);
                 break;
             case SetAttrMutation { Reshapes: true } when result.First.SizeBytes == 0
-                && underWay.First is { MutationsInFlight: 0, Data: null }:
-                Keep(underWay.First, result.First, isPromised ? underWay.Asked : underWay.Asked.WithoutLease, []);
+                && pending.First is { MutationsInFlight: 0, Data: null }:
+                cache.StoreData(pending.First, result.First, isLeased ? pending.Stamp : pending.Stamp.WithoutLease, []);
                 break;
             case OpaqueMutation { Op: FileOp.ReleaseOrphan }:
-                _orphans.Remove(change.File);
-                underWay.First.Invalidate(_changes);
-                _contents.Invalidate(underWay.First);
+                _orphans.Remove(mutation.File);
+                Invalidate(pending.First);
                 break;
         }
+        return default;
     }
 
-    /// <summary>Whether a change that was made shows that root made it, and not nobody in its place.</summary>
-    private static bool NobodyMayNot(Mutation change)
+    /// <summary>Caches the new inode, unless a call that has found it since has mutated it.</summary>
+    private void StoreCreated(Mutation mutation, in PendingMutation pending, bool isLeased)
     {
-        return change switch
-        {
-            CreateMutation => !change.Result.Existed && change.Result.Created.Uid == 0,
-            // Of a file, or of the directory that lost a name.
-            WriteMutation or SetAttrMutation or RemoveMutation or RenameMutation => NobodyMayWriteTo(change.Result.First),
-            _ => false,
-        };
-    }
-
-    private static bool NobodyMayWriteTo(in FileAttributes file) =>
-        file.Uid != FileLimits.Nobody && file.Gid != FileLimits.Nobody && (file.Mode & WriteContent) == 0
-            && (file.Flags & AttributeFlags.HasAccessList) == 0;
-
-    /// <summary>
-    /// Finds out whether the replicas take root for nobody, as is told of a client when it is added. If they do not,
-    /// modes say what root may do.
-    /// </summary>
-    public async ValueTask LearnOfRootAsync()
-    {
-        if (_lease is null)
+        FileAttributes created = mutation.Result.Created;
+        CacheStamp stamp = isLeased ? pending.Stamp : pending.Stamp.WithoutLease;
+        // Added even without a lease, as it is about to be used.
+        CachedInode inode = _inodes.GetOrAdd(created.Handle);
+        if (inode.MutationsInFlight > 0 || _inodes.LastMutationOf(created.Handle) > stamp.Mutation
+            || !inode.Store(created, stamp))
         {
             return;
         }
-        Credentials root = new(0, 0, []);
-        Outcome<FileAttributes> top = await AskForAttributesAsync(root, FileHandle.Root, call: null);
-        if (!top.Failed && NobodyMayWriteTo(top.Value))
+        if (created.SizeBytes == 0 && IsRegular(created) && !mutation.Result.Existed)
         {
-            OpBuffer buffer = Rent();
-            WireWriter writer = buffer.Begin(FileOp.Access, root, FileHandle.Root);
-            writer.U32(WriteContent);
-            InvokeResult result = await AskAsync(buffer.Written(writer), buffer.Body, call: null);
-            _rootIsItself |= result.Status == Errno.Ok;
+            cache.StoreData(inode, created, stamp, []);
+        }
+        if (mutation.Op == FileOp.Mkdir && isLeased)
+        {
+            DentryCache dentries = inode.DentriesToFill(stamp);
+            (dentries.CompleteBelow, dentries.Parent) = (FileLimits.EndCookie, mutation.File);
+            uint rights = created.Uid == mutation.Credentials.Uid
+                ? created.Mode >> 6 & (AccessMask.Execute | AccessMask.Read) : 0;
+            inode.Grant(mutation.Credentials, rights);
         }
     }
 
-    /// <summary>Nobody else can have named the new inode yet, but who has looked since.</summary>
-    private void LearnMade(Mutation change, in UnderWay underWay, bool isPromised)
+    /// <summary>A file was unlinked or renamed, which gives it the directory's change time.</summary>
+    /// <param name="time">Zero if unknown.</param>
+    private void UpdateLinks(FileHandle handle, int links, ChangeTime time)
     {
-        FileAttributes made = change.Result.Created;
-        CacheStamp asked = isPromised ? underWay.Asked : underWay.Asked.WithoutLease;
-        // It is about to be used.
-        CachedInode file = FileOf(made.Handle);
-        if (file.MutationsInFlight > 0 || LastChangeOf(made.Handle) > asked.Mutation || !file.Store(made, asked))
+        CachedInode inode = _inodes.GetOrAdd(handle);
+        if (time == default || !inode.TryUpdateLinks(_inodes.LastMutation, links, time))
         {
-            return;
-        }
-        if (made.SizeBytes == 0 && IsRegular(made) && !change.Result.Existed)
-        {
-            Keep(file, made, asked, []);
-        }
-        if (change.Op == FileOp.Mkdir && isPromised)
-        {
-            DentryCache names = file.DentriesToFill(asked);
-            (names.CompleteBelow, names.Parent) = (FileLimits.EndCookie, change.File);
-            uint rights = made.Uid == change.Credentials.Uid ? made.Mode >> 6 & (ToSearch | ToList) : 0;
-            file.Grant(change.Credentials, rights);
+            Invalidate(inode);
         }
     }
 
-    /// <summary>A file lost a name, or has another one: its change time is that of the directory.</summary>
-    /// <param name="time">Zero if that is not known.</param>
-    private void FollowName(FileHandle handle, int links, ChangeTime time)
+    private RenamedFiles ApplyRename(RenameMutation rename, in PendingMutation pending, DentryCache? from,
+        DentryCache? to, ChangeTime time)
     {
-        NoteUnsynced(handle);
-        CachedInode file = FileOf(handle);
-        if (time == default || !file.TryUpdateLinks(_changes, links, time))
+        if ((rename.Flags & RenameFlags.Whiteout) != 0 || from is null || to is null
+            || !from.TryFind(rename.Name, out FileHandle moved) || moved == default
+            || !to.TryFind(rename.NewName, out FileHandle replaced))
         {
-            file.Invalidate(_changes);
-            _contents.Invalidate(file);
+            // Some inode has a new change time, and the result does not say which.
+            InvalidateAllExcept(pending);
+            return default;
         }
+        if (moved == replaced)
+        {
+            // Both names of one file stay.
+            return default;
+        }
+        FileHandle exchanged = (rename.Flags & RenameFlags.Exchange) != 0 ? replaced : default;
+        from.Set(rename.Name, exchanged);
+        to.Set(rename.NewName, moved);
+        UpdateLinks(moved, links: 0, time);
+        if (exchanged != default)
+        {
+            UpdateLinks(exchanged, links: 0, time);
+        }
+        return new RenamedFiles(moved, exchanged);
     }
 
-    private void FollowRename(RenameMutation change, in UnderWay underWay, DentryCache? from, DentryCache? to,
-        ChangeTime time)
+    private void Invalidate(CachedInode inode)
     {
-        FileHandle moved = default, replaced = default;
-        if ((change.Flags & RenameFlags.Whiteout) != 0 || from is null || to is null
-            || !from.TryFind(change.Name, out moved) || moved == default
-            || !to.TryFind(change.NewName, out replaced))
-        {
-            // Something has another change time, and nobody says what.
-            ForgetAllBut(underWay);
-        }
-        else if (moved != replaced)
-        {
-            // Two names of one file both stay.
-            from.Set(change.Name, (change.Flags & RenameFlags.Exchange) != 0 ? replaced : default);
-            to.Set(change.NewName, moved);
-            FollowName(moved, links: 0, time);
-            if (replaced != default && (change.Flags & RenameFlags.Exchange) != 0)
-            {
-                FollowName(replaced, links: 0, time);
-            }
-        }
+        inode.Invalidate(_inodes.LastMutation);
+        _data.Invalidate(inode);
     }
 
-    private void ForgetAllBut(in UnderWay known)
+    private void InvalidateAllExcept(in PendingMutation pending)
     {
-        bool isFirstKnown = known.First.TryGetValid(out FileAttributes first);
+        bool hasFirst = pending.First.TryGetValid(out FileAttributes first);
         FileAttributes second = default;
-        bool isSecondKnown = known.Second?.TryGetValid(out second) ?? false;
-        ForgetAll();
-        CacheStamp asked = known.Asked with { Mutation = _changes };
-        _ = isFirstKnown && known.First.Store(first, asked);
-        _ = isSecondKnown && known.Second!.Store(second, asked);
+        bool hasSecond = pending.Second?.TryGetValid(out second) ?? false;
+        _inodes.InvalidateAll();
+        CacheStamp stamp = pending.Stamp with { Mutation = _inodes.LastMutation };
+        _ = hasFirst && pending.First.Store(first, stamp);
+        _ = hasSecond && pending.Second!.Store(second, stamp);
     }
 }

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
 /// <summary>
 /// All that a file held at a change time, with what programs have written here since, whether or not the replicas have

@@ -1,15 +1,21 @@
+using System.Numerics;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
+
+/// <summary>The holes that this mount's writes have left in a file, a bit for each block.</summary>
+/// <param name="CtimeNanos">The file's change time then; with another one the holes are unknown.</param>
+internal sealed record CachedHoles(long CtimeNanos, BigInteger Blocks);
 
 /// <summary>What is known of an inode, and since when; <see cref="KnownDrive"/> keeps it.</summary>
-/// <param name="lastChange">Whatever was asked for before this change of ours may be outdated.</param>
-internal sealed class CachedInode(FileHandle handle, long lastChange, Validity validity)
+/// <param name="lastMutation">Whatever was asked for before this change of ours may be outdated.</param>
+internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity validity)
 {
     /// <summary>Callers that are remembered.</summary>
     private const int MaxGrants = 4;
 
-    private List<(Credentials Caller, uint Rights)>? _grants;
+    private List<(Credentials Credentials, uint Rights)>? _grants;
     private FileAttributes _attributes;
     private CacheStamp _stamp = CacheStamp.Never;
     private bool _hasAttributes;
@@ -46,7 +52,7 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     public int ReshapesInFlight { get; set; }
 
     /// <summary>When the last change of ours began or ended.</summary>
-    public long LastMutation { get; private set; } = lastChange;
+    public long LastMutation { get; private set; } = lastMutation;
 
     /// <summary>It may be forgotten.</summary>
     public bool IsEvictable => MutationsInFlight == 0 && !IsInUse;
@@ -81,31 +87,31 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
         TryGetLeased(out attributes) || (MutationsInFlight == 0 && _hasAttributes && IsWithinTtl(_stamp));
 
     /// <summary>Whether an answer is within its timeout, and not from before the last open or lock.</summary>
-    public bool IsWithinTtl(in CacheStamp asked) => asked.Serial > _revalidatedSerial && validity.IsWithinTtl(asked);
+    public bool IsWithinTtl(in CacheStamp stamp) => stamp.Serial > _revalidatedSerial && validity.IsWithinTtl(stamp);
 
-    public bool IsValid(in CacheStamp asked) => validity.IsLeased(Handle, asked) || IsWithinTtl(asked);
+    public bool IsValid(in CacheStamp stamp) => validity.IsLeased(Handle, stamp) || IsWithinTtl(stamp);
 
     /// <summary>No other mount has changed it since this stamp; <see cref="CacheStamp.NoLease"/> if unleased.</summary>
     public long LeaseStamp => Math.Max(_stamp.Lease, _dentriesStamp.Lease) is var stamp && validity.Holds(Handle, stamp)
         ? stamp : CacheStamp.NoLease;
 
     /// <summary>Change times only grow: the newest of what an answer says and what is known.</summary>
-    public FileAttributes Newest(in FileAttributes answer)
+    public FileAttributes Newest(in FileAttributes reply)
     {
         ref readonly FileAttributes known = ref _attributes;
-        (CacheStamp asked, bool isKnown) = (_stamp, _hasAttributes);
+        (CacheStamp stamp, bool isKnown) = (_stamp, _hasAttributes);
         if (_result is not null)
         {
             known = ref _result.Newest;
-            (asked, isKnown) = (_result.Asked, _result.IsKnown);
+            (stamp, isKnown) = (_result.Asked, _result.IsKnown);
         }
-        return isKnown && validity.IsValid(Handle, asked) && known.CtimeNanos > answer.CtimeNanos ? known : answer;
+        return isKnown && validity.IsValid(Handle, stamp) && known.CtimeNanos > reply.CtimeNanos ? known : reply;
     }
 
     /// <summary>Whether nothing shows that it has changed since something was asked for, a moment ago.</summary>
     /// <param name="ctimeNanos">Its change time then.</param>
-    public bool IsUnchangedSince(in CacheStamp asked, long ctimeNanos) => MutationsInFlight == 0 && LastMutation <= asked.Mutation
-        && _attributes.CtimeNanos == ctimeNanos && IsWithinTtl(asked);
+    public bool IsUnchangedSince(in CacheStamp stamp, long ctimeNanos) => MutationsInFlight == 0 && LastMutation <= stamp.Mutation
+        && _attributes.CtimeNanos == ctimeNanos && IsWithinTtl(stamp);
 
     /// <summary>Names as they were known last, whether or not they count.</summary>
     public DentryCache? LastDentries => _dentries;
@@ -125,13 +131,13 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     }
 
     /// <summary>The same, to add to them what was asked for.</summary>
-    public DentryCache DentriesToFill(in CacheStamp asked)
+    public DentryCache DentriesToFill(in CacheStamp stamp)
     {
         if (Dentries is { } known)
         {
             return known;
         }
-        (_dentries, _dentriesStamp) = (new DentryCache(), asked);
+        (_dentries, _dentriesStamp) = (new DentryCache(), stamp);
         _grants?.Clear();
         return _dentries;
     }
@@ -141,27 +147,27 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     /// other: change times only grow.
     /// </summary>
     /// <returns>Whether they are the newest.</returns>
-    public bool Store(in FileAttributes attributes, in CacheStamp asked)
+    public bool Store(in FileAttributes attributes, in CacheStamp stamp)
     {
-        bool counts = _hasAttributes && validity.IsValid(Handle, _stamp);
-        if (counts && attributes.CtimeNanos < _attributes.CtimeNanos)
+        bool isValid = _hasAttributes && validity.IsValid(Handle, _stamp);
+        if (isValid && attributes.CtimeNanos < _attributes.CtimeNanos)
         {
             return false;
         }
         // Nothing has changed between the two.
-        bool isSame = counts && attributes.CtimeNanos == _attributes.CtimeNanos;
-        Set(attributes, isSame ? _stamp.Max(asked) : asked);
+        bool isSame = isValid && attributes.CtimeNanos == _attributes.CtimeNanos;
+        Set(attributes, isSame ? _stamp.Max(stamp) : stamp);
         return true;
     }
 
-    private void Set(in FileAttributes attributes, in CacheStamp asked)
+    private void Set(in FileAttributes attributes, in CacheStamp stamp)
     {
         if (attributes.Mode != _attributes.Mode || attributes.Uid != _attributes.Uid
             || attributes.Gid != _attributes.Gid || MayHaveOtherAcl(attributes))
         {
             _grants?.Clear();
         }
-        (_attributes, _stamp, _hasAttributes) = (attributes, asked, true);
+        (_attributes, _stamp, _hasAttributes) = (attributes, stamp, true);
     }
 
     /// <summary>Whether its access control list may be another than that of the attributes that are known.</summary>
@@ -172,14 +178,14 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     /// <summary>A change of ours in a directory was one of this file too.</summary>
     /// <returns>Whether it is known how it is now: false if too little was, and of directories, which have parents, and
     /// of what lost its last name.</returns>
-    public bool TryUpdateLinks(long change, int links, ChangeTime time)
+    public bool TryUpdateLinks(long mutation, int links, ChangeTime time)
     {
         if (!TryGetLeased(out FileAttributes known) || (known.Mode & ModeBits.TypeMask) == ModeBits.Directory
             || known.Nlink + links == 0)
         {
             return false;
         }
-        LastMutation = change;
+        LastMutation = mutation;
         if (known.CtimeNanos >= time.Nanos)
         {
             // They were asked for after the change, whose result took longer.
@@ -192,10 +198,10 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     }
 
     /// <summary>What is known of it counts no longer.</summary>
-    /// <param name="change">The number of the change.</param>
-    public void Invalidate(long change)
+    /// <param name="mutation">The number of the change.</param>
+    public void Invalidate(long mutation)
     {
-        (_hasAttributes, _dentries, LastMutation) = (false, null, change);
+        (_hasAttributes, _dentries, LastMutation) = (false, null, mutation);
         if (_result is not null)
         {
             _result.IsKnown = false;
@@ -219,15 +225,15 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     }
 
     /// <summary>It was changed here, though the replicas are not told yet.</summary>
-    public void Touch(long change) => (LastMutation, WasMutatedLocally) = (change, true);
+    public void Touch(long mutation) => (LastMutation, WasMutatedLocally) = (mutation, true);
 
     /// <summary>A change of ours begins.</summary>
-    public void BeginMutation(long change, in CacheStamp asked)
+    public void BeginMutation(long mutation, in CacheStamp stamp)
     {
-        Touch(change);
+        Touch(mutation);
         if (MutationsInFlight++ == 0)
         {
-            _result = new Result { Asked = asked, IsKnown = true };
+            _result = new Result { Asked = stamp, IsKnown = true };
         }
     }
 
@@ -236,12 +242,12 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     /// grow.
     /// </summary>
     /// <param name="attributes">As the result has them; null if it does not tell.</param>
-    /// <param name="isPromised">The replicas tell if others change them.</param>
-    public void EndMutation(long change, FileAttributes? attributes, bool isPromised = true)
+    /// <param name="isLeased">The replicas tell if others change them.</param>
+    public void EndMutation(long mutation, FileAttributes? attributes, bool isLeased = true)
     {
-        LastMutation = change;
+        LastMutation = mutation;
         Result result = _result!;
-        result.Asked = isPromised ? result.Asked : result.Asked.WithoutLease;
+        result.Asked = isLeased ? result.Asked : result.Asked.WithoutLease;
         if (attributes is not { } known)
         {
             result.IsKnown = false;
@@ -254,9 +260,9 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     }
 
     /// <summary>A change of ours was refused before it changed anything.</summary>
-    public void EndUnchanged(long change)
+    public void EndUnchanged(long mutation)
     {
-        LastMutation = change;
+        LastMutation = mutation;
         EndOne();
     }
 
@@ -292,30 +298,30 @@ internal sealed class CachedInode(FileHandle handle, long lastChange, Validity v
     }
 
     /// <summary>The replicas let this caller read a file, or search (1) or list (4) a directory.</summary>
-    public void Grant(in Credentials caller, uint rights)
+    public void Grant(in Credentials cred, uint rights)
     {
         _grants ??= [];
-        int at = IndexOf(caller);
+        int at = IndexOf(cred);
         if (at >= 0)
         {
-            _grants[at] = (caller, _grants[at].Rights | rights);
+            _grants[at] = (cred, _grants[at].Rights | rights);
             return;
         }
         if (_grants.Count == MaxGrants)
         {
             _grants.RemoveAt(0);
         }
-        _grants.Add((caller, rights));
+        _grants.Add((cred, rights));
     }
 
-    public bool IsGranted(in Credentials caller, uint rights) =>
-        IndexOf(caller) is >= 0 and int at && (_grants![at].Rights & rights) == rights;
+    public bool IsGranted(in Credentials cred, uint rights) =>
+        IndexOf(cred) is >= 0 and int at && (_grants![at].Rights & rights) == rights;
 
-    private int IndexOf(in Credentials caller)
+    private int IndexOf(in Credentials cred)
     {
         for (int i = 0; i < _grants?.Count; i++)
         {
-            if (_grants[i].Caller.Equals(caller))
+            if (_grants[i].Credentials.Equals(cred))
             {
                 return i;
             }

@@ -1,319 +1,143 @@
-using System.Buffers;
 using System.Diagnostics.CodeAnalysis;
-using System.Runtime.CompilerServices;
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
+using static BfsClient.Rpc.FileTypes;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
-// Questions: what is known answers them, or the replicas do, and then it is known.
-internal sealed partial class KnownDrive
+/// <summary>
+/// Serves attributes, link targets and file data from memory, and stores what the replicas reply
+/// (docs/client-cache.md). It sends nothing: on a miss the caller fetches. <see cref="DirectoryCache"/> does the same
+/// for names, and <see cref="CacheUpdater"/> applies this mount's mutations.
+/// </summary>
+internal sealed class ClientCache
 {
-    private static readonly int s_openedBytes = FileAttributes.WireBytes + DataCache.MaxFileBytes;
+    public const int DefaultMaxInodes = 1 << 17;
 
-    public ValueTask<Outcome<FileAttributes>> LookUpAsync(in Credentials by, FileHandle directory, ReadOnlySpan<byte> name,
-        CallToken? call) =>
-        TryLookUp(by, directory, name, out Outcome<FileAttributes> known)
-            ? new(known) : AskForNameAsync(by, directory, name.ToArray(), call);
+    private readonly FailureLog _failures;
 
-    private bool TryLookUp(in Credentials by, FileHandle directory, ReadOnlySpan<byte> name,
-        out Outcome<FileAttributes> answer)
+    /// <param name="maxDataBytes">Of the data cache; null: by the machine's memory.</param>
+    public ClientCache(Validity validity, FailureLog failures, int maxInodes, long? maxDataBytes)
     {
-        answer = Errno.ENOENT;
-        if (!_files.TryGetValue(directory.Packed, out CachedInode? parent) || parent.Dentries is not { } names
-            || !MaySearch(by, parent) || IsDots(name) || !names.TryFind(name, out FileHandle handle))
-        {
-            return false;
-        }
-        if (handle != default)
-        {
-            if (!TryGetAttributes(handle, out FileAttributes attributes))
-            {
-                return false;
-            }
-            answer = attributes;
-        }
-        Hits++;
-        return true;
+        (Validity, _failures) = (validity, failures);
+        Data = new DataCache(maxDataBytes ?? DataCache.DefaultCapacityBytes);
+        Inodes = new InodeTable(validity, Data, maxInodes);
     }
 
-    private bool MaySearch(in Credentials by, CachedInode directory) => _users.Contains(by.Uid)
-        && (directory.IsGranted(by, ToSearch) || (IsTakenForItself(by.Uid)
-            && directory.TryGetLeased(out FileAttributes attributes) && by.IsGranted(attributes, ToSearch)));
+    public Validity Validity { get; }
 
-    private static bool IsDots(ReadOnlySpan<byte> name) => name.SequenceEqual("."u8) || name.SequenceEqual(".."u8);
+    public InodeTable Inodes { get; }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<FileAttributes>> AskForNameAsync(Credentials by, FileHandle directory, byte[] name,
-        CallToken? call)
+    public DataCache Data { get; }
+
+    public AccessCache Access { get; } = new();
+
+    /// <summary>Read requests that were served without the replicas.</summary>
+    public long Hits { get; private set; }
+
+    public void NoteHit() => Hits++;
+
+    /// <summary>A call or a prefetch has thrown. The cache may be half updated, so it is invalidated.</summary>
+    public void NoteFailure(string what, Exception failure)
     {
-        if (WhereToList(by, directory, name) is { } cookie)
-        {
-            await ListMoreAsync(by, directory, cookie, call);
-            if (TryLookUp(by, directory, name, out Outcome<FileAttributes> listed))
-            {
-                return listed;
-            }
-        }
-        // What is changed from now on may not be at the replicas when they are asked.
-        long changes = _changes;
-        if (!IsDrained)
-        {
-            await _delegation!.Queue.FlushAsync();
-            if (TryLookUp(by, directory, name, out Outcome<FileAttributes> known))
-            {
-                return known;
-            }
-        }
-        CacheStamp asked = _validity.Stamp(changes);
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.Lookup, by, directory);
-        writer.Name(name);
-        InvokeResult result =
-            await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body, call);
-        asked = result.IsLeased ? asked : asked.WithoutLease;
-        WireReader body = buffer.Result(result);
-        FileAttributes found = body.Attributes();
-        bool isWhole = body.Ok;
-        Return(buffer);
-        if (result.Status is Errno.Ok or Errno.ENOENT)
-        {
-            LearnName(by, directory, name, result.Status == Errno.Ok ? found.Handle : default, asked);
-        }
-        if (result.Status != Errno.Ok || !isWhole)
-        {
-            return result.Status != Errno.Ok ? result.Status : Errno.EIO;
-        }
-        // ESTALE from a lookup means that the directory is gone. The name did lead to this file during the call.
-        Outcome<FileAttributes> newest = await NewestAsync(by, found, asked, call);
-        return newest.Error == Errno.ESTALE ? found : newest;
+        _failures.Note(what, failure);
+        Inodes.InvalidateAll();
     }
+
+    /// <summary>The stamp for a request that is sent now.</summary>
+    public CacheStamp Stamp() => Validity.Stamp(Inodes.LastMutation);
 
     /// <inheritdoc cref="CachedInode.LeaseStamp"/>
-    public long LeaseStampOf(FileHandle directory) =>
-        _files.GetValueOrDefault(directory.Packed)?.LeaseStamp ?? CacheStamp.NoLease;
+    public long LeaseStampOf(FileHandle directory) => Inodes.Find(directory)?.LeaseStamp ?? CacheStamp.NoLease;
 
-    /// <summary>The same, if a name in the directory is sure to lead to this file.</summary>
+    /// <summary>The directory's lease stamp, if a leased dentry maps the name to this file.</summary>
     public long LeaseStampOf(FileHandle directory, ReadOnlySpan<byte> name, FileHandle file) =>
-        _files.GetValueOrDefault(directory.Packed) is { Dentries: { } names } parent
-            && names.TryFind(name, out FileHandle named) && named == file ? parent.LeaseStamp : CacheStamp.NoLease;
+        Inodes.Find(directory) is { Dentries: { } dentries } parent
+            && dentries.TryFind(name, out FileHandle named) && named == file ? parent.LeaseStamp : CacheStamp.NoLease;
 
     /// <inheritdoc cref="Validity.Holds"/>
-    public bool LeaseHolds(FileHandle file, long stamp) => _validity.Holds(file, stamp);
+    public bool LeaseHolds(FileHandle file, long stamp) => Validity.Holds(file, stamp);
 
-    private void LearnName(in Credentials by, FileHandle directory, byte[] name, FileHandle handle, in CacheStamp asked)
-    {
-        _users.Add(by.Uid);
-        if (!IsDots(name) && DirectoryToLearn(directory, asked) is { } parent)
-        {
-            parent.DentriesToFill(asked).Set(name, handle);
-            parent.Grant(by, ToSearch);
-        }
-    }
-
-    /// <summary>A directory of which something was asked for, if nothing has changed it since.</summary>
-    private CachedInode? DirectoryToLearn(FileHandle directory, in CacheStamp asked) => _validity.IsLeased(directory, asked)
-        && FileOf(directory) is { MutationsInFlight: 0 } file && LastChangeOf(directory) <= asked.Mutation ? file : null;
-
-    /// <summary>As the replicas would answer now; or, of what is open or was changed here, a moment ago.</summary>
-    public bool TryGetAttributes(in Credentials by, FileHandle handle, out FileAttributes attributes)
+    /// <summary>Leased attributes. For a file that is open or was mutated here, any within their TTL.</summary>
+    public bool TryGetAttributes(in Credentials cred, FileHandle handle, out FileAttributes attributes)
     {
         attributes = default;
-        bool isKnown = _users.Contains(by.Uid) && _files.TryGetValue(handle.Packed, out CachedInode? file)
-            && (file.IsInUse || file.WasMutatedLocally
-                ? file.TryGetValid(out attributes) : file.TryGetLeased(out attributes));
-        Hits += isKnown ? 1 : 0;
-        return isKnown;
+        bool isHit = Access.IsAccepted(cred.Uid) && Inodes.Find(handle) is { } inode
+            && (inode.IsInUse || inode.WasMutatedLocally
+                ? inode.TryGetValid(out attributes) : inode.TryGetLeased(out attributes));
+        Hits += isHit ? 1 : 0;
+        return isHit;
     }
 
-    /// <summary>It is sure that a directory was not removed.</summary>
-    public bool IsThere(in Credentials by, FileHandle directory) =>
-        _users.Contains(by.Uid) && TryGetAttributes(directory, out FileAttributes attributes) && attributes.Nlink > 0;
+    /// <summary>Whether the directory is certain not to have been removed.</summary>
+    public bool Exists(in Credentials cred, FileHandle directory) => Access.IsAccepted(cred.Uid)
+        && Inodes.TryGetLeased(directory, out FileAttributes attributes) && attributes.Nlink > 0;
 
-    public ValueTask<Outcome<FileAttributes>> AskForAttributesAsync(in Credentials by, FileHandle file, CallToken? call) =>
-        AskForAttributesAsync(by, file, call, isAgain: false);
+    /// <summary>The newer of a reply's attributes and the cached ones.</summary>
+    public FileAttributes Newest(in FileAttributes reply) => Inodes.Find(reply.Handle)?.Newest(reply) ?? reply;
 
-    /// <param name="isAgain">An answer came that was older than a change of ours.</param>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<FileAttributes>> AskForAttributesAsync(Credentials by, FileHandle file, CallToken? call,
-        bool isAgain)
+    /// <returns>The inode, unless this mount has mutated it since the request.</returns>
+    public CachedInode? StoreAttributes(in FileAttributes attributes, in CacheStamp stamp)
     {
-        long changes = _changes;
-        if (!KnowsAllOf(file))
-        {
-            await _delegation!.Queue.FlushAsync();
-            if (_users.Contains(by.Uid) && TryGetAttributes(file, out FileAttributes known))
-            {
-                return known;
-            }
-        }
-        CacheStamp asked = _validity.Stamp(changes);
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.GetAttr, by, file);
-        InvokeResult result =
-            await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body, call);
-        WireReader body = buffer.Result(result);
-        FileAttributes attributes = body.Attributes();
-        bool isWhole = body.Ok;
-        Return(buffer);
-        if (result.Status != Errno.Ok || !isWhole)
-        {
-            return result.Status != Errno.Ok ? result.Status : Errno.EIO;
-        }
-        _users.Add(by.Uid);
-        return await NewestAsync(by, attributes, result.IsLeased ? asked : asked.WithoutLease, call, isAgain);
-    }
-
-    /// <summary>
-    /// What the replicas have just said of a file. If a change of ours was under way meanwhile, they may not have known
-    /// of it.
-    /// </summary>
-    private ValueTask<Outcome<FileAttributes>> NewestAsync(in Credentials by, in FileAttributes answer, in CacheStamp asked,
-        CallToken? call, bool isAgain = false)
-    {
-        Learn(answer, asked);
-        return LastChangeOf(answer.Handle) <= asked.Mutation ? new(Newest(answer))
-            : _files.TryGetValue(answer.Handle.Packed, out CachedInode? file)
-                && file.TryGetValid(out FileAttributes known) ? new(known)
-            : isAgain ? new(Newest(answer))
-            : AskForAttributesAsync(by, answer.Handle, call, isAgain: true);
-    }
-
-    /// <summary>The newest of what a result says of a file and what is known.</summary>
-    public FileAttributes Newest(in FileAttributes result) =>
-        _files.GetValueOrDefault(result.Handle.Packed)?.Newest(result) ?? result;
-
-    /// <returns>The file, if nothing of ours has changed it since it was asked for.</returns>
-    private CachedInode? Learn(in FileAttributes attributes, in CacheStamp asked)
-    {
-        // What does not count for long is of use for files that are open here, and directories that are changed.
-        CachedInode? file = asked.Lease == CacheStamp.NoLease
-            ? _files.GetValueOrDefault(attributes.Handle.Packed) : FileOf(attributes.Handle);
-        if (file is not { MutationsInFlight: 0 } || LastChangeOf(attributes.Handle) > asked.Mutation)
+        // Unleased attributes are only worth caching for inodes that are in the table already.
+        CachedInode? inode = stamp.Lease == CacheStamp.NoLease
+            ? Inodes.Find(attributes.Handle) : Inodes.GetOrAdd(attributes.Handle);
+        if (inode is not { MutationsInFlight: 0 } || Inodes.LastMutationOf(attributes.Handle) > stamp.Mutation)
         {
             return null;
         }
-        if (file.Store(attributes, asked) && file.Data is { } content)
+        if (inode.Store(attributes, stamp) && inode.Data is { } data)
         {
-            if (content.CtimeNanos != attributes.CtimeNanos)
+            if (data.CtimeNanos != attributes.CtimeNanos)
             {
-                _contents.Invalidate(file);
+                Data.Invalidate(inode);
             }
-            else if (content.IsExact)
+            else if (data.IsExact)
             {
-                content.Stamp = content.Stamp.Max(asked);
+                data.Stamp = data.Stamp.Max(stamp);
             }
         }
-        return file;
+        return inode;
     }
 
-    /// <summary>The target of a symbolic link never changes, as long as there is the link.</summary>
-    public async ValueTask<Outcome<int>> ReadLinkAsync(Credentials by, FileHandle link, Memory<byte> target, CallToken? call)
+    /// <summary>A symbolic link's target never changes, so it is valid while the link's attributes are.</summary>
+    public bool TryGetTarget(in Credentials cred, FileHandle link, [NotNullWhen(true)] out byte[]? target)
     {
-        if (_users.Contains(by.Uid) && _files.TryGetValue(link.Packed, out CachedInode? known)
-            && known.Target is { } kept && known.TryGetLeased(out _))
-        {
-            Hits++;
-            kept.CopyTo(target);
-            return kept.Length;
-        }
-        if (!KnowsAllOf(link))
-        {
-            await _delegation!.Queue.FlushAsync();
-        }
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.Readlink, by, link);
-        InvokeResult result =
-            await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, target, call);
-        Return(buffer);
-        if (result is { Status: Errno.Ok, IsLeased: true })
-        {
-            _users.Add(by.Uid);
-            FileOf(link).Target = target[..result.BodyBytes].ToArray();
-        }
-        return new Outcome<int>(result.Status, result.BodyBytes);
+        target = Access.IsAccepted(cred.Uid) && Inodes.Find(link) is { Target: { } cached } inode
+            && inode.TryGetLeased(out _) ? cached : null;
+        Hits += target is null ? 0 : 1;
+        return target is not null;
     }
 
-    /// <summary>The file is opened: its attributes as they are now, and its content for what reads it next.</summary>
-    /// <param name="withContent">It will probably be read, and nothing of it is in the kernel.</param>
-    public ValueTask<Outcome<FileAttributes>> OpenAsync(in Credentials by, FileHandle file, bool withContent, CallToken? call)
+    public void StoreTarget(in Credentials cred, FileHandle link, byte[] target)
     {
-        ValueTask<Outcome<FileAttributes>> opened = TryOpen(by, file, withContent, out FileAttributes attributes)
-            ? new(attributes)
-            : withContent ? AskToOpenAsync(by, file, call) : AskForAttributesAsync(by, file, call);
-        if (withContent)
-        {
-            LookAhead(by, file);
-        }
-        return opened;
+        Access.NoteAccepted(cred.Uid);
+        Inodes.GetOrAdd(link).Target = target;
     }
 
-    private bool TryOpen(in Credentials by, FileHandle handle, bool withContent, out FileAttributes attributes)
+    /// <param name="withContent">A small file is a hit only if its data is cached too.</param>
+    public bool TryOpen(in Credentials cred, FileHandle handle, bool withContent, out FileAttributes attributes)
     {
         attributes = default;
-        if (!_users.Contains(by.Uid) || !_files.TryGetValue(handle.Packed, out CachedInode? file)
-            || !file.TryGetLeased(out attributes)
+        if (!Access.IsAccepted(cred.Uid) || Inodes.Find(handle) is not { } inode || !inode.TryGetLeased(out attributes)
             || (withContent && IsRegular(attributes) && attributes.SizeBytes is > 0 and <= DataCache.MaxFileBytes
-                && !HasContent(by, file)))
+                && !HasData(cred, inode)))
         {
             return false;
         }
-        if (withContent && IsRegular(attributes) && attributes.SizeBytes == 0 && file.Data is null)
+        if (withContent && IsRegular(attributes) && attributes.SizeBytes == 0 && inode.Data is null)
         {
-            Keep(file, attributes, file.Stamp, []);
+            StoreData(inode, attributes, inode.Stamp, []);
         }
         Hits++;
         return true;
     }
 
-    private bool HasContent(in Credentials by, CachedInode file) =>
-        TryGetContent(file, mayBeOld: false, out _) && MayRead(by, file);
-
-    /// <summary>The owner may read what is open; others if the mode says so, or the replicas have let them.</summary>
-    private bool MayRead(in Credentials by, CachedInode file) => file.IsGranted(by, ToRead) || (IsTakenForItself(by.Uid)
-        && (by.Uid == file.Last.Uid || by.IsGranted(file.Last, ToRead)));
-
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<FileAttributes>> AskToOpenAsync(Credentials by, FileHandle file, CallToken? call)
-    {
-        if (_coming.TryGetValue(file.Packed, out Latch? arrival))
-        {
-            await arrival.WaitAsync();
-            if (TryOpen(by, file, withContent: true, out FileAttributes come))
-            {
-                return come;
-            }
-        }
-        return await FetchContentAsync(by, file, call);
-    }
-
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<FileAttributes>> FetchContentAsync(Credentials by, FileHandle file, CallToken? call)
-    {
-        long changes = _changes;
-        if (!KnowsAllOf(file))
-        {
-            await _delegation!.Queue.FlushAsync();
-            if (TryOpen(by, file, withContent: true, out FileAttributes known))
-            {
-                return known;
-            }
-        }
-        CacheStamp asked = _validity.Stamp(changes);
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.Open, by, file);
-        writer.U32(DataCache.MaxFileBytes);
-        byte[] body = ArrayPool<byte>.Shared.Rent(s_openedBytes);
-        InvokeResult result = await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, body, call);
-        Return(buffer);
-        asked = result.IsLeased ? asked : asked.WithoutLease;
-        bool isWhole = LearnOpened(by, body.AsSpan(0, result.BodyBytes), asked, out FileAttributes attributes);
-        ArrayPool<byte>.Shared.Return(body);
-        return result.Status != Errno.Ok ? result.Status
-            : isWhole ? await NewestAsync(by, attributes, asked, call) : Errno.EIO;
-    }
-
-    /// <returns>Whether the answer makes sense.</returns>
-    private bool LearnOpened(in Credentials by, ReadOnlySpan<byte> body, in CacheStamp asked, out FileAttributes attributes)
+    /// <summary>Stores the reply to an Open: attributes, and the data of a small file.</summary>
+    /// <returns>False if the reply is malformed.</returns>
+    public bool StoreOpened(in Credentials cred, ReadOnlySpan<byte> body, in CacheStamp stamp,
+        out FileAttributes attributes)
     {
         WireReader reader = new(body);
         attributes = reader.Attributes();
@@ -321,91 +145,61 @@ internal sealed partial class KnownDrive
         {
             return false;
         }
-        _users.Add(by.Uid);
+        Access.NoteAccepted(cred.Uid);
         if (IsRegular(attributes) && (ulong)reader.Remaining == attributes.SizeBytes
-            && Learn(attributes, asked) is { } file && file.Last.CtimeNanos == attributes.CtimeNanos)
+            && StoreAttributes(attributes, stamp) is { } inode && inode.Last.CtimeNanos == attributes.CtimeNanos)
         {
-            if (file.Data is null or { IsExact: false })
+            if (inode.Data is null or { IsExact: false })
             {
-                Keep(file, attributes, asked, reader.ToEnd());
+                StoreData(inode, attributes, stamp, reader.ToEnd());
             }
-            if (!MayRead(by, file))
+            if (!Access.MayRead(cred, inode))
             {
-                file.Grant(by, ToRead);
+                inode.Grant(cred, AccessMask.Read);
             }
         }
         return true;
     }
 
-    private void Keep(CachedInode file, in FileAttributes attributes, in CacheStamp asked, ReadOnlySpan<byte> data)
+    public void StoreData(CachedInode inode, in FileAttributes attributes, in CacheStamp stamp, ReadOnlySpan<byte> data)
     {
-        if (!file.HasPendingWrites && (!_validity.IsStrict || asked.Lease != CacheStamp.NoLease))
+        if (!inode.HasPendingWrites && (!Validity.IsStrict || stamp.Lease != CacheStamp.NoLease))
         {
-            CachedData content = _contents.Store(file, attributes.CtimeNanos, asked, data);
-            content.IsNew = data.Length == 0;
+            Data.Store(inode, attributes.CtimeNanos, stamp, data).IsNew = data.Length == 0;
         }
     }
 
-    /// <summary>Reads what is known of a file's content.</summary>
-    /// <param name="mayBeOld">As it was a moment ago will do.</param>
-    public bool TryRead(in Credentials by, CachedInode file, ulong offset, Span<byte> destination, bool mayBeOld, out int count)
+    /// <summary>Whether the file's data is leased, and the caller may read it.</summary>
+    public bool HasData(in Credentials cred, CachedInode inode) =>
+        TryGetData(inode, acceptsTtl: false, out _) && Access.MayRead(cred, inode);
+
+    /// <param name="acceptsTtl">Unleased data within its TTL will do.</param>
+    public bool TryRead(in Credentials cred, CachedInode inode, ulong offset, Span<byte> destination, bool acceptsTtl,
+        out int count)
     {
         count = 0;
-        if (!TryGetContent(file, mayBeOld, out CachedData? content) || !MayRead(by, file))
+        if (!TryGetData(inode, acceptsTtl, out CachedData? data) || !Access.MayRead(cred, inode))
         {
             return false;
         }
-        _contents.Touch(content);
-        count = content.Read(offset, destination);
+        Data.Touch(data);
+        count = data.Read(offset, destination);
         Hits++;
         return true;
     }
 
-    /// <summary>How long a file is, with all that was written to it here.</summary>
-    public bool TryGetLength(CachedInode file, out int length)
+    /// <summary>The file's length including all local writes.</summary>
+    public bool TryGetLength(CachedInode inode, out int length)
     {
-        bool isKnown = TryGetContent(file, mayBeOld: true, out CachedData? content);
-        length = content?.Length ?? 0;
-        return isKnown;
+        bool isCached = TryGetData(inode, acceptsTtl: true, out CachedData? data);
+        length = data?.Length ?? 0;
+        return isCached;
     }
 
-    private bool TryGetContent(CachedInode file, bool mayBeOld, [NotNullWhen(true)] out CachedData? content)
+    private bool TryGetData(CachedInode inode, bool acceptsTtl, [NotNullWhen(true)] out CachedData? data)
     {
-        content = file.Data;
-        return content is { HasAppended: false } && file.ReshapesInFlight == 0 && (_validity.IsLeased(file.Handle, content.Stamp)
-            || (mayBeOld && file.IsWithinTtl(content.Stamp)));
+        data = inode.Data;
+        return data is { HasAppended: false } && inode.ReshapesInFlight == 0
+            && (Validity.IsLeased(inode.Handle, data.Stamp) || (acceptsTtl && inode.IsWithinTtl(data.Stamp)));
     }
-
-    /// <summary>Has the replicas read a part of a file, of up to <see cref="FileLimits.MaxTransferBytes"/>.</summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<Outcome<int>> AskForDataAsync(Credentials by, FileHandle file, ulong offset,
-        Memory<byte> destination, CallToken? call)
-    {
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.Read, by, file);
-        writer.U64(offset);
-        writer.U32((uint)destination.Length);
-        InvokeResult result = await AskAsync(buffer.Written(writer), destination, call);
-        return new Outcome<int>(result.Status, result.BodyBytes);
-    }
-
-    /// <summary>
-    /// Asks for what is not kept here, when the replicas know of all changes that the answer depends on. Gives the
-    /// buffer back.
-    /// </summary>
-    /// <param name="body">Where the result goes that is too long for the buffer.</param>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<InvokeResult> AskAsync(OpBuffer question, Memory<byte> body, CallToken? call)
-    {
-        if (!(IsAboutOneFile(question.Op) ? KnowsAllOf(question.File) : IsDrained))
-        {
-            await _delegation!.Queue.FlushAsync();
-        }
-        InvokeResult result = await _replicas.InvokeAsync(question.Operation, readOnly: true, body, call);
-        Return(question);
-        return result;
-    }
-
-    private static bool IsAboutOneFile(FileOp op) => op is FileOp.Read or FileOp.Access or FileOp.GetLocks
-        or FileOp.GetExtended or FileOp.ListExtended or FileOp.Seek;
 }

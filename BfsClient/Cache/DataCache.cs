@@ -1,12 +1,12 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
 /// <summary>
 /// What files hold, as far as it is known: a bounded number of bytes for the whole mount, those that were used last.
 /// </summary>
-/// <param name="mostBytes">Of all contents.</param>
-internal sealed class DataCache(long mostBytes)
+/// <param name="maxBytes">Of all contents.</param>
+internal sealed class DataCache(long maxBytes)
 {
     /// <summary>Longer files are read from the replicas, bytes: an opening does not bring more.</summary>
     public const int MaxFileBytes = FileLimits.MaxTransferBytes;
@@ -30,11 +30,11 @@ internal sealed class DataCache(long mostBytes)
         Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryDivisor, MinCapacityBytes, MaxCapacityBytes);
 
     /// <summary>This is what the file holds.</summary>
-    /// <param name="asked">When that was asked for.</param>
-    public CachedData Store(CachedInode file, long ctimeNanos, in CacheStamp asked, ReadOnlySpan<byte> data)
+    /// <param name="stamp">When that was asked for.</param>
+    public CachedData Store(CachedInode file, long ctimeNanos, in CacheStamp stamp, ReadOnlySpan<byte> data)
     {
         Invalidate(file);
-        var content = new CachedData(file) { CtimeNanos = ctimeNanos, Stamp = asked };
+        var content = new CachedData(file) { CtimeNanos = ctimeNanos, Stamp = stamp };
         content.LruNode = _lru.AddLast(content);
         file.Data = content;
         if (Reserve(content, data.Length))
@@ -45,10 +45,10 @@ internal sealed class DataCache(long mostBytes)
     }
 
     /// <summary>Puts data where it belongs, if there is room for it; else the content is not known any more.</summary>
-    /// <param name="mostBytesOfFile">A file that grows longer is not kept.</param>
-    public void Write(CachedData content, ulong offset, ReadOnlySpan<byte> data, int mostBytesOfFile)
+    /// <param name="maxFileBytes">A file that grows longer is not kept.</param>
+    public void Write(CachedData content, ulong offset, ReadOnlySpan<byte> data, int maxFileBytes)
     {
-        if (offset + (ulong)data.Length > (ulong)mostBytesOfFile)
+        if (offset + (ulong)data.Length > (ulong)maxFileBytes)
         {
             Invalidate(content.Inode);
         }
@@ -106,11 +106,11 @@ internal sealed class DataCache(long mostBytes)
             content.Reserve(bytes);
             _bytes += content.CapacityBytes - before;
         }
-        while (_bytes > mostBytes && _lru.First is { } first && first.Value != content)
+        while (_bytes > maxBytes && _lru.First is { } first && first.Value != content)
         {
             Invalidate(first.Value.Inode);
         }
-        if (_bytes > mostBytes)
+        if (_bytes > maxBytes)
         {
             Invalidate(content.Inode);
         }

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
 /// <summary>
 /// Names in a directory, in the order in which replicas list them. They are kept in parts, so that one more takes as
@@ -63,10 +63,10 @@ internal sealed class DentryCache
     /// <returns>How many were opened lately in the order of the listing, but for a few between them.</returns>
     public int NoteOpened(ulong key)
     {
-        const int mostBetween = 8;
+        const int maxSkipped = 8;
         if (key != _lastOpened)
         {
-            bool isNext = From(_lastOpened + 1).Take(mostBetween + 1).Any(entry => entry.Key == key);
+            bool isNext = From(_lastOpened + 1).Take(maxSkipped + 1).Any(entry => entry.Key == key);
             (_openedInOrder, _lastOpened) = (isNext ? _openedInOrder + 1 : 0, key);
         }
         return _openedInOrder;
@@ -77,8 +77,8 @@ internal sealed class DentryCache
     public bool TryFind(ReadOnlySpan<byte> name, out FileHandle handle)
     {
         ulong key = NameHash.KeyOf(name);
-        bool found = Find(key, name, out int part, out int at);
-        handle = found ? _chunks[part][at].Handle : default;
+        bool found = Find(key, name, out int chunk, out int at);
+        handle = found ? _chunks[chunk][at].Handle : default;
         return found || key < CompleteBelow;
     }
 
@@ -87,22 +87,22 @@ internal sealed class DentryCache
     public void Set(byte[] name, FileHandle handle)
     {
         ulong key = NameHash.KeyOf(name);
-        bool found = Find(key, name, out int part, out int at);
+        bool found = Find(key, name, out int chunk, out int at);
         if (handle == default && key < CompleteBelow)
         {
             // Where all names are known, what is not here is not there.
             if (found)
             {
-                Remove(part, at);
+                Remove(chunk, at);
             }
         }
         else if (found)
         {
-            _chunks[part][at] = _chunks[part][at] with { Handle = handle };
+            _chunks[chunk][at] = _chunks[chunk][at] with { Handle = handle };
         }
         else if (Count < MaxEntries)
         {
-            Insert(part, at, new Entry(key, name, handle));
+            Insert(chunk, at, new Entry(key, name, handle));
         }
         else
         {
@@ -114,23 +114,23 @@ internal sealed class DentryCache
     /// <summary>The entries whose keys are at least this one.</summary>
     public IEnumerable<Entry> From(ulong key)
     {
-        _ = Find(key, [], out int part, out int at);
-        for (; part < _chunks.Count; part++, at = 0)
+        _ = Find(key, [], out int chunk, out int at);
+        for (; chunk < _chunks.Count; chunk++, at = 0)
         {
-            for (; at < _chunks[part].Count; at++)
+            for (; at < _chunks[chunk].Count; at++)
             {
-                yield return _chunks[part][at];
+                yield return _chunks[chunk][at];
             }
         }
     }
 
-    private void Insert(int part, int at, Entry entry)
+    private void Insert(int chunk, int at, Entry entry)
     {
         Count++;
-        if (part == _chunks.Count)
+        if (chunk == _chunks.Count)
         {
             // Behind all others.
-            if (part == 0 || _chunks[^1].Count == MaxPerChunk)
+            if (chunk == 0 || _chunks[^1].Count == MaxPerChunk)
             {
                 _chunks.Add([entry]);
             }
@@ -140,22 +140,22 @@ internal sealed class DentryCache
             }
             return;
         }
-        List<Entry> entries = _chunks[part];
+        List<Entry> entries = _chunks[chunk];
         entries.Insert(at, entry);
         if (entries.Count > MaxPerChunk)
         {
-            _chunks.Insert(part + 1, entries[(MaxPerChunk / 2)..]);
+            _chunks.Insert(chunk + 1, entries[(MaxPerChunk / 2)..]);
             entries.RemoveRange(MaxPerChunk / 2, entries.Count - (MaxPerChunk / 2));
         }
     }
 
-    private void Remove(int part, int at)
+    private void Remove(int chunk, int at)
     {
         Count--;
-        _chunks[part].RemoveAt(at);
-        if (_chunks[part].Count == 0)
+        _chunks[chunk].RemoveAt(at);
+        if (_chunks[chunk].Count == 0)
         {
-            _chunks.RemoveAt(part);
+            _chunks.RemoveAt(chunk);
         }
     }
 
@@ -163,19 +163,19 @@ internal sealed class DentryCache
     /// Where a name is, or would be: the first place that has it or something behind it. Names with the same key are in
     /// the order of their bytes.
     /// </summary>
-    private bool Find(ulong key, ReadOnlySpan<byte> name, out int part, out int at)
+    private bool Find(ulong key, ReadOnlySpan<byte> name, out int chunk, out int at)
     {
-        (part, at) = (0, 0);
-        for (int end = _chunks.Count; part < end;)
+        (chunk, at) = (0, 0);
+        for (int end = _chunks.Count; chunk < end;)
         {
-            int middle = (part + end) / 2;
-            (part, end) = Compare(_chunks[middle][^1], key, name) < 0 ? (middle + 1, end) : (part, middle);
+            int middle = (chunk + end) / 2;
+            (chunk, end) = Compare(_chunks[middle][^1], key, name) < 0 ? (middle + 1, end) : (chunk, middle);
         }
-        if (part == _chunks.Count)
+        if (chunk == _chunks.Count)
         {
             return false;
         }
-        List<Entry> entries = _chunks[part];
+        List<Entry> entries = _chunks[chunk];
         for (int end = entries.Count; at < end;)
         {
             int middle = (at + end) / 2;

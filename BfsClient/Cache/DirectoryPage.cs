@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
 /// <summary>Entries of a directory that follow each other.</summary>
 internal sealed class DirectoryPage
@@ -28,18 +28,18 @@ internal sealed class DirectoryPage
     public bool IsAtEnd => _next == _entries.Count;
 
     /// <summary>Entries from a cookie on follow.</summary>
-    public void Begin(ulong cookie, in CacheStamp asked)
+    public void Begin(ulong cookie, in CacheStamp stamp)
     {
         _entries.Clear();
-        (_bytes, _next, Cookie, Stamp, IsPrefetched) = (0, 0, cookie, asked, false);
+        (_bytes, _next, Cookie, Stamp, IsPrefetched) = (0, 0, cookie, stamp, false);
     }
 
-    /// <param name="mostBytes">What replicas may take for the entries.</param>
+    /// <param name="maxBytes">What replicas may take for the entries.</param>
     /// <returns>Whether there was room.</returns>
-    public bool TryAdd(in Entry entry, int mostBytes)
+    public bool TryAdd(in Entry entry, int maxBytes)
     {
         int bytes = HeadBytes + entry.Name.Length;
-        if (_bytes + bytes > mostBytes)
+        if (_bytes + bytes > maxBytes)
         {
             return false;
         }

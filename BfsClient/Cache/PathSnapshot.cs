@@ -1,6 +1,7 @@
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
 /// <summary>Where this mount saw files last, to tell people of them: it need not be right any more.</summary>
 internal sealed class PathSnapshot

@@ -1,14 +1,16 @@
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
 /// <summary>
 /// Parts of an open file that were asked for before its reader wants them, as it reads in order and hardly does
 /// anything else: so it waits for the network once, and not for every part. The kernel reads ahead too, but no more
 /// than 128 KiB unless root mounts.
 /// </summary>
-/// <param name="maxAgeMicros">How long a part is valid after it was asked for.</param>
-internal sealed class ReadaheadWindow(long maxAgeMicros)
+/// <param name="ttlMicros">How long a part is valid after it was asked for.</param>
+internal sealed class ReadaheadWindow(long ttlMicros)
 {
     /// <summary>What is read on the longest way, in the time that a part takes.</summary>
     private const int MaxBytes = 4 << 20;
@@ -36,7 +38,7 @@ internal sealed class ReadaheadWindow(long maxAgeMicros)
 
     /// <summary>What was asked for, from some offset on.</summary>
     /// <param name="ctimeNanos">The file's change time, as known when it was asked for.</param>
-    public sealed class Part(ulong offset, int bytes, CacheStamp asked, long ctimeNanos)
+    public sealed class Part(ulong offset, int bytes, CacheStamp stamp, long ctimeNanos)
     {
         public ulong Offset => offset;
 
@@ -50,7 +52,7 @@ internal sealed class ReadaheadWindow(long maxAgeMicros)
         public Outcome<int> Bytes { get; set; }
 
         /// <summary>Whether it is still what the file may be said to hold.</summary>
-        public bool IsValid(CachedInode file) => file.IsUnchangedSince(asked, ctimeNanos);
+        public bool IsValid(CachedInode file) => file.IsUnchangedSince(stamp, ctimeNanos);
     }
 
     /// <summary>
@@ -60,12 +62,12 @@ internal sealed class ReadaheadWindow(long maxAgeMicros)
     /// <returns>The parts from its beginning on, one after the other, with all that it wants or less.</returns>
     public List<Part> Begin(CachedInode file, ulong offset, int count, long nowMicros)
     {
-        bool hurries = _reading++ > 0 || nowMicros - _endedMicros < _tookMicros;
+        bool keepsUp = _reading++ > 0 || nowMicros - _endedMicros < _tookMicros;
         if (offset != _next || (_parts.TryPeek(out Part? oldest) && !oldest.IsValid(file)))
         {
             Drop();
         }
-        else if (hurries)
+        else if (keepsUp)
         {
             _wantedBytes = Math.Min(MaxBytes, Math.Max(count, 2 * _wantedBytes));
         }
@@ -110,7 +112,7 @@ internal sealed class ReadaheadWindow(long maxAgeMicros)
     /// <summary>A read has its result.</summary>
     public void End(int count, long begunMicros, long nowMicros)
     {
-        long half = Math.Min(maxAgeMicros / 2, MaxHorizonMicros);
+        long half = Math.Min(ttlMicros / 2, MaxHorizonMicros);
         _timelyBytes = (_timelyBytes + count) * half / (half + nowMicros - Math.Max(_endedMicros, begunMicros) + 1);
         _reading--;
         (_endedMicros, _tookMicros) = (nowMicros, nowMicros - begunMicros);

@@ -1,6 +1,7 @@
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Cache;
 
 /// <summary>When something was asked for: until when the answer counts follows from that.</summary>
 /// <param name="Lease">Of the lease that covers the answer; <see cref="NoLease"/> if none does.</param>
@@ -25,9 +26,9 @@ internal readonly record struct CacheStamp(long Lease, long Micros, long Mutatio
 /// Until when answers count: as long as the replicas have promised to tell of changes, else for a short time, or never.
 /// </summary>
 /// <param name="lease">Null if nothing may rest on it.</param>
-/// <param name="maxAgeMicros">How old may be what is given out without a promise; 0: nothing is.</param>
+/// <param name="ttlMicros">How old may be what is given out without a promise; 0: nothing is.</param>
 /// <param name="nowMicros">A clock that never goes back.</param>
-internal sealed class Validity(IResultLease? lease, long maxAgeMicros, Func<long> nowMicros)
+internal sealed class Validity(IResultLease? lease, long ttlMicros, Func<long> nowMicros)
 {
     /// <summary>What was asked for before this change of ours does not count.</summary>
     public long InvalidatedAt { get; set; }
@@ -36,20 +37,22 @@ internal sealed class Validity(IResultLease? lease, long maxAgeMicros, Func<long
     public long Serial { get; private set; }
 
     /// <summary>Something is asked for.</summary>
-    /// <param name="change">The last change of ours of which the replicas know.</param>
-    public CacheStamp Stamp(long change) => new(lease?.TakeStamp() ?? CacheStamp.NoLease, nowMicros(), change, ++Serial);
+    /// <param name="mutation">The last change of ours of which the replicas know.</param>
+    public CacheStamp Stamp(long mutation) => new(lease?.TakeStamp() ?? CacheStamp.NoLease, nowMicros(), mutation, ++Serial);
 
     /// <summary>It is sure to be so now, but for what this mount has changed itself.</summary>
-    public bool IsLeased(FileHandle file, in CacheStamp asked) => asked.Mutation >= InvalidatedAt && Holds(file, asked.Lease);
+    public bool IsLeased(FileHandle file, in CacheStamp stamp) => stamp.Mutation >= InvalidatedAt && Holds(file, stamp.Lease);
 
     /// <summary>No other mount has changed the file since a stamp at which it was leased.</summary>
     public bool Holds(FileHandle file, long stamp) => stamp != CacheStamp.NoLease && lease!.Holds(file.Inode, stamp);
 
     /// <summary>It was so a moment ago.</summary>
-    public bool IsWithinTtl(in CacheStamp asked) => asked.Mutation >= InvalidatedAt && nowMicros() - asked.Micros < maxAgeMicros;
+    public bool IsWithinTtl(in CacheStamp stamp) => stamp.Mutation >= InvalidatedAt && nowMicros() - stamp.Micros < ttlMicros;
 
-    public bool IsValid(FileHandle file, in CacheStamp asked) => IsLeased(file, asked) || IsWithinTtl(asked);
+    public bool IsValid(FileHandle file, in CacheStamp stamp) => IsLeased(file, stamp) || IsWithinTtl(stamp);
+
+    public bool HasLease => lease is not null;
 
     /// <summary>Nothing is given out that is not sure.</summary>
-    public bool IsStrict => maxAgeMicros == 0;
+    public bool IsStrict => ttlMicros == 0;
 }

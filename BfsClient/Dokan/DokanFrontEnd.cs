@@ -1,6 +1,8 @@
 using System.Runtime.Versioning;
 using System.Security.Principal;
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsClient.Windows;
 using BfsCore.Hosting;
 using DokanNet;

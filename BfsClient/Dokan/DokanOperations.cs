@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using System.Runtime.Versioning;
 using System.Security.AccessControl;
-using BfsClient.FileSystem;
+using BfsClient.Async;
 using BfsClient.Windows;
 using BfsCore.Hosting;
 using DokanNet;

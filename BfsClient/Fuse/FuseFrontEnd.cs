@@ -1,13 +1,14 @@
 using System.Runtime.Versioning;
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Vfs;
 using BfsCore.Hosting;
 
 namespace BfsClient.Fuse;
 
 /// <summary>The drive as a FUSE file system of Linux.</summary>
 [SupportedOSPlatform("linux")]
-internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, RelayOptions options, Action<string> warn)
-    : IFrontEnd
+internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, RelayOptions options, Action<string> warn,
+    Action<string> inform) : IFrontEnd
 {
     /// <summary>Most requests taken from the kernel before other descriptors get their turn.</summary>
     private const int MaxRequestsPerTurn = 32;
@@ -83,7 +84,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, Relay
         if (options.Mount.OverIoUring)
         {
             string problem = _rings!.Open();
-            warn(problem.Length == 0 ? "calls come over io_uring" : $"calls do not come over io_uring: {problem}");
+            inform(problem.Length == 0 ? "calls come over io_uring" : $"calls do not come over io_uring: {problem}");
         }
         return _rings!.AreOpen;
     }
@@ -91,8 +92,8 @@ internal sealed class FuseFrontEnd(EventLoop loop, RemoteFileSystem files, Relay
     private async void StartRings()
     {
         loop.MayLinger = () => false;
-        files.EarlierCallsArrived = _rings!.EarlierCallsArrivedAsync;
-        _rings.Start();
+        EventPump.Serve(files.Events.CallBarriers, _ => _rings!.EarlierCallsArrivedAsync());
+        _rings!.Start();
         // Then the kernel has accepted each of them.
         await _rings.EarlierCallsArrivedAsync();
         loop.Post(() => IsUsable = true);

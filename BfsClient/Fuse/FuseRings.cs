@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsClient.FileSystem;
+using BfsClient.Async;
 using BfsCore.Hosting;
 
 namespace BfsClient.Fuse;

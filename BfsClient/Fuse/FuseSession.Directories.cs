@@ -1,6 +1,8 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;

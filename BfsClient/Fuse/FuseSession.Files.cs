@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
@@ -77,7 +78,7 @@ internal sealed partial class FuseSession
         {
             return path;
         }
-        long stamp = _files.Drive.LeaseStampOf(request.Node);
+        long stamp = _files.Cache.LeaseStampOf(request.Node);
         Outcome<OpenFile> created = await _files.CreateAsync(request.Caller, request.Node, name, mode, open);
         if (!created.Failed)
         {

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;

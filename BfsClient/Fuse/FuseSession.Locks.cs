@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;

@@ -1,5 +1,7 @@
 using System.Runtime.CompilerServices;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
@@ -147,7 +149,7 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> target = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyCreatedAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+            : ReplyCreatedAsync(request, name.ToArray(), _files.Cache.LeaseStampOf(request.Node),
                 _files.SymlinkAsync(request.Caller, request.Node, name, target));
     }
 
@@ -157,7 +159,7 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyCreatedAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+            : ReplyCreatedAsync(request, name.ToArray(), _files.Cache.LeaseStampOf(request.Node),
                 _files.MknodAsync(request.Caller, request.Node, name, Masked(mknod.Mode, mknod.Umask), mknod.Rdev));
     }
 
@@ -167,7 +169,7 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyCreatedAsync(request, name.ToArray(), _files.Drive.LeaseStampOf(request.Node),
+            : ReplyCreatedAsync(request, name.ToArray(), _files.Cache.LeaseStampOf(request.Node),
                 _files.MkdirAsync(request.Caller, request.Node, name,
                     Masked(mkdir.Mode & PermissionBits, mkdir.Umask)));
     }
@@ -223,8 +225,8 @@ internal sealed partial class FuseSession
     private async ValueTask<Errno> RenameAsync(FuseRequest request, byte[] name, FileHandle newParent, byte[] newName,
         RenameFlags flags)
     {
-        KernelDentries.Place from = new(request.Node, name, _files.Drive.LeaseStampOf(request.Node));
-        KernelDentries.Place to = new(newParent, newName, _files.Drive.LeaseStampOf(newParent));
+        KernelDentries.Place from = new(request.Node, name, _files.Cache.LeaseStampOf(request.Node));
+        KernelDentries.Place to = new(newParent, newName, _files.Cache.LeaseStampOf(newParent));
         Errno status = await _files.RenameAsync(request.Caller, request.Node, name, newParent, newName, flags);
         if (status == Errno.Ok)
         {
@@ -246,7 +248,7 @@ internal sealed partial class FuseSession
     private async ValueTask LinkAsync(FuseRequest request, FileHandle file, byte[] name)
     {
         bool isFirst = !_retries.HasFailed(request.Caller.Pid);
-        long stamp = _files.Drive.LeaseStampOf(request.Node);
+        long stamp = _files.Cache.LeaseStampOf(request.Node);
         Errno path = isFirst ? await _dentries.CheckAsync(request.Caller, file) : Errno.Ok;
         Outcome<FileAttributes> linked =
             path != Errno.Ok ? path : await _files.LinkAsync(request.Caller, file, request.Node, name);
@@ -342,7 +344,7 @@ internal sealed partial class FuseSession
     /// lock has invalidated them for another mount's change.
     /// </summary>
     private long AttributeMicrosFor(FuseOpcode opcode) =>
-        opcode is FuseOpcode.SetAttr or FuseOpcode.Link && !_files.IsAlone() ? 0 : _options.AttributeMicros;
+        opcode is FuseOpcode.SetAttr or FuseOpcode.Link && !_files.HasDelegation ? 0 : _options.AttributeMicros;
 
     /// <summary>A name that the kernel gets, with the node behind it.</summary>
     private FuseEntryOut EntryOf(in FileAttributes attributes, FuseOpcode opcode = FuseOpcode.Lookup)

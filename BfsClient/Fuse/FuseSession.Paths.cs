@@ -1,5 +1,7 @@
 using System.Runtime.CompilerServices;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
@@ -33,7 +35,7 @@ internal sealed partial class FuseSession
         (Caller caller, FileHandle parent) = (request.Caller, request.Node);
         bool isRepeated = _retries.LooksUp(caller.Pid, parent.Packed, name);
         request.AcceptsRemoved &= isRepeated;
-        long stamp = _files.Drive.LeaseStampOf(parent);
+        long stamp = _files.Cache.LeaseStampOf(parent);
         Outcome<FileAttributes> found =
             await (isRepeated ? LookUpForRetryAsync(caller, parent, name) : _files.LookupAsync(caller, parent, name));
         if (found.Error == Errno.ESTALE

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 
@@ -38,7 +39,7 @@ internal interface IFuseReplies
 /// </summary>
 internal sealed partial class FuseSession
 {
-    private readonly RemoteFileSystem _files;
+    private readonly FileOperations _files;
     private readonly IFuseReplies _replies;
     private readonly FuseSessionOptions _options;
     private readonly Func<uint, bool> _isKilled;
@@ -56,16 +57,16 @@ internal sealed partial class FuseSession
 
     /// <param name="isKilled">Whether a thread, by its number, is about to die of a signal.</param>
     /// <param name="later">Runs an action after about a second.</param>
-    public FuseSession(RemoteFileSystem files, IFuseReplies replies, FuseSessionOptions options,
+    public FuseSession(FileOperations files, IFuseReplies replies, FuseSessionOptions options,
         Func<uint, bool> isKilled,
         Action<Action> later)
     {
         (_files, _replies, _options, _isKilled, _later) = (files, replies, options, isKilled, later);
         _pages = new KernelPages(_kernel, (file, leastSize) => InvalidatePages(file, leastSize));
         _dentries = new KernelDentries(files, options.EntryMicros);
-        files.AttributesOutdated = InvalidateAttributes;
-        files.WriteBackPages = _pages.DropAsync;
-        files.InvalidateCaches = InvalidateCachesAsync;
+        EventPump.Drain(files.Events.StaleAttributes, InvalidateAttributes);
+        EventPump.Serve(files.Events.PageWriteBacks, _pages.DropAsync);
+        EventPump.Serve(files.Events.Invalidations, InvalidateCachesAsync);
         _work = new BackgroundWork(Fail);
         _retries = new StaleRetries(files.Unpin);
         _capabilities = new CapabilityCheck(files, _kernel.Rights, _dentries, options.ExtendedAttributes,
@@ -126,7 +127,7 @@ internal sealed partial class FuseSession
     private void Fail(Exception failure, ulong unique)
     {
         _active.TryGetValue(unique, out FuseRequest? request);
-        _files.Drive.NoteFailure(request is null ? "after a call"
+        _files.Cache.NoteFailure(request is null ? "after a call"
             : $"{request.Opcode} of inode {request.Node.Inode} fails with EIO", failure);
         _kernel.InvalidateAll();
         // It is not pooled again: operations that it has started may still refer to it.

@@ -1,5 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
-using BfsClient.FileSystem;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
@@ -10,7 +12,7 @@ namespace BfsClient.Fuse;
 /// the kernel was given others in their place: a thread may have passed one before that.
 /// </summary>
 /// <param name="entryMicros">How long the kernel caches a name.</param>
-internal sealed class KernelDentries(RemoteFileSystem files, long entryMicros)
+internal sealed class KernelDentries(FileOperations files, long entryMicros)
 {
     /// <summary>At some 200 bytes each. With more, no path is trusted until these have expired.</summary>
     public const int MaxEntries = 1 << 19;
@@ -48,8 +50,8 @@ internal sealed class KernelDentries(RemoteFileSystem files, long entryMicros)
     /// <param name="isCached">If not, the name only links the node to the cached names above it.</param>
     public void NoteSent(Place place, FileHandle node, bool isCached)
     {
-        long stamp = files.Drive.LeaseHolds(place.Parent, place.Stamp)
-            ? place.Stamp : files.Drive.LeaseStampOf(place.Parent, place.Name, node);
+        long stamp = files.Cache.LeaseHolds(place.Parent, place.Stamp)
+            ? place.Stamp : files.Cache.LeaseStampOf(place.Parent, place.Name, node);
         Entry? before = At(place);
         Add(place with { Stamp = stamp }, node, isCached);
         if (IsLive(before) && before.Node != node)
@@ -186,7 +188,7 @@ internal sealed class KernelDentries(RemoteFileSystem files, long entryMicros)
     private async Task<Errno> CheckAsync(Caller caller, Entry entry)
     {
         Place place = entry.Place;
-        long stamp = files.Drive.LeaseStampOf(place.Parent);
+        long stamp = files.Cache.LeaseStampOf(place.Parent);
         Outcome<FileAttributes> found = await files.LookupAsync(caller, place.Parent, place.Name);
         if (found.Failed || found.Value.Handle != entry.Node)
         {
@@ -198,7 +200,7 @@ internal sealed class KernelDentries(RemoteFileSystem files, long entryMicros)
                 _ => found.Error,
             };
         }
-        stamp = Math.Max(stamp, files.Drive.LeaseStampOf(place.Parent, place.Name, entry.Node));
+        stamp = Math.Max(stamp, files.Cache.LeaseStampOf(place.Parent, place.Name, entry.Node));
         entry.Place = place with { Stamp = stamp };
         return Errno.Ok;
     }
@@ -211,7 +213,7 @@ internal sealed class KernelDentries(RemoteFileSystem files, long entryMicros)
     /// <summary>A node's names are in the order of their expiry.</summary>
     private bool IsLive([NotNullWhen(true)] Entry? entry) => _now < entry?.Expires;
 
-    private bool IsLeased(Entry entry) => files.Drive.LeaseHolds(entry.Place.Parent, entry.Place.Stamp);
+    private bool IsLeased(Entry entry) => files.Cache.LeaseHolds(entry.Place.Parent, entry.Place.Stamp);
 
     private void Add(Place place, FileHandle node, bool isCached)
     {

@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using BfsClient.Async;
 using Microsoft.Win32.SafeHandles;
 
 namespace BfsClient.Fuse;

@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
+using BfsClient.Async;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 

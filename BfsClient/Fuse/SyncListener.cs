@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
@@ -24,7 +25,7 @@ internal sealed class SyncListener : IDisposable
     private static readonly TimeSpan s_quietTime = TimeSpan.FromSeconds(2);
 
     private readonly EventLoop _loop;
-    private readonly RemoteFileSystem _files;
+    private readonly FileOperations _files;
     private readonly Action<string> _warn;
     private readonly LoopDevice _blockDevice;
     private readonly BackgroundWork _work = new();
@@ -34,11 +35,11 @@ internal sealed class SyncListener : IDisposable
     private string _failure = "";
 
     /// <exception cref="IOException">The system has no loop device for this process.</exception>
-    public SyncListener(EventLoop loop, RemoteFileSystem files, Action<string> warn)
+    public SyncListener(EventLoop loop, FileOperations files, Action<string> warn)
     {
         (_loop, _files, _warn) = (loop, files, warn);
         _blockDevice = LoopDevice.Make("bfs-sync");
-        files.Changed = OnChanged;
+        EventPump.Drain(files.Events.Updates, _ => OnChanged());
     }
 
     public static bool IsPossible => Native.EffectiveUser() == 0 && Environment.OSVersion.Version >= new Version(6, 18);
@@ -47,7 +48,8 @@ internal sealed class SyncListener : IDisposable
 
     public void Dispose()
     {
-        (_files.Changed, _isUnsynced) = (null, false);
+        _files.Events.Updates.Close();
+        _isUnsynced = false;
         StopListening();
         _blockDevice.Dispose();
     }

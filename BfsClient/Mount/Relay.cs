@@ -1,35 +1,12 @@
+using BfsClient.Async;
 using BfsClient.Dokan;
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
 namespace BfsClient;
-
-/// <summary>What a relay mounts, and where.</summary>
-/// <param name="MountPoint">
-/// An existing directory; absolute, without symbolic links. On Windows also a drive letter: "B:\".
-/// </param>
-public sealed record RelayOptions(string MountPoint, MountOptions Mount)
-{
-    /// <summary>How long the replicas may take to answer the first operation, milliseconds.</summary>
-    public int ConnectMillis { get; init; } = 30_000;
-
-    /// <summary>How long a relay that was unmounted waits for the last operations, milliseconds.</summary>
-    public int DrainMillis { get; init; } = 30_000;
-
-    /// <summary>Mount through fusermount3 though the caller is root.</summary>
-    public bool ViaHelper { get; init; }
-
-    /// <summary>Whom the replicas let this client act as; empty: anybody.</summary>
-    public IReadOnlyList<uint> Users { get; init; } = [];
-
-    /// <summary>All that the replicas let it do; null if that is everything.</summary>
-    public BfsCore.ClientInfo? Rights { get; init; }
-
-    /// <summary>The drive's serial number on Windows.</summary>
-    public uint VolumeSerial { get; init; }
-}
 
 /// <summary>How mounting or serving went; the error is for people, and empty on success.</summary>
 public readonly record struct MountResult(string Error)
@@ -49,8 +26,7 @@ public sealed class Relay : IDisposable
 
     private readonly EventLoop _loop;
     private readonly RelayOptions _options;
-    private readonly KnownDrive _drive;
-    private readonly RemoteFileSystem _files;
+    private readonly MountStack _stack;
     private readonly ClusterInvoker? _cluster;
     private IFrontEnd? _front;
 
@@ -65,21 +41,23 @@ public sealed class Relay : IDisposable
             // As when root mounts the drive for somebody.
             self = new Caller(options.Users[0], self.Gid);
         }
-        MountStack parts = new(invoker, options.Mount, self, () => _loop.Now.MonotonicMicros, _loop.AddTimer,
-            line => Warn?.Invoke(line));
-        (_drive, _files) = (parts.Drive, parts.Files);
-        _drive.Rights = options.Rights;
-        if (invoker is ClusterInvoker cluster)
+        ClusterInvoker? cluster = _cluster = invoker as ClusterInvoker;
+        FileSystemOptions files = FileSystemOptions.For(options.Mount, self, invoker as IResultLease) with
         {
-            cluster.OperationsLost = parts.TrackRollbacks();
-            _files.RoundTripMicros = () => cluster.RoundTripMicros;
-            cluster.Superseded += _ => Warn?.Invoke($"calls on {options.MountPoint} fail with EIO: {cluster.Failure}");
-            _cluster = cluster;
-        }
+            Rights = options.Rights,
+            Rollbacks = cluster?.Rollbacks,
+            RoundTripMicros = () => cluster?.RoundTripMicros ?? 0,
+        };
+        _stack = new MountStack(invoker, files, () => loop.Now.MonotonicMicros, loop.AddTimer,
+            line => Warn?.Invoke(line));
+        cluster?.Superseded += _ => Warn?.Invoke($"calls on {options.MountPoint} fail with EIO: {cluster.Failure}");
     }
 
     /// <summary>Told what no program hears of, in lines for people who look after the mount.</summary>
     public Action<string>? Warn { get; init; }
+
+    /// <summary>Takes log lines that need no action.</summary>
+    public Action<string>? Inform { get; init; }
 
     /// <summary>
     /// Asks the replicas for a first sign of life, mounts, and returns when the drive is usable, or with what is wrong.
@@ -101,11 +79,12 @@ public sealed class Relay : IDisposable
                 return new MountResult(
                     "the drive refuses this client's user: name one that it may act as, with -o uid=N,gid=N");
             }
-            _front = DokanFrontEnd.Over(_loop, _files, user.Value, _options, Warn ?? (_ => { }));
+            _front = DokanFrontEnd.Over(_loop, _stack.Files, user.Value, _options, Warn ?? (_ => { }));
         }
         else
         {
-            _front = OperatingSystem.IsLinux() ? new FuseFrontEnd(_loop, _files, _options, Warn ?? (_ => { }))
+            _front = OperatingSystem.IsLinux()
+                ? new FuseFrontEnd(_loop, _stack.Files, _options, Warn ?? (_ => { }), Inform ?? Warn ?? (_ => { }))
                 : throw new PlatformNotSupportedException("drives are mounted on Linux and Windows");
         }
         error = _front.Start();
@@ -142,19 +121,19 @@ public sealed class Relay : IDisposable
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.DrainMillis), () => late = true);
         // Data may still wait for more to join it.
-        while ((_files.BackgroundOperations > 0 || _files.DirtyBytes > 0) && !late)
+        while ((_stack.BackgroundOperations > 0 || _stack.DirtyBytes > 0) && !late)
         {
             _loop.RunOnce();
         }
         AwaitSync();
-        ValueTask closing = _drive.CloseAsync();
+        ValueTask closing = _stack.CloseAsync();
         while (!closing.IsCompleted && !late)
         {
             _loop.RunOnce();
         }
-        if (_files.DirtyBytes > 0)
+        if (_stack.DirtyBytes > 0)
         {
-            return new MountResult($"the replicas did not confirm the last {_files.DirtyBytes} bytes written");
+            return new MountResult($"the replicas did not confirm the last {_stack.DirtyBytes} bytes written");
         }
         return new MountResult(closing.IsCompleted ? _front!.Failure : "the replicas did not confirm the last changes");
     }
@@ -189,7 +168,7 @@ public sealed class Relay : IDisposable
     {
         bool late = false;
         _loop.AddTimer(s_syncTimeout, () => late = true);
-        ValueTask<Errno> syncing = _files.WriteBackAsync();
+        ValueTask<Errno> syncing = _stack.Files.WriteBackAsync();
         while (!syncing.IsCompleted && !late)
         {
             _loop.RunOnce();
@@ -207,7 +186,7 @@ public sealed class Relay : IDisposable
     private Outcome<Caller> FindUser()
     {
         ValueTask<Outcome<FileAttributes>> asking =
-            _files.GetAttrAsync(new Caller(_options.Mount.Uid ?? 0, 0), FileHandle.Root);
+            _stack.Files.GetAttrAsync(new Caller(_options.Mount.Uid ?? 0, 0), FileHandle.Root);
         while (!asking.IsCompleted)
         {
             _loop.RunOnce();
@@ -222,7 +201,7 @@ public sealed class Relay : IDisposable
         Errno? status = null;
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.ConnectMillis), () => late = true);
-        NoteStatus(_files.StartAsync());
+        NoteStatus(_stack.StartAsync());
         while (status is null && !late)
         {
             _loop.RunOnce();

@@ -1,4 +1,4 @@
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>What <see cref="IFileOperations.AccessAsync"/> is asked about.</summary>
 internal static class AccessMask

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>When a change happens.</summary>
 /// <param name="Nanos">Its change time, which increases whatever the clocks do; 0: not known.</param>

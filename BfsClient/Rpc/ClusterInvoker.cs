@@ -1,3 +1,4 @@
+using BfsClient.Async;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.Hosting;
@@ -5,7 +6,7 @@ using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>
 /// Invokes operations on a cluster: the client's state machine and its transport, driven by the relay's event loop.
@@ -16,6 +17,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     private readonly ClusterConfig _config;
     private readonly BftClient _client;
     private readonly UdpTransport _transport;
+    private readonly EventQueue<long> _leaseBreaks = new();
 
     // Of the lease, when somebody was told of changes last: it also ends while nothing comes in.
     private long _postedStamp;
@@ -54,7 +56,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     }
 
     /// <inheritdoc cref="BftClient.OperationsLost"/>
-    internal Action? OperationsLost { get; set; }
+    internal EventQueue<Unit> Rollbacks { get; } = new();
 
     /// <summary>The view that the replicas are in, as far as replies tell.</summary>
     public View View => _client.View;
@@ -95,7 +97,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         return _client.Lease.Holds(part, stamp, now);
     }
 
-    Action? IResultLease.Changed { get; set; }
+    EventQueue<long> IResultLease.Breaks => _leaseBreaks;
 
     public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
     {
@@ -107,7 +109,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         if (_postedStamp != _client.Lease.Stamp)
         {
             _postedStamp = _client.Lease.Stamp;
-            ((IResultLease)this).Changed?.Invoke();
+            _leaseBreaks.Post(_postedStamp);
         }
     }
 
@@ -147,7 +149,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     private void ReportRollback()
     {
         _isReportingRollback = true;
-        OperationsLost?.Invoke();
+        Rollbacks.Post(default);
         _isReportingRollback = false;
     }
 }

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>Who asks, as every operation says it.</summary>
 /// <param name="Groups">Supplementary groups.</param>

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>
 /// The files that are open on this mount, as operations name them which may take a file's last name: it stays until it

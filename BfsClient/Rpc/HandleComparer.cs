@@ -1,4 +1,4 @@
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>
 /// Hashes packed file handles. Number and generation of files that are made one after the other both grow by one: as

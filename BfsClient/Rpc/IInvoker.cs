@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>What came back for an operation of the file protocol.</summary>
 /// <param name="Status">The agreed status, or EIO after the soft timeout, or EINTR when cancelled before it was

@@ -1,19 +1,19 @@
-namespace BfsClient.FileSystem;
+using BfsClient.Async;
+
+namespace BfsClient.Rpc;
 
 /// <summary>
-/// Until when results may be kept: replicas have promised to tell of changes (docs/protocol.md, "Leases"). An inode and
-/// all that belongs to it is one part, named by its number.
+/// The lease under which results may be cached: the replicas promise to report changes (docs/protocol.md, "Leases").
+/// Each inode is one part of the state, identified by its number.
 /// </summary>
-public interface IResultLease
+internal interface IResultLease
 {
-    /// <summary>
-    /// For an operation that is about to be invoked, whose result is to be kept. Stamps grow with what others change.
-    /// </summary>
+    /// <summary>Posts the new stamp when other clients have changed something, or the lease has ended.</summary>
+    EventQueue<long> Breaks { get; }
+
+    /// <summary>For an operation that is about to be invoked. Stamps grow as other clients make changes.</summary>
     long TakeStamp();
 
-    /// <summary>Whether a part is now as it was at a stamp, but for what this client changed itself.</summary>
+    /// <summary>Whether a part is unchanged since a stamp, apart from this client's own mutations.</summary>
     bool Holds(uint part, long stamp);
-
-    /// <summary>Called when others have changed something.</summary>
-    Action? Changed { get; set; }
 }

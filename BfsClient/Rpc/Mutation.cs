@@ -1,20 +1,24 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
+
+/// <summary>What SetAttr changes: the fields whose bits are set in the mask.</summary>
+public readonly record struct AttributeChange(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong SizeBytes,
+    long AtimeNanos, long MtimeNanos);
 
 /// <summary>
 /// A change of the drive that a program asks for. It is encoded once, where it leaves from (docs/file-protocol.md).
 /// </summary>
 /// <param name="op">What it is for the replicas.</param>
-/// <param name="by">Who asks for it.</param>
+/// <param name="cred">Who asks for it.</param>
 /// <param name="file">The file that it names first, or the directory.</param>
-internal abstract class Mutation(FileOp op, Credentials by, FileHandle file)
+internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
 {
     /// <summary>What a <see cref="Fence"/> adds: itself and the operation's number.</summary>
     public const int FenceBytes = LockFence.WireBytes + sizeof(ushort);
 
     public FileOp Op => op;
-    public Credentials Credentials => by;
+    public Credentials Credentials => cred;
     public FileHandle File => file;
 
     /// <summary>The directory that it names second; zero if there is none.</summary>
@@ -72,8 +76,8 @@ internal abstract class Mutation(FileOp op, Credentials by, FileHandle file)
 /// <param name="mode">With the type where the operation has one.</param>
 /// <param name="target">Of a symbolic link.</param>
 /// <param name="mayExist">Whoever finds a file there opens that.</param>
-internal sealed class CreateMutation(FileOp op, Credentials by, FileHandle directory, byte[] name, uint mode, uint rdev = 0,
-    byte[]? target = null, bool mayExist = false) : Mutation(op, by, directory)
+internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle directory, byte[] name, uint mode, uint rdev = 0,
+    byte[]? target = null, bool mayExist = false) : Mutation(op, cred, directory)
 {
     public byte[] Name => name;
     public byte[] Target { get; } = target ?? [];
@@ -111,8 +115,8 @@ internal sealed class CreateMutation(FileOp op, Credentials by, FileHandle direc
 
 /// <summary>Unlink or Rmdir.</summary>
 /// <param name="inUse">What is open here stays until it is released.</param>
-internal sealed class RemoveMutation(FileOp op, Credentials by, FileHandle directory, byte[] name, ICollection<ulong> inUse)
-    : Mutation(op, by, directory)
+internal sealed class RemoveMutation(FileOp op, Credentials cred, FileHandle directory, byte[] name, ICollection<ulong> inUse)
+    : Mutation(op, cred, directory)
 {
     public byte[] Name => name;
     public ICollection<ulong> InUse => inUse;
@@ -128,8 +132,8 @@ internal sealed class RemoveMutation(FileOp op, Credentials by, FileHandle direc
 
 /// <summary>Rename.</summary>
 /// <param name="inUse">As for <see cref="RemoveMutation"/>.</param>
-internal sealed class RenameMutation(Credentials by, FileHandle directory, byte[] name, FileHandle newDirectory, byte[] newName,
-    RenameFlags flags, ICollection<ulong> inUse) : Mutation(FileOp.Rename, by, directory)
+internal sealed class RenameMutation(Credentials cred, FileHandle directory, byte[] name, FileHandle newDirectory, byte[] newName,
+    RenameFlags flags, ICollection<ulong> inUse) : Mutation(FileOp.Rename, cred, directory)
 {
     public byte[] Name => name;
     public override FileHandle SecondDirectory => newDirectory;
@@ -151,8 +155,8 @@ internal sealed class RenameMutation(Credentials by, FileHandle directory, byte[
 }
 
 /// <summary>Link.</summary>
-internal sealed class LinkMutation(Credentials by, FileHandle file, FileHandle directory, byte[] name)
-    : Mutation(FileOp.Link, by, file)
+internal sealed class LinkMutation(Credentials cred, FileHandle file, FileHandle directory, byte[] name)
+    : Mutation(FileOp.Link, cred, file)
 {
     public override FileHandle SecondDirectory => directory;
     public byte[] Name => name;
@@ -167,8 +171,8 @@ internal sealed class LinkMutation(Credentials by, FileHandle file, FileHandle d
 }
 
 /// <summary>SetAttr.</summary>
-internal sealed class SetAttrMutation(Credentials by, FileHandle file, AttributeChange change)
-    : Mutation(FileOp.SetAttr, by, file)
+internal sealed class SetAttrMutation(Credentials cred, FileHandle file, AttributeChange change)
+    : Mutation(FileOp.SetAttr, cred, file)
 {
     public AttributeChange Attributes => change;
     public override bool Reshapes => (change.Mask & SetAttrMask.Size) != 0;
@@ -187,26 +191,12 @@ internal sealed class SetAttrMutation(Credentials by, FileHandle file, Attribute
     }
 }
 
-/// <summary>Write, or WriteParts if it is several stretches of a file.</summary>
-internal sealed class WriteMutation(WriteBundle bundle) : Mutation(bundle.Pieces.Count == 1 ? FileOp.Write
-    : FileOp.WriteParts, bundle.File.Opener, bundle.File.Handle)
-{
-    public WriteBundle Bundle => bundle;
-
-    protected override int ArgumentBytes => bundle.ArgumentBytes;
-
-    protected override void WriteArguments(ref WireWriter writer) => bundle.WriteArguments(ref writer);
-
-    /// <summary>The data of a single piece lies where it leaves from.</summary>
-    public override ReadOnlyMemory<byte> Encode(OpBuffer buffer) => bundle.Encode(this);
-}
-
 /// <summary>
 /// Changes of which it is never foreseen what the replicas say: CreateUnnamed, Allocate, Copy, Protect, SetExtended and
 /// SetQuota; and ReleaseOrphan.
 /// </summary>
 /// <param name="arguments">What follows the file, as it is encoded.</param>
-internal sealed class OpaqueMutation(FileOp op, Credentials by, FileHandle file, byte[] arguments) : Mutation(op, by, file)
+internal sealed class OpaqueMutation(FileOp op, Credentials cred, FileHandle file, byte[] arguments) : Mutation(op, cred, file)
 {
     public override bool Reshapes => Op is FileOp.Allocate or FileOp.Copy;
 

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>What the result of a successful change tells of inodes.</summary>
 /// <param name="Created">What was made, or found in its place.</param>

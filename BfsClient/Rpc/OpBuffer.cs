@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>A pooled buffer for one small operation and its result.</summary>
 internal sealed class OpBuffer
@@ -30,18 +30,18 @@ internal sealed class OpBuffer
     public Memory<byte> Body => _data.AsMemory(OperationBytes);
 
     /// <summary>What every operation begins with; its arguments follow.</summary>
-    public WireWriter Begin(FileOp op, in Credentials by)
+    public WireWriter Begin(FileOp op, in Credentials cred)
     {
         (Op, File) = (op, default);
         WireWriter writer = new(Request);
-        by.Write(ref writer, op);
+        cred.Write(ref writer, op);
         return writer;
     }
 
     /// <summary>The same of an operation that is about a file.</summary>
-    public WireWriter Begin(FileOp op, in Credentials by, FileHandle file)
+    public WireWriter Begin(FileOp op, in Credentials cred, FileHandle file)
     {
-        WireWriter writer = Begin(op, by);
+        WireWriter writer = Begin(op, cred);
         File = file;
         writer.Handle(file);
         return writer;

@@ -1,21 +1,22 @@
 using System.Runtime.CompilerServices;
+using BfsClient.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>
 /// Waits where another mount has the delegation (docs/client-cache.md, "Delegation"): asks for its return,
 /// and has the operation executed when that is done.
 /// </summary>
 /// <param name="inner">Asks the replicas.</param>
-/// <param name="caller">Who asks for the return.</param>
+/// <param name="self">Who asks for the return.</param>
 /// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class RecallingInvoker(IInvoker inner, Credentials caller, Action<TimeSpan, Action> after) : IInvoker
+internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Action<TimeSpan, Action> after) : IInvoker
 {
     private static readonly TimeSpan s_minBackoff = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan s_maxBackoff = TimeSpan.FromMilliseconds(50);
 
-    private readonly byte[] _recall = caller.Encode(FileOp.Recall);
+    private readonly byte[] _recall = self.Encode(FileOp.Recall);
     private readonly List<Signal> _waiting = [];
 
     public int Outstanding => inner.Outstanding;
@@ -61,7 +62,7 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials caller, Actio
 
     private async ValueTask<Errno> RecallAsync()
     {
-        for (TimeSpan pause = s_minBackoff; ; pause = pause < s_maxBackoff ? 2 * pause : pause)
+        for (TimeSpan backoff = s_minBackoff; ; backoff = backoff < s_maxBackoff ? 2 * backoff : backoff)
         {
             InvokeResult result = await inner.InvokeAsync(_recall, readOnly: false, default);
             if (result.Status != Errno.EDELEGATED)
@@ -70,7 +71,7 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials caller, Actio
             }
             var signal = Signal.Rent();
             ValueTask passed = signal.Task;
-            after(pause, signal.Set);
+            after(backoff, signal.Set);
             await passed;
         }
     }

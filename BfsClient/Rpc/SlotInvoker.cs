@@ -5,7 +5,7 @@ using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Messages;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Rpc;
 
 /// <summary>
 /// Queue, slots and timeouts in front of a client that takes a bounded number of operations: what cannot be sent now
@@ -83,7 +83,7 @@ public abstract class SlotInvoker : IInvoker
     }
 
     /// <summary>To be called with every result, once for each tag that was submitted.</summary>
-    protected void Complete(long tag, ReadOnlySpan<byte> result, bool mayBeKept = false)
+    protected void Complete(long tag, ReadOnlySpan<byte> result, bool isLeased = false)
     {
         int index = (int)tag;
         BfsAssert.That((uint)index < (uint)_slots.Count && _slots[index].Busy);
@@ -92,7 +92,7 @@ public abstract class SlotInvoker : IInvoker
         _freeSlots.Push(index);
         if (invocation is not null)
         {
-            Finish(invocation, Read(result, invocation.Body) with { IsLeased = mayBeKept });
+            Finish(invocation, Read(result, invocation.Body) with { IsLeased = isLeased });
         }
         SendQueued();
     }

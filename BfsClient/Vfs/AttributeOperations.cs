@@ -1,221 +1,129 @@
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-/// <summary>How a mount trades freshness for speed.</summary>
-/// <param name="AttributeMicros">How old attributes may be that are given out, microseconds; 0: never old.</param>
-/// <param name="Strict">Single operations are linearizable: no write-behind, appends at the real end.</param>
-/// <param name="Housekeeping">Who operations without a caller run as.</param>
-/// <param name="SyncsOnClose">What was written is on the disks when a file is closed.</param>
-public sealed record FileSystemOptions(long AttributeMicros, bool Strict, Caller Housekeeping,
-    bool SyncsOnClose = false);
-
-/// <summary>
-/// The replicated file system as a front end sees it: what is open here, and what was written and waits for more to go
-/// with it. <see cref="KnownDrive"/> answers its questions and has its changes made. One thread uses it; several calls
-/// are under way at a time.
-/// </summary>
-public sealed partial class RemoteFileSystem : IFileOperations
+/// <summary>Lookup, getattr, setattr and access. The attributes that it returns cover every acknowledged write.</summary>
+internal sealed class AttributeOperations(FileSystemOptions options, OrderedRpc rpc, ClientCache cache, Mutator mutator,
+    LockLeases leases, WriteBuffer writes, InodeReader inodeReader, DirectoryReader directories, OpenInodeTable open,
+    ListingOperations listings, UnreportedLosses losses)
 {
-    private readonly KnownDrive _drive;
-    private readonly FileSystemOptions _options;
-    private readonly Func<long> _nowMicros;
-    private readonly CallerGroups _groups = new();
-    private readonly Dictionary<ulong, OpenInode> _nodes = new(HandleComparer.Instance);
-    private readonly BackgroundWork _work = new();
-    private readonly WriteBuffer _writes;
-
-    /// <param name="nowMicros">A clock that never goes back, microseconds.</param>
-    /// <param name="after">Runs an action on the same thread when a time has passed.</param>
-    public RemoteFileSystem(IInvoker invoker, FileSystemOptions options, Func<long> nowMicros,
-        Action<TimeSpan, Action> after)
-        : this(new KnownDrive(invoker, lease: null, options.Strict ? 0 : options.AttributeMicros, nowMicros), options,
-            nowMicros, after)
+    public ValueTask<Outcome<FileAttributes>> LookupAsync(in Credentials cred, FileHandle parent,
+        ReadOnlySpan<byte> name, CallToken? call)
     {
-    }
-
-    internal RemoteFileSystem(KnownDrive drive, FileSystemOptions options, Func<long> nowMicros,
-        Action<TimeSpan, Action> after)
-    {
-        (_drive, _options, _nowMicros, _after) = (drive, options, nowMicros, after);
-        _saidMicros = nowMicros();
-        _leases = new LockLeases(drive, () => IsAlone(), OnLocksLost);
-        _writes = new WriteBuffer(_leases, _work, OnWriteSettled, after);
-    }
-
-    public Action<FileHandle>? AttributesOutdated { get; set; }
-
-    /// <summary>Operations that no caller waits for: write-behind, releases.</summary>
-    public int BackgroundOperations => _work.Count;
-
-    /// <summary>Bytes acknowledged to writers that the replicas have not executed yet.</summary>
-    public long DirtyBytes => _writes.DirtyBytes;
-
-    /// <summary>How many inodes are open or have writes under way.</summary>
-    public int OpenInodes => _nodes.Count;
-
-    private Credentials Housekeeping => AskerOf(_options.Housekeeping);
-
-    private Credentials AskerOf(in Caller caller)
-    {
-        uint[] groups = _groups.Of(caller, _nowMicros());
-        return new(caller.Uid, caller.Gid,
-            caller.IsCapable ? [FileLimits.CapableGroup, .. groups.Take(FileLimits.MaxGroups - 1)] : groups);
-    }
-
-    public bool IsInGroup(in Caller caller, uint group) => group == caller.Gid || AskerOf(caller).IsInGroup(group);
-
-    public void Interrupt(CallToken call)
-    {
-        call.Interrupted = true;
-        _drive.CancelQueued(call);
-    }
-
-    /// <summary>
-    /// To be done once before anything else: frees what an earlier session of this client held open. Also shows that
-    /// the replicas answer.
-    /// </summary>
-    public async ValueTask<Errno> StartAsync()
-    {
-        Errno status;
-        do
-        {
-            OpBuffer buffer = _drive.Rent();
-            WireWriter writer = buffer.Begin(FileOp.ReclaimOrphans, Housekeeping);
-            writer.U16(FileLimits.Rules);
-            status = await _drive.TellAsync(buffer.Written(writer), call: null);
-        }
-        while (status == Errno.EAGAIN);
-        _drive.Unsynced?.Add(UnsyncedKind.Mounting, FileHandle.Root);
-        if (status == Errno.Ok && _options.Housekeeping.Uid == 0)
-        {
-            await _drive.LearnOfRootAsync();
-        }
-        return status;
-    }
-
-    public ValueTask<Outcome<FileAttributes>> LookupAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name)
-    {
-        Credentials by = AskerOf(caller);
-        ValueTask<Outcome<FileAttributes>> found = _drive.LookUpAsync(by, parent, name, caller.Call);
+        ValueTask<Outcome<FileAttributes>> found = directories.LookUpAsync(cred, parent, name, call);
         return found.IsCompletedSuccessfully
-            ? WithOwnWritesAsync(by, found.Result, caller.Call) : WithOwnWritesAsync(by, found, caller.Call);
+            ? WithDirtyDataAsync(cred, found.Result, call) : WithDirtyDataAsync(cred, found, call);
     }
 
-    /// <summary>For front ends that check what their system has cached against the lease.</summary>
-    internal KnownDrive Drive => _drive;
+    public ValueTask<Outcome<FileAttributes>> GetAsync(in Credentials cred, FileHandle file, CallToken? call)
+    {
+        OpenInode? inode = open.Find(file);
+        if (inode is { Writes.IsEmpty: false })
+        {
+            return FlushThenGetAsync(cred, inode, call);
+        }
+        if (cache.TryGetAttributes(cred, file, out FileAttributes cached))
+        {
+            return UnlessRemovedAsync(cred, cached, call);
+        }
+        // The C library's opendir calls fstat on the directory that it is about to list.
+        return options.MayPrefetch && inode?.JustOpened is { IsListed: false } directory && directory.Opener.Equals(cred)
+            ? listings.GetAttrWithListingAsync(directory, call)
+            : UnlessRemovedAsync(cred, inodeReader.FetchAttributesAsync(cred, file, call), call);
+    }
 
-    private async ValueTask<Outcome<FileAttributes>> WithOwnWritesAsync(Credentials by,
+    public ValueTask<Outcome<FileAttributes>> SetAsync(in Credentials cred, FileHandle file, in AttributeChange change,
+        CallToken? call)
+    {
+        SetAttrMutation mutation = new(cred, file, change);
+        return open.FindDirty(file) is { } inode
+            ? FlushThenMutateAsync(inode, mutation, call) : MutateAsync(mutation, call);
+    }
+
+    /// <param name="mask">Bits of <see cref="AccessMask"/>.</param>
+    public ValueTask<Errno> AccessAsync(in Credentials cred, FileHandle file, uint mask, CallToken? call)
+    {
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.Access, cred, file);
+        writer.U32(mask);
+        return ReadStatusAsync(buffer.Written(writer), call);
+    }
+
+    /// <summary>Mutates one file and returns its new attributes. A mutation of its data is fenced by its locks.</summary>
+    public ValueTask<Outcome<FileAttributes>> MutateAsync(Mutation mutation, CallToken? call)
+    {
+        OpenInode? reshaped = mutation.Reshapes ? open.Find(mutation.File) : null;
+        if (reshaped is { Writes.IsEmpty: false })
+        {
+            // The replicas may execute these writes and the mutation in any order.
+            cache.Data.Invalidate(reshaped.Cached);
+        }
+        ValueTask<Errno> done = reshaped is null
+            ? mutator.MutateAsync(mutation, call) : leases.MutateAsync(reshaped, mutation, call);
+        return done.IsCompletedSuccessfully ? new(AttributesOf(mutation, done.Result, call))
+            : AttributesOfAsync(mutation, done, call);
+    }
+
+    private async ValueTask<Errno> ReadStatusAsync(OpBuffer request, CallToken? call) =>
+        (await rpc.ReadAsync(request, request.Body, call)).Status;
+
+    private async ValueTask<Outcome<FileAttributes>> WithDirtyDataAsync(Credentials cred,
         ValueTask<Outcome<FileAttributes>> pending, CallToken? call) =>
-        await WithOwnWritesAsync(by, await pending, call);
+        await WithDirtyDataAsync(cred, await pending, call);
 
-    /// <summary>What is known of a file may lack what was written to it here.</summary>
-    private ValueTask<Outcome<FileAttributes>> WithOwnWritesAsync(in Credentials by, in Outcome<FileAttributes> found,
+    /// <summary>Cached attributes do not reflect writes that are still buffered.</summary>
+    private ValueTask<Outcome<FileAttributes>> WithDirtyDataAsync(in Credentials cred, in Outcome<FileAttributes> found,
+        CallToken? call) => !found.Failed && open.FindDirty(found.Value.Handle) is { } inode
+            ? FlushThenGetAsync(cred, inode, call) : new(found);
+
+    private async ValueTask<Outcome<FileAttributes>> UnlessRemovedAsync(Credentials cred,
+        ValueTask<Outcome<FileAttributes>> pending, CallToken? call) =>
+        await UnlessRemovedAsync(cred, await pending, call);
+
+    private ValueTask<Outcome<FileAttributes>> UnlessRemovedAsync(in Credentials cred, in Outcome<FileAttributes> found,
         CallToken? call) =>
-        !found.Failed && _nodes.TryGetValue(found.Value.Handle.Packed, out OpenInode? node) && !node.Writes.IsEmpty
-            ? DrainedAttributesAsync(by, node, call) : new(found);
-
-    private async ValueTask<Outcome<FileAttributes>> GiveOutAsync(Credentials by,
-        ValueTask<Outcome<FileAttributes>> pending, CallToken? call) => await GiveOutAsync(by, await pending, call);
+        !found.Failed && IsStale(found.Value, call) ? new(Errno.ESTALE) : WithDirtyDataAsync(cred, found, call);
 
     /// <summary>
-    /// A file that another mount has removed is there only for those who have it open: for others the kernel looks the
-    /// name up again.
+    /// A file that another mount has removed exists only for programs that have it open. Others get ESTALE, so that the
+    /// kernel looks the name up again.
     /// </summary>
-    private ValueTask<Outcome<FileAttributes>> GiveOutAsync(in Credentials by, in Outcome<FileAttributes> found,
-        CallToken? call) =>
-        found is { Failed: false, Value.Nlink: 0 } && !_nodes.ContainsKey(found.Value.Handle.Packed)
-            && call is not { AcceptsRemoved: true } ? new(Errno.ESTALE) : WithOwnWritesAsync(by, found, call);
+    private bool IsStale(in FileAttributes file, CallToken? call) =>
+        file.Nlink == 0 && !open.Contains(file.Handle) && call is not { AcceptsRemoved: true };
 
-    public ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Caller caller, FileHandle file) =>
-        GetAttrAsync(AskerOf(caller), file, caller.Call);
-
-    private ValueTask<Outcome<FileAttributes>> GetAttrAsync(in Credentials by, FileHandle file, CallToken? call)
+    private async ValueTask<Outcome<FileAttributes>> FlushThenGetAsync(Credentials cred, OpenInode inode,
+        CallToken? call)
     {
-        if (_nodes.TryGetValue(file.Packed, out OpenInode? node) && !node.Writes.IsEmpty)
-        {
-            return DrainedAttributesAsync(by, node, call);
-        }
-        if (_drive.TryGetAttributes(by, file, out FileAttributes known))
-        {
-            return GiveOutAsync(by, known, call);
-        }
-        return IsAboutToList(by, node, out OpenFile? directory)
-            ? AttributesWithListingAsync(directory, call)
-            : GiveOutAsync(by, _drive.AskForAttributesAsync(by, file, call), call);
+        await writes.FlushAsync(inode);
+        // The last write's result has just refreshed the cache.
+        return cache.TryGetAttributes(cred, inode.Handle, out FileAttributes cached)
+            ? cached : await inodeReader.FetchAttributesAsync(cred, inode.Handle, call);
     }
 
-    public ValueTask<Outcome<FileAttributes>> GetCurrentAttrAsync(in Caller caller, FileHandle file) =>
-        _drive.OpenAsync(AskerOf(caller), file, withContent: false, caller.Call);
-
-    public ValueTask<Outcome<FileAttributes>> SetAttrAsync(in Caller caller, FileHandle file, in AttributeChange change,
-        OpenFile? through = null)
+    private async ValueTask<Outcome<FileAttributes>> FlushThenMutateAsync(OpenInode inode, Mutation mutation,
+        CallToken? call)
     {
-        SetAttrMutation setting = new(through?.Opener ?? AskerOf(caller), file, change);
-        return _nodes.TryGetValue(file.Packed, out OpenInode? node) && !node.Writes.IsEmpty
-            ? DrainThenChangeAsync(node, setting, caller.Call)
-            : ChangedAttributesAsync(setting, caller.Call);
+        await writes.FlushAsync(inode);
+        return await MutateAsync(mutation, call);
     }
 
-    public ValueTask<Outcome<int>> ReadlinkAsync(in Caller caller, FileHandle link, Memory<byte> target) =>
-        _drive.ReadLinkAsync(AskerOf(caller), link, target, caller.Call);
+    private async ValueTask<Outcome<FileAttributes>> AttributesOfAsync(Mutation mutation, ValueTask<Errno> pending,
+        CallToken? call) => AttributesOf(mutation, await pending, call);
 
-    public ValueTask<Outcome<DriveStatistics>> StatfsAsync(in Caller caller, FileHandle file) =>
-        _drive.AskForSpaceAsync(AskerOf(caller), file, caller.Call);
-
-    public ValueTask<Errno> AccessAsync(in Caller caller, FileHandle file, uint mask)
-    {
-        OpBuffer buffer = _drive.Rent();
-        WireWriter writer = buffer.Begin(FileOp.Access, AskerOf(caller), file);
-        writer.U32(mask);
-        return StatusAsync(buffer.Written(writer), caller.Call);
-    }
-
-    private async ValueTask<Errno> StatusAsync(OpBuffer question, CallToken? call) =>
-        (await _drive.AskAsync(question, question.Body, call)).Status;
-
-    private async ValueTask<Outcome<FileAttributes>> DrainedAttributesAsync(Credentials by, OpenInode node, CallToken? call)
-    {
-        await _writes.FlushAsync(node);
-        // The last write's result has just brought attributes.
-        return _drive.TryGetAttributes(by, node.Handle, out FileAttributes known)
-            ? known : await _drive.AskForAttributesAsync(by, node.Handle, call);
-    }
-
-    private async ValueTask<Outcome<FileAttributes>> DrainThenChangeAsync(OpenInode node, Mutation change, CallToken? call)
-    {
-        await _writes.FlushAsync(node);
-        return await ChangedAttributesAsync(change, call);
-    }
-
-    /// <summary>A change of one file, whose attributes are the result.</summary>
-    private ValueTask<Outcome<FileAttributes>> ChangedAttributesAsync(Mutation change, CallToken? call)
-    {
-        if (change.Reshapes && _nodes.TryGetValue(change.File.Packed, out OpenInode? node) && !node.Writes.IsEmpty)
-        {
-            // Nobody knows in which order these and the change will be executed.
-            _drive.ForgetContent(node.Cached);
-        }
-        ValueTask<Errno> changed = ChangeFencedAsync(change, call);
-        return changed.IsCompletedSuccessfully ? new(AttributesOf(change, changed.Result, call))
-            : ChangedAttributesAsync(changed, change, call);
-    }
-
-    private async ValueTask<Outcome<FileAttributes>> ChangedAttributesAsync(ValueTask<Errno> pending, Mutation change,
-        CallToken? call) => AttributesOf(change, await pending, call);
-
-    private Outcome<FileAttributes> AttributesOf(Mutation change, Errno status, CallToken? call)
+    private Outcome<FileAttributes> AttributesOf(Mutation mutation, Errno status, CallToken? call)
     {
         if (status != Errno.Ok)
         {
             return status;
         }
-        if (change is SetAttrMutation { Reshapes: true, Attributes.SizeBytes: 0 })
+        if (mutation is SetAttrMutation { Reshapes: true, Attributes.SizeBytes: 0 })
         {
-            _losses.NoteEmptied(change.File);
+            losses.NoteEmptied(mutation.File);
         }
-        FileAttributes newest = _drive.Newest(change.Result.First);
-        return newest.Nlink == 0 && !_nodes.ContainsKey(newest.Handle.Packed) && call is not { AcceptsRemoved: true }
-            ? Errno.ESTALE : newest;
+        FileAttributes newest = cache.Newest(mutation.Result.First);
+        return IsStale(newest, call) ? Errno.ESTALE : newest;
     }
 }

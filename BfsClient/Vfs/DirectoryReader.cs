@@ -1,114 +1,65 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-// Listings: of directories of which all names are known, and others.
-internal sealed partial class KnownDrive
+/// <summary>
+/// Looks up names and lists directories through the cache. On a miss it flushes the queued mutations, fetches from the
+/// replicas and stores the reply.
+/// </summary>
+internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientCache cache, InodeReader inodeReader,
+    Prefetcher prefetcher)
 {
-    private static readonly byte[] s_self = [(byte)'.'];
-    private static readonly byte[] s_parent = [(byte)'.', (byte)'.'];
+    private readonly InodeTable _inodes = cache.Inodes;
+    private readonly DirectoryCache _directories = new(cache);
 
-    /// <summary>Lists a directory of which all names are known, as the replicas would.</summary>
-    public bool TryList(in Credentials by, FileHandle directory, ulong cookie, int mostBytes, DirectoryPage page)
+    public ValueTask<Outcome<FileAttributes>> LookUpAsync(in Credentials cred, FileHandle directory,
+        ReadOnlySpan<byte> name, CallToken? call) =>
+        _directories.TryLookUp(cred, directory, name, out Outcome<FileAttributes> cached)
+            ? new(cached) : FetchNameAsync(cred, directory, name.ToArray(), call);
+
+    /// <summary>Lists from the cache. A hit on a prefetched directory confirms a tree walk, and extends it.</summary>
+    public bool TryList(in Credentials cred, FileHandle directory, ulong cookie, int maxBytes, DirectoryPage page)
     {
-        if (!_users.Contains(by.Uid) || !_files.TryGetValue(directory.Packed, out CachedInode? file)
-            || file.Dentries is not { IsComplete: true } names || !file.TryGetLeased(out FileAttributes own)
-            || !TryGetAttributes(names.Parent, out FileAttributes parent)
-            || !(file.IsGranted(by, ToList) || (IsTakenForItself(by.Uid) && by.IsGranted(own, ToList))))
+        if (!_directories.TryList(cred, directory, cookie, maxBytes, page, out CachedInode? prefetched))
         {
             return false;
         }
-        page.Begin(cookie, Ask());
-        bool hasRoom = (cookie >= 1 || page.TryAdd(new DirectoryPage.Entry(1, own, s_self), mostBytes))
-            && (cookie >= 2 || page.TryAdd(new DirectoryPage.Entry(2, parent, s_parent), mostBytes));
-        ulong last = ulong.MaxValue;
-        foreach (DentryCache.Entry entry in names.From(cookie))
+        if (prefetched is not null)
         {
-            if (entry.Key == last)
+            Prefetch(cred, prefetcher.NoteEntered(cred, directory));
+            foreach (DentryCache dentries in prefetcher.NextParents(prefetched))
             {
-                // Two names with one cookie: the replicas know how to go on.
-                return false;
+                Prefetch(cred, prefetcher.NextSubdirectories(cred, dentries, except: default));
             }
-            if (!hasRoom)
-            {
-                break;
-            }
-            last = entry.Key;
-            if (entry.Handle == default)
-            {
-                continue;
-            }
-            if (!TryGetAttributes(entry.Handle, out FileAttributes attributes))
-            {
-                return false;
-            }
-            hasRoom = page.TryAdd(new DirectoryPage.Entry(entry.Key + 1, attributes, entry.Name), mostBytes);
-        }
-        if (hasRoom)
-        {
-            page.EndDirectory();
-        }
-        Hits++;
-        if (names.WasPrefetched)
-        {
-            names.WasPrefetched = false;
-            WalkOn(by, file);
         }
         return true;
     }
 
-    /// <summary>Has the replicas list a directory from a cookie on, for a program that goes there.</summary>
-    public async ValueTask<Errno> AskForListingAsync(Credentials by, FileHandle directory, ulong cookie, int mostBytes,
+    /// <summary>Lists from a cookie on, for a caller that has missed the cache.</summary>
+    public async ValueTask<Errno> ListAsync(Credentials cred, FileHandle directory, ulong cookie, int maxBytes,
         DirectoryPage page, CallToken? call)
     {
         if (cookie == 0)
         {
-            LookAround(by, directory);
+            Prefetch(cred, prefetcher.NoteEntered(cred, directory));
         }
-        if (_coming.TryGetValue(directory.Packed, out Latch? coming))
+        if (prefetcher.InFlight(directory) is { } prefetch)
         {
-            await coming.WaitAsync();
-            if (TryList(by, directory, cookie, mostBytes, page))
+            await prefetch.WaitAsync();
+            if (TryList(cred, directory, cookie, maxBytes, page))
             {
                 return Errno.Ok;
             }
         }
-        return await FetchListingAsync(by, directory, cookie, mostBytes, page, call);
+        return await FetchListingAsync(cred, directory, cookie, maxBytes, page, call);
     }
 
-    private async ValueTask<Errno> FetchListingAsync(Credentials by, FileHandle directory, ulong cookie, int mostBytes,
-        DirectoryPage page, CallToken? call)
-    {
-        long changes = _changes;
-        if (!IsDrained)
-        {
-            await _delegation!.Queue.FlushAsync();
-            if (TryList(by, directory, cookie, mostBytes, page))
-            {
-                return Errno.Ok;
-            }
-        }
-        CacheStamp asked = _validity.Stamp(changes);
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.Readdir, by, directory);
-        writer.U64(cookie);
-        writer.U32((uint)mostBytes);
-        byte[] body = ArrayPool<byte>.Shared.Rent(mostBytes);
-        InvokeResult result = await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true,
-            body.AsMemory(0, mostBytes), call);
-        Return(buffer);
-        page.Begin(cookie, result.IsLeased ? asked : asked.WithoutLease);
-        if (result.Status == Errno.Ok)
-        {
-            Read(body.AsSpan(0, result.BodyBytes), page);
-            LearnListing(by, directory, page);
-        }
-        ArrayPool<byte>.Shared.Return(body);
-        return result.Status;
-    }
-
-    private static void Read(ReadOnlySpan<byte> listing, DirectoryPage page)
+    private static void Decode(ReadOnlySpan<byte> listing, DirectoryPage page)
     {
         for (WireReader reader = new(listing); reader.Remaining > 0;)
         {
@@ -123,81 +74,108 @@ internal sealed partial class KnownDrive
         }
     }
 
-    private void LearnListing(in Credentials by, FileHandle directory, DirectoryPage page)
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<FileAttributes>> FetchNameAsync(Credentials cred, FileHandle directory, byte[] name,
+        CallToken? call)
     {
-        _users.Add(by.Uid);
-        if (DirectoryToLearn(directory, page.Stamp) is not { } parent)
+        if (_directories.NoteMiss(cred, directory, name) is { } cookie)
         {
-            foreach (DirectoryPage.Entry entry in page.Entries)
+            await ListForLookupAsync(cred, directory, cookie, call);
+            if (_directories.TryLookUp(cred, directory, name, out Outcome<FileAttributes> listed))
             {
-                Learn(entry.Attributes, page.Stamp);
+                return listed;
             }
-            return;
         }
-        DentryCache names = parent.DentriesToFill(page.Stamp);
-        bool goesOn = page.Cookie <= 2 || page.Cookie <= names.CompleteBelow;
-        foreach (DirectoryPage.Entry entry in page.Entries)
+        // Mutations from now on may not be at the replicas when they execute the request.
+        long flushed = _inodes.LastMutation;
+        if (!ordered.IsFlushed)
         {
-            if (names.Count >= DentryCache.MaxEntries)
+            await ordered.FlushAsync();
+            if (_directories.TryLookUp(cred, directory, name, out Outcome<FileAttributes> cached))
             {
-                return;
+                return cached;
             }
-            Learn(entry.Attributes, page.Stamp);
-            if (entry.Name.AsSpan().SequenceEqual(s_parent))
-            {
-                names.Parent = entry.Attributes.Handle;
-            }
-            else if (!entry.Name.AsSpan().SequenceEqual(s_self))
-            {
-                names.Set(entry.Name, entry.Attributes.Handle);
-                CachedInode file = FileOf(entry.Attributes.Handle);
-                (file.Directory, file.Key) = (parent, NameHash.KeyOf(entry.Name));
-            }
-            names.CompleteBelow = goesOn && entry.Next > 2
-                ? Math.Max(names.CompleteBelow, entry.Next) : names.CompleteBelow;
         }
-        parent.Grant(by, ToList);
+        CacheStamp stamp = cache.Validity.Stamp(flushed);
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.Lookup, cred, directory);
+        writer.Name(name);
+        InvokeResult result =
+            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body, call);
+        stamp = result.IsLeased ? stamp : stamp.WithoutLease;
+        WireReader body = buffer.Result(result);
+        FileAttributes found = body.Attributes();
+        bool isWellFormed = body.Ok;
+        rpc.Return(buffer);
+        if (result.Status is Errno.Ok or Errno.ENOENT)
+        {
+            _directories.StoreDentry(cred, directory, name, result.Status == Errno.Ok ? found.Handle : default, stamp);
+        }
+        if (result.Status != Errno.Ok || !isWellFormed)
+        {
+            return result.Status != Errno.Ok ? result.Status : Errno.EIO;
+        }
+        // ESTALE from a lookup would mean that the directory is gone. The name did lead to this file during the call.
+        Outcome<FileAttributes> newest = await inodeReader.ReconcileAsync(cred, found, stamp, call);
+        return newest.Error == Errno.ESTALE ? found : newest;
     }
 
-    /// <summary>
-    /// Of a directory in which names are looked up one after the other, as after a mount or the loss of a lease: to
-    /// know all of them costs no more questions than some more names would. A large one comes by and by, if there is
-    /// room for all of its names; so does what was forgotten of its files.
-    /// </summary>
-    /// <returns>The cookie from which on it is to be listed; null if a single name is to be asked for.</returns>
-    private ulong? WhereToList(in Credentials by, FileHandle directory, ReadOnlySpan<byte> name)
+    private async ValueTask ListForLookupAsync(Credentials cred, FileHandle directory, ulong cookie, CallToken? call)
     {
-        if (!_files.TryGetValue(directory.Packed, out CachedInode? file))
+        Errno status = await ListAsync(cred, directory, cookie, FileLimits.MaxTransferBytes, new DirectoryPage(), call);
+        if (status != Errno.Ok)
         {
-            return null;
+            _inodes.Find(directory)?.Dentries?.MayBeListed = false;
         }
-        bool isSizeKnown = file.TryGetLeased(out FileAttributes attributes);
-        if (file.Dentries is not { } names)
-        {
-            bool isSmall = isSizeKnown && attributes.Names <= DentryCache.SmallDirectory;
-            return isSmall && by.IsGranted(attributes, ToList) ? 0 : null;
-        }
-        bool isForgotten = names.IsComplete && names.TryFind(name, out FileHandle named)
-            && !_files.ContainsKey(named.Packed);
-        if ((names.IsComplete && !isForgotten) || !names.MayBeListed || ++names.Misses <= DentryCache.MissesBeforeListing)
-        {
-            return null;
-        }
-        bool isLarge = isSizeKnown && attributes.Names > DentryCache.MaxListedAtOnce;
-        return isLarge && (names.Misses % DentryCache.MissesPerPage != 0 || attributes.Names > MostNames) ? null
-            : isForgotten ? NameHash.KeyOf(name)
-            : names.CompleteBelow;
     }
 
-    /// <summary>Asks for a part of a directory's listing, in place of a name in it.</summary>
-    private async ValueTask ListMoreAsync(Credentials by, FileHandle directory, ulong cookie, CallToken? call)
+    private async ValueTask<Errno> FetchListingAsync(Credentials cred, FileHandle directory, ulong cookie, int maxBytes,
+        DirectoryPage page, CallToken? call)
     {
-        Errno status = await AskForListingAsync(by, directory, cookie, FileLimits.MaxTransferBytes,
-            new DirectoryPage(), call);
-        if (status != Errno.Ok && _files.TryGetValue(directory.Packed, out CachedInode? file)
-            && file.Dentries is { } names)
+        long flushed = _inodes.LastMutation;
+        if (!ordered.IsFlushed)
         {
-            names.MayBeListed = false;
+            await ordered.FlushAsync();
+            if (TryList(cred, directory, cookie, maxBytes, page))
+            {
+                return Errno.Ok;
+            }
         }
+        CacheStamp stamp = cache.Validity.Stamp(flushed);
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.Readdir, cred, directory);
+        writer.U64(cookie);
+        writer.U32((uint)maxBytes);
+        byte[] body = ArrayPool<byte>.Shared.Rent(maxBytes);
+        InvokeResult result =
+            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, body.AsMemory(0, maxBytes), call);
+        rpc.Return(buffer);
+        page.Begin(cookie, result.IsLeased ? stamp : stamp.WithoutLease);
+        if (result.Status == Errno.Ok)
+        {
+            Decode(body.AsSpan(0, result.BodyBytes), page);
+            _directories.StoreListing(cred, directory, page);
+        }
+        ArrayPool<byte>.Shared.Return(body);
+        return result.Status;
+    }
+
+    private void Prefetch(in Credentials cred, List<FileHandle>? directories)
+    {
+        for (int i = 0; i < directories?.Count; i++)
+        {
+            if (prefetcher.TryBegin(directories[i]))
+            {
+                prefetcher.Track(directories[i], PrefetchAsync(cred, directories[i]));
+            }
+        }
+    }
+
+    private async ValueTask<Errno> PrefetchAsync(Credentials cred, FileHandle directory)
+    {
+        Errno status = await FetchListingAsync(cred, directory, 0, FileLimits.MaxTransferBytes, new DirectoryPage(),
+            CallToken.Background);
+        _inodes.Find(directory)?.Dentries?.WasPrefetched = true;
+        return status;
     }
 }

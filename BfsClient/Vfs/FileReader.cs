@@ -1,33 +1,77 @@
+using System.Runtime.CompilerServices;
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-using System.Runtime.CompilerServices;
+namespace BfsClient.Vfs;
 
-namespace BfsClient.FileSystem;
-
-// Large files that are read from one end to the other.
-public sealed partial class RemoteFileSystem
+/// <summary>Reads file data that is not cached: in parallel pieces, and with readahead on slow networks.</summary>
+/// <param name="nowMicros">A monotonic clock.</param>
+/// <param name="after">Runs an action after a delay.</param>
+internal sealed class FileReader(FileSystemOptions options, RpcClient rpc, ClientCache cache, InodeReader inodeReader,
+    BackgroundWork work, Func<long> nowMicros, Action<TimeSpan, Action> after)
 {
-    /// <summary>With so many operations under way nothing is asked for ahead: others want to be answered.</summary>
-    private const int ManyOperations = 48;
+    private const int PieceBytes = FileLimits.MaxTransferBytes;
 
-    /// <summary>With shorter round trips nobody waits long enough to be worth the copying.</summary>
-    private const long LongWayMicros = 2_000;
+    /// <summary>With this many operations in flight readahead pauses, to leave slots to other calls.</summary>
+    private const int MaxInFlight = 48;
 
-    /// <summary>How long a packet and its answer are on their way to most replicas; 0 if that is not known.</summary>
-    public Func<long> RoundTripMicros { get; set; } = () => 0;
+    /// <summary>With shorter round trips, readahead saves less than its copy costs.</summary>
+    private const long MinRoundTripMicros = 2_000;
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Outcome<int>> ReadInOrderAsync(OpenFile file, ulong offset, Memory<byte> destination,
+    public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call) =>
+        options.MayPrefetch && options.RoundTripMicros() >= MinRoundTripMicros
+            ? ReadWithReadaheadAsync(file, offset, destination, call)
+            : destination.Length <= PieceBytes ? ReadPieceAsync(file, offset, destination, call)
+            : ReadPiecesAsync(file, offset, destination, call);
+
+    /// <summary>Requests all pieces at once; the first short one is the end of the file.</summary>
+    public async ValueTask<Outcome<int>> ReadPiecesAsync(OpenFile file, ulong offset, Memory<byte> destination,
         CallToken? call)
     {
-        long begunMicros = _nowMicros();
-        ReadaheadWindow ahead = file.Readahead ??= new ReadaheadWindow(_options.AttributeMicros);
-        List<ReadaheadWindow.Part> parts =
-            ahead.Begin(file.Inode.Cached, offset, destination.Length, begunMicros);
-        int asked = parts.Count == 0 ? 0 : (int)Math.Min(parts[^1].End - offset, (ulong)destination.Length);
-        ValueTask<Outcome<int>> rest = asked == destination.Length
-            ? new(0) : ReadPiecesAsync(file, offset + (ulong)asked, destination[asked..], call);
-        AskAhead(file);
+        int count = (destination.Length + PieceBytes - 1) / PieceBytes;
+        var pieces = new ValueTask<Outcome<int>>[count];
+        for (int i = 0; i < count; i++)
+        {
+            int start = i * PieceBytes;
+            Memory<byte> part = destination.Slice(start, Math.Min(PieceBytes, destination.Length - start));
+#pragma warning disable CA2012 // Each is awaited once, below.
+            pieces[i] = ReadPieceAsync(file, offset + (ulong)start, part, call);
+#pragma warning restore CA2012
+        }
+        int total = 0;
+        bool ended = false;
+        Errno error = Errno.Ok;
+        for (int i = 0; i < count; i++)
+        {
+            Outcome<int> piece = await pieces[i];
+            if (ended)
+            {
+                continue;
+            }
+            error = piece.Error;
+            total += piece.Failed ? 0 : piece.Value;
+            ended = piece.Failed || piece.Value < Math.Min(PieceBytes, destination.Length - (i * PieceBytes));
+        }
+        return error != Errno.Ok ? error : total;
+    }
+
+    private ValueTask<Outcome<int>> ReadPieceAsync(OpenFile file, ulong offset, Memory<byte> destination,
+        CallToken? call) => inodeReader.FetchDataAsync(file.Opener, file.Handle, offset, destination, call);
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Outcome<int>> ReadWithReadaheadAsync(OpenFile file, ulong offset, Memory<byte> destination,
+        CallToken? call)
+    {
+        long begunMicros = nowMicros();
+        ReadaheadWindow window = file.Readahead ??= new ReadaheadWindow(options.AttributeMicros);
+        List<ReadaheadWindow.Part> parts = window.Begin(file.Inode.Cached, offset, destination.Length, begunMicros);
+        int covered = parts.Count == 0 ? 0 : (int)Math.Min(parts[^1].End - offset, (ulong)destination.Length);
+        ValueTask<Outcome<int>> rest = covered == destination.Length
+            ? new(0) : ReadPiecesAsync(file, offset + (ulong)covered, destination[covered..], call);
+        FillWindow(file);
         Outcome<int> outcome = 0;
         foreach (ReadaheadWindow.Part part in parts)
         {
@@ -43,35 +87,35 @@ public sealed partial class RemoteFileSystem
             }
         }
         Outcome<int> last = await rest;
-        ahead.End(destination.Length, begunMicros, _nowMicros());
-        return outcome.Failed || outcome.Value < asked ? outcome
+        window.End(destination.Length, begunMicros, nowMicros());
+        return outcome.Failed || outcome.Value < covered ? outcome
             : last.Failed ? last : outcome.Value + last.Value;
     }
 
-    private void AskAhead(OpenFile file)
+    private void FillWindow(OpenFile file)
     {
-        while (file.Readahead is { NextWanted: { } next } ahead && next < file.Attributes.SizeBytes
-            && _drive.Outstanding < ManyOperations)
+        while (file.Readahead is { NextWanted: { } next } window && next < file.Attributes.SizeBytes
+            && rpc.Outstanding < MaxInFlight)
         {
-            var part = new ReadaheadWindow.Part(next, PieceBytes, _drive.Ask(), file.Inode.Cached.Last.CtimeNanos);
-            ahead.Add(part);
-            _work.Start(FetchAsync(file, part));
-            if (!ahead.HasExpiryTimer)
+            var part = new ReadaheadWindow.Part(next, PieceBytes, cache.Stamp(), file.Inode.Cached.Last.CtimeNanos);
+            window.Add(part);
+            work.Start(FetchAsync(file, part));
+            if (!window.HasExpiryTimer)
             {
-                Watch(file.Inode.Cached, ahead);
+                ArmExpiryTimer(file.Inode.Cached, window);
             }
         }
     }
 
-    private void Watch(CachedInode file, ReadaheadWindow ahead)
+    private void ArmExpiryTimer(CachedInode inode, ReadaheadWindow window)
     {
-        ahead.HasExpiryTimer = true;
-        _after(TimeSpan.FromMicroseconds(_options.AttributeMicros), () =>
+        window.HasExpiryTimer = true;
+        after(TimeSpan.FromMicroseconds(options.AttributeMicros), () =>
         {
-            ahead.HasExpiryTimer = false;
-            if (ahead.DropExpired(file))
+            window.HasExpiryTimer = false;
+            if (window.DropExpired(inode))
             {
-                Watch(file, ahead);
+                ArmExpiryTimer(inode, window);
             }
         });
     }
@@ -84,10 +128,10 @@ public sealed partial class RemoteFileSystem
         }
         catch (Exception e) when (e is not UntrustedStateException)
         {
-            _drive.NoteFailure("a readahead fails with EIO", e);
+            cache.NoteFailure("a readahead fails with EIO", e);
             part.Bytes = Errno.EIO;
         }
         part.Arrived.Set();
-        AskAhead(file);
+        FillWindow(file);
     }
 }

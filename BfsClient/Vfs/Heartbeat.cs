@@ -1,129 +1,127 @@
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-// Files that are open here stay when another mount removes them. The replicas keep what was removed for half a minute,
-// and for longer if they are told that it is open; they do so only while somebody else may have files open.
-public sealed partial class RemoteFileSystem
+/// <summary>
+/// Tells the replicas which files are open here, so that these survive removal by another mount, and has locks renewed.
+/// The replicas retain a removed file for half a minute, and longer while heartbeats name it; but only while they
+/// believe that another mount has files open.
+/// </summary>
+/// <param name="self">The credentials of heartbeats.</param>
+/// <param name="nowMicros">A monotonic clock.</param>
+/// <param name="after">Runs an action after a delay.</param>
+internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases leases, LockRenewer locks,
+    Credentials self, BackgroundWork work, Func<long> nowMicros, Action<TimeSpan, Action> after)
 {
-    private static readonly TimeSpan s_sayAgainTime = TimeSpan.FromSeconds(10);
+    /// <summary>For this long after a heartbeat the replicas assume that files are open here.</summary>
+    private const long ValidMicros = 20_000_000;
 
-    /// <summary>For so long after they were told last, replicas count on files that are open here.</summary>
-    private const long KnownMicros = 20_000_000;
+    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(10);
 
-    private readonly Action<TimeSpan, Action> _after;
+    private readonly List<Signal> _waiters = [];
 
-    // The first operation of a mount says it too.
-    private long _saidMicros;
-    private bool _willSayAgain;
-    private int _saying;
-    private readonly List<Signal> _waitingToBeCountedOn = [];
+    // The first operation of a mount counts as a heartbeat.
+    private long _sentMicros = nowMicros();
+    private bool _isScheduled;
+    private int _inFlight;
 
-    /// <summary>
-    /// Whether this mount has the drive to itself, so that nobody else removes anything; replicas know when that ends.
-    /// </summary>
-    public Func<bool> IsAlone { get; set; } = () => false;
+    private bool IsRecent => TimeSpan.FromMicroseconds(nowMicros() - _sentMicros) <= s_interval;
 
-    /// <summary>
-    /// Waits until the replicas count on files that are open here: a moment, when none was for a while.
-    /// </summary>
-    private ValueTask WhenCountedOnAsync()
+    /// <summary>Waits until the replicas retain removed files for this mount: a round trip after idling.</summary>
+    public ValueTask EnsureAsync()
     {
-        StartHeartbeat();
-        if (IsSaidRecently || IsCountedOnAlone())
+        Start();
+        if (IsRecent)
         {
             return default;
         }
-        // Now also if nobody has to wait for it: the first heartbeat might come too late.
-        SayUnlessSaying();
-        if (_saying == 0 || _nowMicros() - _saidMicros < KnownMicros)
+        if (leases.HasDelegation)
+        {
+            // No other mount can remove anything, and the replicas count the delegation's end as a heartbeat.
+            _sentMicros = nowMicros();
+            return default;
+        }
+        // Sent even if the caller need not wait: the first scheduled heartbeat might be too late.
+        SendUnlessInFlight();
+        if (_inFlight == 0 || nowMicros() - _sentMicros < ValidMicros)
         {
             return default;
         }
         var signal = Signal.Rent();
-        _waitingToBeCountedOn.Add(signal);
+        _waiters.Add(signal);
         return signal.Task;
     }
 
-    private bool IsSaidRecently => TimeSpan.FromMicroseconds(_nowMicros() - _saidMicros) <= s_sayAgainTime;
-
-    /// <summary>Renews open files and locks at the replicas, until no file is open.</summary>
-    private void StartHeartbeat()
+    /// <summary>Heartbeats continue until no file is open.</summary>
+    public void Start()
     {
-        if (!_willSayAgain)
+        if (!_isScheduled)
         {
-            _willSayAgain = true;
-            _after(s_sayAgainTime, SayAgain);
+            _isScheduled = true;
+            after(s_interval, Beat);
         }
     }
 
-    /// <summary>
-    /// Nobody else can remove anything now; and when that ends, replicas count on what is open here, as if they had
-    /// been told then.
-    /// </summary>
-    private bool IsCountedOnAlone()
+    public async ValueTask SendAsync()
     {
-        bool alone = IsAlone();
-        _saidMicros = alone ? _nowMicros() : _saidMicros;
-        return alone;
+        _inFlight++;
+        // After a long wait it is unknown when the replicas executed it, and heartbeats were skipped.
+        if (await SendOpenFilesAsync() == Errno.Ok && !IsRecent)
+        {
+            await SendOpenFilesAsync();
+        }
+        _inFlight--;
+        Signal[] waiters = [.. _waiters];
+        _waiters.Clear();
+        Array.ForEach(waiters, w => w.Set());
     }
 
-    private void SayAgain()
+    private void Beat()
     {
-        _willSayAgain = false;
-        if (_nodes.Values.Any(n => n.OpenCount > 0))
+        _isScheduled = false;
+        if (open.All.Any(n => n.OpenCount > 0))
         {
-            StartHeartbeat();
-            // Also with the delegation: files that others removed before it expire all the same.
-            SayUnlessSaying();
-            _work.Start(RenewLocksAsync());
+            Start();
+            // Also under the delegation: files that others removed before it expire all the same.
+            SendUnlessInFlight();
+            work.Start(locks.RenewAllAsync());
         }
     }
 
-    private void SayUnlessSaying()
+    private void SendUnlessInFlight()
     {
-        if (_saying == 0)
+        if (_inFlight == 0)
         {
-            _work.Start(SayWhatIsOpenAsync());
+            work.Start(SendAsync());
         }
     }
 
-    private async ValueTask SayWhatIsOpenAsync()
+    private async ValueTask<Errno> SendOpenFilesAsync()
     {
-        _saying++;
-        // After a long wait it is not known when the replicas executed it, and heartbeats were skipped.
-        if (await SayAllAsync() == Errno.Ok && !IsSaidRecently)
-        {
-            await SayAllAsync();
-        }
-        _saying--;
-        Signal[] waiting = [.. _waitingToBeCountedOn];
-        _waitingToBeCountedOn.Clear();
-        Array.ForEach(waiting, w => w.Set());
-    }
-
-    private async ValueTask<Errno> SayAllAsync()
-    {
-        long now = _nowMicros();
-        ulong[] open = [.. _nodes.Values.Where(n => n.OpenCount > 0).Select(n => n.Handle.Packed)];
+        long now = nowMicros();
+        ulong[] files = [.. open.All.Where(n => n.OpenCount > 0).Select(n => n.Handle.Packed)];
         Errno status = Errno.Ok;
-        for (int start = 0; start == 0 || start < open.Length; start += FileLimits.MaxOpenHandles)
+        for (int start = 0; start == 0 || start < files.Length; start += FileLimits.MaxOpenHandles)
         {
-            status = await SayAsync(open.AsMemory(start, Math.Min(FileLimits.MaxOpenHandles, open.Length - start)));
+            int count = Math.Min(FileLimits.MaxOpenHandles, files.Length - start);
+            status = await SendKeepOpenAsync(files.AsSpan(start, count));
         }
-        _saidMicros = Math.Max(_saidMicros, now);
+        _sentMicros = Math.Max(_sentMicros, now);
         return status;
     }
 
-    private ValueTask<Errno> SayAsync(ReadOnlyMemory<ulong> open)
+    private ValueTask<Errno> SendKeepOpenAsync(ReadOnlySpan<ulong> files)
     {
-        OpBuffer buffer = _drive.Rent();
-        WireWriter writer = buffer.Begin(FileOp.KeepOpen, Housekeeping);
-        writer.U16((ushort)open.Length);
-        foreach (ulong handle in open.Span)
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.KeepOpen, self);
+        writer.U16((ushort)files.Length);
+        foreach (ulong file in files)
         {
-            writer.Handle(FileHandle.Unpack(handle));
+            writer.Handle(FileHandle.Unpack(file));
         }
-        return _drive.TellAsync(buffer.Written(writer), call: null);
+        return rpc.ControlAsync(buffer.Written(writer), call: null);
     }
 }

@@ -1,18 +1,8 @@
-using System.Runtime.InteropServices;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
-
-/// <summary>An error or a value.</summary>
-[StructLayout(LayoutKind.Auto)]
-public readonly record struct Outcome<T>(Errno Error, T Value)
-{
-    public bool Failed => Error != Errno.Ok;
-
-    public static implicit operator Outcome<T>(T value) => new(Errno.Ok, value);
-
-    public static implicit operator Outcome<T>(Errno error) => new(error, default!);
-}
+namespace BfsClient.Vfs;
 
 /// <summary>Who asks, as the replicas check it.</summary>
 /// <param name="Pid">The calling thread, whose supplementary groups count; 0 if unknown.</param>
@@ -23,46 +13,19 @@ public readonly record struct Caller(uint Uid, uint Gid, uint Pid = 0, CallToken
     public bool IsCapable { get; init; }
 }
 
-/// <summary>What SetAttr changes: fields whose bit is set in the mask.</summary>
-public readonly record struct AttributeChange(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong SizeBytes,
-    long AtimeNanos, long MtimeNanos);
-
-/// <summary>How a file is opened.</summary>
-[Flags]
-public enum OpenMode
-{
-    Read = 0,
-    Write = 1,
-
-    /// <summary>Sets the size to zero.</summary>
-    Truncate = 2,
-
-    /// <summary>Writes go to the end, wherever it is when they are executed.</summary>
-    Append = 4,
-
-    /// <summary>Create fails if the name exists.</summary>
-    Exclusive = 8,
-    ReadWrite = 16,
-
-    /// <summary>
-    /// The caller has nothing of the content and will probably read it at once: a small file brings it along.
-    /// </summary>
-    WithContent = 32,
-}
-
 /// <summary>Figures of the whole drive, as Statfs gives them.</summary>
 public readonly record struct DriveStatistics(uint BlockBytes, uint NameMax, ulong Blocks, ulong BlocksFree,
     ulong BlocksAvailable, ulong Inodes, ulong InodesFree);
 
 /// <summary>An entry of a listing, valid until the directory is read on.</summary>
 /// <param name="NextCookie">Where the listing goes on after this entry.</param>
-/// <param name="Settled">Whether the attributes count: false while data written here is still on its way.</param>
-public readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes attributes, bool settled,
+/// <param name="hasValidAttributes">Whether the attributes count: false while data written here is still on its way.</param>
+public readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes attributes, bool hasValidAttributes,
     ReadOnlySpan<byte> name)
 {
     public ulong NextCookie { get; } = nextCookie;
     public FileAttributes Attributes { get; } = attributes;
-    public bool HasValidAttributes { get; } = settled;
+    public bool HasValidAttributes { get; } = hasValidAttributes;
     public ReadOnlySpan<byte> Name { get; } = name;
 }
 
@@ -70,20 +33,8 @@ public readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes attri
 /// The file operations that a front end (FUSE, Dokan) turns its system's calls into. Used by the loop's thread only.
 /// Names and paths are bytes; arguments passed as spans are copied before the call returns. Errors are Linux's.
 /// </summary>
-public interface IFileOperations
+internal interface IFileOperations
 {
-    /// <summary>
-    /// Told when cached attributes of an open file are outdated that it did not change itself: for example a write took
-    /// its set-user-ID bit.
-    /// </summary>
-    Action<FileHandle>? AttributesOutdated { get; set; }
-
-    /// <summary>For front ends whose calls overtake each other: waits for all that programs have made so far.</summary>
-    Func<ValueTask> EarlierCallsArrived { get; set; }
-
-    /// <summary>Told of each change that is made here, before its caller is.</summary>
-    Action? Changed { get; set; }
-
     ValueTask<Outcome<FileAttributes>> LookupAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name);
 
     /// <summary>Attributes that cover every write acknowledged here.</summary>
@@ -118,9 +69,9 @@ public interface IFileOperations
 
     /// <summary>Limits a user, or a directory with all below it.</summary>
     /// <param name="file">The directory; for a user anything on the drive.</param>
-    /// <param name="mostBytes">0: no limit; <see cref="FileLimits.SameQuota"/>: the one that there is.</param>
-    ValueTask<Errno> SetQuotaAsync(in Caller caller, FileHandle file, QuotaKind kind, uint uid, ulong mostBytes,
-        ulong mostFiles);
+    /// <param name="maxBytes">0: no limit; <see cref="FileLimits.SameQuota"/>: the one that there is.</param>
+    ValueTask<Errno> SetQuotaAsync(in Caller caller, FileHandle file, QuotaKind kind, uint uid, ulong maxBytes,
+        ulong maxFiles);
 
     /// <summary>
     /// Limits from a subject on (<see cref="QuotaEntry"/>), after the subject from which there are more:

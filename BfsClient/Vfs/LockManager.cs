@@ -1,69 +1,75 @@
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-// Locks of programs. Here they are kept apart from each other; LockLeases has the replicas keep machines apart.
-public sealed partial class RemoteFileSystem
+/// <summary>
+/// The locks of fcntl(2) and flock(2). It arbitrates between programs on this machine; <see cref="LockLeases"/> has the
+/// replicas arbitrate between machines.
+/// </summary>
+internal sealed class LockManager
 {
-    /// <summary>Renewals in flight: one by one, thousands would outlast their leases on a slow network.</summary>
-    private const int MaxRenewals = 16;
+    private static readonly TimeSpan s_minBackoff = TimeSpan.FromMilliseconds(1);
+    private static readonly TimeSpan s_maxBackoff = TimeSpan.FromMilliseconds(100);
 
-    private static readonly TimeSpan s_shortestWait = TimeSpan.FromMilliseconds(1);
-    private static readonly TimeSpan s_longestWait = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>
-    /// How long a lock that was granted under the delegation stays unknown to the replicas. It ends with the
-    /// delegation, which a mount that stalls loses far sooner than a lease.
-    /// </summary>
-    private static readonly TimeSpan s_longestAhead = TimeSpan.FromSeconds(1);
-
+    private readonly OrderedRpc _rpc;
+    private readonly DataCache _data;
     private readonly LockLeases _leases;
-    private bool _willSendAhead;
-    private bool _isRenewing;
+    private readonly LockRenewer _renewer;
+    private readonly WriteBuffer _writes;
+    private readonly FrontEndEvents _frontEnd;
+    private readonly LossLog _log;
+    private readonly BackgroundWork _work;
+    private readonly Action<TimeSpan, Action> _after;
 
-    /// <summary>
-    /// Told of a file whose locks were lost: another mount got them, as the replicas did not hear from this one for
-    /// long, or forgot them in a power failure.
-    /// </summary>
-    public Action<FileHandle>? LocksLost { get; set; }
+    /// <param name="after">Runs an action after a delay.</param>
+    public LockManager(OrderedRpc rpc, DataCache data, LockLeases leases, LockRenewer renewer, WriteBuffer writes,
+        FrontEndEvents frontEnd, LossLog log, BackgroundWork work, Action<TimeSpan, Action> after)
+    {
+        (_rpc, _data, _leases, _renewer, _writes) = (rpc, data, leases, renewer, writes);
+        (_frontEnd, _log, _work, _after) = (frontEnd, log, work, after);
+        EventPump.Drain(leases.Losses, OnLocksLost);
+    }
 
-    public Func<ValueTask> EarlierCallsArrived { get; set; } = () => default;
-
-    public async ValueTask<Errno> SetLockAsync(OpenFile file, FileLock wanted, bool waits, CallToken? call)
+    /// <inheritdoc cref="IFileOperations.SetLockAsync"/>
+    public async ValueTask<Errno> SetAsync(OpenFile file, FileLock wanted, bool waits, CallToken? call)
     {
         if (call is { Interrupted: true })
         {
             return Errno.EINTR;
         }
-        OpenInode node = file.Inode;
-        // Nobody else can have locked what was made here since this mount has the drive to itself.
-        LockedFile locked = node.Locked ??= new LockedFile
+        OpenInode inode = file.Inode;
+        // No other mount can have locked a file that was created under the current delegation.
+        LockedFile locked = inode.Locked ??= new LockedFile
         {
-            IsDelegated = node.CreatedInEpoch is { } made && SharingsIfAlone() == made,
-            CtimeNanos = node.Cached.Last.CtimeNanos,
+            IsDelegated = inode.CreatedInEpoch is { } epoch && _leases.DelegationEpoch() == epoch,
+            CtimeNanos = inode.Cached.Last.CtimeNanos,
         };
         locked.User = file;
         // Programs use alarms to end waits. A release cannot be undone, so no signal ends it.
         call?.EndsWithSignal = waits && !locked.Locks.IsWeakenedBy(wanted);
         if (wanted.Kind == LockKind.None)
         {
-            return await UnlockAsync(node, wanted);
+            return await UnlockAsync(inode, wanted);
         }
         await AwaitReleasesAsync(file);
         locked.NoteOwner(file, wanted.Owner);
-        for (TimeSpan pause = s_shortestWait; ; pause = pause < s_longestWait ? 2 * pause : pause)
+        for (TimeSpan backoff = s_minBackoff; ; backoff = backoff < s_maxBackoff ? 2 * backoff : backoff)
         {
-            Errno status = await TryLockAsync(node, wanted, call);
+            Errno status = await TryLockAsync(inode, wanted, call);
             if (status == Errno.ENOLCK)
             {
-                await ConfirmLocksAsync(l => l.IsUnsent && l.SentCount > l.Locks.Held.Count);
-                status = await TryLockAsync(node, wanted, call);
+                await _renewer.SendAsync(l => l.IsUnsent && l.SentCount > l.Locks.Held.Count);
+                status = await TryLockAsync(inode, wanted, call);
             }
             bool holds = locked.Locks.HasOwner(wanted.Owner, wanted.OfWhole);
             if (holds && wanted.OfWhole && (status == Errno.ELOCKLOST || (status == Errno.EAGAIN && waits)))
             {
-                // flock(2) converts by unlocking first; else two that upgrade would wait for each other.
-                await UnlockAsync(node, wanted with { Kind = LockKind.None });
+                // flock(2) converts by unlocking first; otherwise two upgraders would deadlock.
+                await UnlockAsync(inode, wanted with { Kind = LockKind.None });
                 continue;
             }
             // A program that extends a lost record lock would act on what it read under it.
@@ -77,12 +83,12 @@ public sealed partial class RemoteFileSystem
             {
                 return Errno.EINTR;
             }
-            await locked.WaitForReleaseAsync(pause, _after);
+            await locked.WaitForReleaseAsync(backoff, _after);
         }
     }
 
-    /// <summary>A lock that would keep a program from having the wanted one; null if there is none.</summary>
-    public async ValueTask<Outcome<FileLock?>> FindLockAsync(OpenFile file, FileLock wanted)
+    /// <inheritdoc cref="IFileOperations.FindLockAsync"/>
+    public async ValueTask<Outcome<FileLock?>> FindAsync(OpenFile file, FileLock wanted)
     {
         await AwaitReleasesAsync(file);
         LockedFile? locked = file.Inode.Locked;
@@ -94,15 +100,63 @@ public sealed partial class RemoteFileSystem
         {
             return (FileLock?)null;
         }
-        OpBuffer buffer = _drive.Rent();
+        OpBuffer buffer = _rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.GetLocks, file.Opener, file.Handle);
         byte[] locks = new byte[BfsCore.Limits.MaxResultBytes];
-        InvokeResult result = await _drive.AskAsync(buffer.Written(writer), locks, call: null);
-        FileLock? found = FirstThatExcludes(wanted, new WireReader(locks.AsSpan(0, result.BodyBytes)));
+        InvokeResult result = await _rpc.ReadAsync(buffer.Written(writer), locks, call: null);
+        FileLock? found = FirstConflict(wanted, new WireReader(locks.AsSpan(0, result.BodyBytes)));
         return result.Status is Errno.Ok or Errno.ENOSYS ? found : result.Status;
     }
 
-    private static FileLock? FirstThatExcludes(in FileLock wanted, WireReader locks)
+    /// <summary>
+    /// To be awaited before a lock is released or downgraded: the next holder must see what was stored through memory
+    /// maps. Under the delegation that holder is on this mount, and shares the pages.
+    /// </summary>
+    public ValueTask BeforeUnlockAsync(OpenFile file, ulong owner)
+    {
+        OpenInode inode = file.Inode;
+        if (inode.MappableCount == 0 || (inode.Cached.Last.SizeBytes == 0 && inode.Writes.IsEmpty)
+            || inode.Locked?.Locks.Held.Any(l => l.Owner == owner && l.Kind == LockKind.Exclusive) != true)
+        {
+            return default;
+        }
+        bool hasDelegation = _leases.HasDelegation;
+        inode.NeedsWriteBack |= hasDelegation;
+        return hasDelegation ? default : _frontEnd.PageWriteBacks.PostAsync(inode.Handle);
+    }
+
+    /// <summary>Applies an unlock.</summary>
+    public async ValueTask<Errno> ReleaseAsync(OpenInode inode, FileLock released)
+    {
+        LockedFile locked = inode.Locked!;
+        await locked.Requests.EnterAsync();
+        try
+        {
+            return await ReduceAsync(inode, locked.Locks.With(released));
+        }
+        finally
+        {
+            locked.Requests.Exit();
+            locked.WakeWaiters();
+        }
+    }
+
+    /// <summary>An open file's last descriptor is closed, which ends all locks that were taken through it.</summary>
+    public async ValueTask ReleaseAllAsync(OpenFile file)
+    {
+        LockedFile locked = file.Inode.Locked!;
+        locked.NoteRelease(file);
+        await locked.Requests.EnterAsync();
+        ProgramLocks next = new([.. locked.Locks.Held.Where(l => !file.LockOwners.Contains(l.Owner))]);
+        if (next.Held.Count < locked.Locks.Held.Count)
+        {
+            await ReduceAsync(file.Inode, next);
+        }
+        locked.Requests.Exit();
+        locked.WakeWaiters();
+    }
+
+    private static FileLock? FirstConflict(in FileLock wanted, WireReader locks)
     {
         while (locks.Remaining >= FileLimits.LockBytes)
         {
@@ -116,89 +170,43 @@ public sealed partial class RemoteFileSystem
         return null;
     }
 
-    /// <summary>Programs do not wait until the last closing of a file has arrived, which frees its locks.</summary>
+    /// <summary>close(2) returns before the file's release arrives, which frees its locks.</summary>
     private async ValueTask AwaitReleasesAsync(OpenFile file)
     {
         if (file.Inode.Locked is { } locked && locked.MayBeReleasedBeside(file))
         {
-            await EarlierCallsArrived();
+            await _frontEnd.CallBarriers.PostAsync(default);
             await locked.Requests.EnterAsync();
             locked.Requests.Exit();
         }
     }
 
-    private async ValueTask<Errno> FlushThenUnlockAsync(OpenFile file, ulong owner)
+    private async ValueTask<Errno> UnlockAsync(OpenInode inode, FileLock released)
     {
-        LockedFile locked = file.Inode.Locked!;
-        bool hasLost = file.HasLostLocks;
-        locked.NoteClosing(file, owner);
-        Errno status = await FlushDataAsync(file);
-        if (locked.Locks.HasOwner(owner, ofWhole: false))
-        {
-            int losses = locked.Losses;
-            await ReleaseAsync(file.Inode, new FileLock(LockKind.None, OfWhole: false, owner, 0, ulong.MaxValue));
-            hasLost |= locked.Losses != losses;
-        }
-        return hasLost ? Errno.EIO : status;
-    }
-
-    /// <summary>The last descriptor of an opening is gone, and with it all locks that were taken through it.</summary>
-    private async ValueTask ReleaseAllLocksAsync(OpenFile file)
-    {
-        LockedFile locked = file.Inode.Locked!;
-        locked.NoteRelease(file);
-        await locked.Requests.EnterAsync();
-        ProgramLocks next = new([.. locked.Locks.Held.Where(l => !file.LockOwners.Contains(l.Owner))]);
-        if (next.Held.Count < locked.Locks.Held.Count)
-        {
-            await ReduceLocksAsync(file.Inode, next);
-        }
-        locked.Requests.Exit();
-        locked.WakeWaiters();
-        CloseOpening(file);
-    }
-
-    private async ValueTask<Errno> UnlockAsync(OpenInode node, FileLock released)
-    {
-        if (node.Locked!.IsLost)
+        if (inode.Locked!.IsLost)
         {
             // Dirty pages of a memory map must be written, and refused, while the file is still fenced.
-            await InvalidateCaches([node.Handle]);
+            await _frontEnd.Invalidations.PostAsync([inode.Handle]);
         }
-        return await ReleaseAsync(node, released);
+        return await ReleaseAsync(inode, released);
     }
 
-    private async ValueTask<Errno> ReleaseAsync(OpenInode node, FileLock released)
+    private async ValueTask<Errno> ReduceAsync(OpenInode inode, ProgramLocks next)
     {
-        LockedFile locked = node.Locked!;
-        await locked.Requests.EnterAsync();
-        try
+        // The next holder must see what was written. Also under the delegation, whose return waits for no writes.
+        await _writes.FlushAsync(inode);
+        bool wasLost = inode.Locked!.IsLost;
+        Errno status = await _leases.ReleaseAsync(inode, next);
+        if (wasLost && !inode.Locked.IsLost)
         {
-            return await ReduceLocksAsync(node, locked.Locks.With(released));
-        }
-        finally
-        {
-            locked.Requests.Exit();
-            locked.WakeWaiters();
-        }
-    }
-
-    private async ValueTask<Errno> ReduceLocksAsync(OpenInode node, ProgramLocks next)
-    {
-        // The next holder is to see what was written. Under the delegation too: returning that waits for no writes.
-        await _writes.FlushAsync(node);
-        bool wasLost = node.Locked!.IsLost;
-        Errno status = await _leases.ReleaseAsync(node, next);
-        if (wasLost && !node.Locked.IsLost)
-        {
-            InvalidateFenced(node);
+            InvalidateFenced(inode);
         }
         return status;
     }
 
-    private async ValueTask<Errno> TryLockAsync(OpenInode node, FileLock wanted, CallToken? call)
+    private async ValueTask<Errno> TryLockAsync(OpenInode inode, FileLock wanted, CallToken? call)
     {
-        LockedFile locked = node.Locked!;
+        LockedFile locked = inode.Locked!;
         Errno status;
         await locked.Requests.EnterAsync();
         try
@@ -206,7 +214,7 @@ public sealed partial class RemoteFileSystem
             status = call is { Interrupted: true } ? Errno.EINTR
                 : locked.IsLost ? Errno.ELOCKLOST
                 : locked.Locks.FindConflict(wanted) is not null ? Errno.EAGAIN
-                : await AcquireAsync(node, wanted, call);
+                : await AcquireAsync(inode, wanted, call);
         }
         finally
         {
@@ -219,21 +227,21 @@ public sealed partial class RemoteFileSystem
         return status;
     }
 
-    private async ValueTask<Errno> AcquireAsync(OpenInode node, FileLock wanted, CallToken? call)
+    private async ValueTask<Errno> AcquireAsync(OpenInode inode, FileLock wanted, CallToken? call)
     {
-        LockedFile locked = node.Locked!;
+        LockedFile locked = inode.Locked!;
         ProgramLocks before = locked.Locks;
         bool weakens = before.IsWeakenedBy(wanted);
         if (locked.DirtyPagesCtimeNanos != 0 && !_leases.AreLocal(locked))
         {
-            // A new lock would make their token valid again, whoever has locked the file in between.
-            await WriteBackPages(node.Handle);
+            // A new lock would make the dirty pages' token valid again, whoever has locked the file in between.
+            await _frontEnd.PageWriteBacks.PostAsync(inode.Handle);
         }
         if (weakens || !_leases.AreLocal(locked))
         {
-            await _writes.FlushAsync(node);
+            await _writes.FlushAsync(inode);
         }
-        Errno status = await _leases.AcquireAsync(node, before.With(wanted));
+        Errno status = await _leases.AcquireAsync(inode, before.With(wanted));
         if (status != Errno.Ok)
         {
             return status;
@@ -241,115 +249,31 @@ public sealed partial class RemoteFileSystem
         if (call is { Interrupted: true } && !weakens)
         {
             // The program got EINTR. Undone before the next request, which may be this call restarted.
-            await _leases.ReleaseAsync(node, before);
+            await _leases.ReleaseAsync(inode, before);
             return Errno.EINTR;
         }
         call?.EndsWithSignal = false;
-        // The holder is to see what others wrote.
-        node.Cached.Revalidate();
-        if (locked.IsUnsent && !_willSendAhead)
+        // The holder must see what others wrote.
+        inode.Cached.Revalidate();
+        if (locked.IsUnsent)
         {
-            _willSendAhead = true;
-            _after(s_longestAhead, SendLocksAhead);
+            _renewer.ScheduleSend();
         }
         return Errno.Ok;
     }
 
-    private void SendLocksAhead()
+    private void OnLocksLost(OpenInode inode)
     {
-        _willSendAhead = false;
-        _work.Start(ConfirmLocksAsync(l => l.IsUnsent && l.Locks.Held.Count > 0));
-    }
-
-    /// <summary>Has a change made; one of a locked file's content only while the locks are valid.</summary>
-    private ValueTask<Errno> ChangeFencedAsync(Mutation change, CallToken? call) =>
-        change.Reshapes && _nodes.TryGetValue(change.File.Packed, out OpenInode? node)
-            ? _leases.MutateAsync(node, change, call) : _drive.ChangeAsync(change, call);
-
-    private void OnLocksLost(OpenInode node)
-    {
-        FailOpenings(node);
-        InvalidateFenced(node);
-        LocksLost?.Invoke(node.Handle);
+        inode.NoteLoss();
+        InvalidateFenced(inode);
+        _log.NoteLocksLost(inode.Handle);
     }
 
     /// <summary>The caches may hold writes that were refused.</summary>
-    private void InvalidateFenced(OpenInode node)
+    private void InvalidateFenced(OpenInode inode)
     {
-        _drive.ForgetContent(node.Cached);
-        node.Cached.Revalidate();
-        _work.Start(InvalidateCaches([node.Handle]));
-    }
-
-    private long? SharingsIfAlone() => _leases.DelegationEpoch();
-
-    /// <summary>
-    /// Others may use the drive from now on: the replicas are told of locks that were only known here.
-    /// </summary>
-    public async ValueTask ShareLocksAsync()
-    {
-        _leases.NoteDelegationReturn();
-        foreach (OpenInode node in _nodes.Values)
-        {
-            node.Locked?.IsDelegated = false;
-        }
-        await FlushUnlockedAsync();
-        foreach (OpenInode node in _nodes.Values)
-        {
-            node.Locked?.DirtyPagesCtimeNanos = 0;
-        }
-        await ConfirmLocksAsync(l => l.IsUnsent);
-    }
-
-    /// <summary>With each heartbeat, unless the last renewals still wait for the replicas.</summary>
-    private async ValueTask RenewLocksAsync()
-    {
-        if (!_isRenewing)
-        {
-            _isRenewing = true;
-            await ConfirmLocksAsync(l => l.Locks.Held.Count > 0);
-            _isRenewing = false;
-        }
-    }
-
-    /// <summary>Tells the replicas of the locks on some files.</summary>
-    private async ValueTask ConfirmLocksAsync(Func<LockedFile, bool> which)
-    {
-        Queue<Task> inFlight = new();
-        foreach (OpenInode node in _nodes.Values.Where(n => n.Locked is { } locked && which(locked)).ToArray())
-        {
-            inFlight.Enqueue(ConfirmLocksAsync(node).AsTask());
-            if (inFlight.Count == MaxRenewals)
-            {
-                await inFlight.Dequeue();
-            }
-        }
-        while (inFlight.TryDequeue(out Task? confirming))
-        {
-            await confirming;
-        }
-    }
-
-    private async ValueTask ConfirmLocksAsync(OpenInode node)
-    {
-        await _leases.RenewAsync(node);
-        // It may have been dropped meanwhile, and the file opened again.
-        if (_nodes.GetValueOrDefault(node.Handle.Packed) == node)
-        {
-            DropIfUnused(node, Housekeeping);
-        }
-    }
-
-    /// <summary>
-    /// After a rollback the replicas may lack locks that are held here, and have others that were released.
-    /// </summary>
-    private async ValueTask RestoreLocksAsync(FileHandle file)
-    {
-        // As an opening, so that it takes its turn with programs that lock the file meanwhile.
-        OpenFile open = Use(_options.Housekeeping, file, OpenMode.Read);
-        LockedFile locked = open.Inode.Locked ??= new LockedFile();
-        locked.User ??= open;
-        await _leases.RenewAsync(open.Inode, isRecovery: true);
-        Release(open);
+        _data.Invalidate(inode.Cached);
+        inode.Cached.Revalidate();
+        _work.Start(_frontEnd.Invalidations.PostAsync([inode.Handle]));
     }
 }

@@ -1,4 +1,7 @@
-namespace BfsClient.FileSystem;
+using BfsClient.WriteBack;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Vfs;
 
 /// <summary>Tells people of changes that were lost: once for each path, and at last that there are more.</summary>
 /// <param name="log">Takes a line.</param>
@@ -22,6 +25,10 @@ internal sealed class LossLog(Action<string> log)
 
     public void NoteRevocation() => log("this mount lost the delegation, as it did not return it within 2 s: other "
         + "mounts may have missed its last changes and locks, and all changes wait for the replicas for 10 minutes");
+
+    public void NoteLocksLost(FileHandle file) => log($"locks on the file with inode number {file.Inode} were lost to "
+        + "another machine, while this one was cut off or after a power failure of the replicas; writes to it "
+        + "give EIO until the programs that held them unlock or close it");
 
     public void Note(LostMutation lost)
     {

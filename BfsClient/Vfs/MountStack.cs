@@ -1,59 +1,118 @@
-namespace BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Vfs;
 
 /// <summary>
-/// The cache and the file system of one mount, connected as its options demand. They get time only from here, so that
-/// the simulator runs what a relay runs.
+/// The layers of one mount below its front end, constructed bottom up: a component is given only earlier ones. They get
+/// time only from here, so that the simulator runs the same code as a relay.
 /// </summary>
 internal sealed class MountStack
 {
-    private readonly LossLog _losses;
+    private readonly BackgroundWork _work = new();
+    private readonly WriteBuffer _writes;
+    private readonly OpenInodeTable _open;
+    private readonly MountSession _session;
 
-    /// <param name="self">Who operations without a caller run as.</param>
-    /// <param name="nowMicros">A clock that never goes back.</param>
-    /// <param name="after">Runs an action on the same thread when a time has passed.</param>
+    /// <param name="nowMicros">A monotonic clock.</param>
+    /// <param name="after">Runs an action on the loop's thread after a delay.</param>
     /// <param name="warn">Takes lines for the relay's log.</param>
-    public MountStack(IInvoker invoker, MountOptions options, Caller self, Func<long> nowMicros,
-        Action<TimeSpan, Action> after, Action<string> warn)
+    public MountStack(IInvoker invoker, FileSystemOptions options, Func<long> nowMicros, Action<TimeSpan, Action> after,
+        Action<string> warn)
     {
-        FileSystemOptions fileOptions = new(options.AttributeMillis * 1000, options.Strict, self, options.Synchronous);
-        Credentials asker = new(self.Uid, self.Gid, []);
-        IInvoker recalling = new RecallingInvoker(invoker, asker, after);
-        // A soft mount may be told that an operation has ended which is executed later; a strict one may not rely on
-        // clocks.
-        IResultLease? lease = options.Strict || options.SoftTimeoutMillis > 0 ? null : invoker as IResultLease;
-        Drive = new KnownDrive(recalling, lease, options.Strict ? 0 : fileOptions.AttributeMicros, nowMicros);
-        Drive.Failures = new FailureLog(warn);
-        Files = new RemoteFileSystem(Drive, fileOptions, nowMicros, after);
-        _losses = new LossLog(warn);
-        Files.LocksLost = file => warn($"locks on the file with inode number {file.Inode} were lost to "
-            + "another machine, while this one was cut off or after a power failure of the replicas; writes to it "
-            + "give EIO until the programs that held them unlock or close it");
-        if (lease is not null && !options.Synchronous)
+        Credentials self = new(options.Self.Uid, options.Self.Gid, []);
+        RpcClient rpc = new(new RecallingInvoker(invoker, self, after));
+
+        Validity validity = new(options.Lease, options.Strict ? 0 : options.AttributeMicros, nowMicros);
+        ClientCache cache = Cache = new(validity, new FailureLog(warn), options.MaxInodes, options.MaxDataBytes);
+        Updater = new CacheUpdater(cache);
+
+        MutationQueue queue = new(rpc, self, after);
+        OrderedRpc ordered = Ordered = new(rpc, queue, cache.Inodes);
+        Delegation? delegation = options.UsesDelegation ? new(rpc, options.Lease!, self, queue, nowMicros, after) : null;
+        QuotaBudget budget = new(ordered, self, nowMicros);
+        Syncer = new Syncer(rpc, queue, self, options.Rollbacks is null ? null : new UnsyncedLog(), after);
+        Mutator mutator = Mutator = new(rpc, cache, Updater, queue, budget, Syncer, delegation, options.Rights);
+        LockLeases leases = new(ordered, cache.Data, mutator, Syncer, delegation,
+            options.HasDelegation ?? (() => mutator.HasDelegation));
+        _writes = new WriteBuffer(Updater, leases, _work, after);
+
+        Prefetcher prefetcher = new(cache);
+        InodeReader = new InodeReader(rpc, ordered, cache, prefetcher);
+        DirectoryReader = new DirectoryReader(rpc, ordered, cache, InodeReader, prefetcher);
+        Statfs = new StatfsCache(rpc, cache, queue, budget, mutator, nowMicros);
+        FileReader reader = new(options, rpc, cache, InodeReader, _work, nowMicros, after);
+        _session = new MountSession(ordered, cache, Syncer, InodeReader, self);
+
+        FrontEndEvents events = new(Updater.Updates);
+        LossLog log = new(warn);
+        _open = new OpenInodeTable(cache.Inodes, mutator, _writes, events, self, _work);
+        Losses = new LossTracker(cache.Inodes, mutator, _open, events, log);
+        LockRenewer = new LockRenewer(leases, _writes, _open, events, _work, after);
+        LockManager locks = new(ordered, cache.Data, leases, LockRenewer, _writes, events, log, _work, after);
+        Heartbeat heartbeat = new(ordered, _open, leases, LockRenewer, self, _work, nowMicros, after);
+        OpenFiles files = new(_writes, _open, Losses.Unreported, locks, LockRenewer, _work);
+        RollbackRecovery recovery =
+            new(mutator, Syncer, leases, _open, files, Losses, heartbeat, _session, events, log, self, _work);
+
+        PendingRemovals removals = new();
+        ListingOperations listings = new(cache, InodeReader, DirectoryReader, _open);
+        AttributeOperations attributes = new(options, ordered, cache, mutator, leases, _writes, InodeReader,
+            DirectoryReader, _open, listings, Losses.Unreported);
+        OpenOperations opens = new(options, cache, mutator, leases, _writes, InodeReader, _open, files, removals,
+            heartbeat, listings, attributes);
+        SeekOperations seeks = new(ordered, _writes, attributes, nowMicros);
+        Files = new FileOperations(rpc, cache, leases, new CredentialSource(nowMicros), InodeReader, Statfs, removals,
+            heartbeat, locks, listings, attributes,
+            new XattrOperations(ordered, mutator, _writes, _open, attributes),
+            new NameOperations(cache, mutator, _open, removals, attributes), files, opens,
+            new DataOperations(options, cache, Updater, _writes, reader), seeks,
+            new RangeOperations(_writes, _open, attributes, seeks),
+            new QuotaOperations(ordered, mutator, files, opens, listings, attributes),
+            new SyncOperations(options, cache.Inodes, Syncer, _writes, Losses.Unreported, locks, recovery, self),
+            events);
+
+        if (delegation is not null)
         {
-            Drive.ChangeAhead(asker, nowMicros, after);
-            Files.IsAlone = () => Drive.HasDelegation;
-            Drive.BeforeSharing = Files.ShareLocksAsync;
-            Drive.Revoked = _losses.NoteRevocation;
-            Drive.Lost = lost =>
-            {
-                Files.LoseChange(lost?.File);
-                if (lost is { } change)
-                {
-                    _losses.Note(change);
-                }
-            };
+            EventPump.Serve(delegation.Returns, _ => LockRenewer.PrepareDelegationReturnAsync());
+            EventPump.Drain(delegation.Revocations, _ => log.NoteRevocation());
+        }
+        if (options.Rollbacks is { } rollbacks)
+        {
+            EventPump.Drain(rollbacks, _ => recovery.OnRollback());
         }
     }
 
-    public KnownDrive Drive { get; }
+    /// <summary>What a front end uses.</summary>
+    public FileOperations Files { get; }
 
-    public RemoteFileSystem Files { get; }
+    // Components that can be driven without a front end.
+    public ClientCache Cache { get; }
+    public CacheUpdater Updater { get; }
+    public OrderedRpc Ordered { get; }
+    public Syncer Syncer { get; }
+    public Mutator Mutator { get; }
+    public InodeReader InodeReader { get; }
+    public DirectoryReader DirectoryReader { get; }
+    public StatfsCache Statfs { get; }
+    public LossTracker Losses { get; }
+    public LockRenewer LockRenewer { get; }
 
-    /// <summary>From now on the mount keeps track of what a power failure of the replicas would undo.</summary>
-    /// <returns>To be called when the client has detected one.</returns>
-    public Action TrackRollbacks()
-    {
-        Files.TrackUnsynced();
-        return () => _losses.NoteRollback(Files.NoteRollback());
-    }
+    /// <summary>Operations that no caller waits for, such as write-back and releases.</summary>
+    public int BackgroundOperations => _work.Count;
+
+    /// <inheritdoc cref="WriteBuffer.DirtyBytes"/>
+    public long DirtyBytes => _writes.DirtyBytes;
+
+    /// <summary>How many inodes are open or dirty.</summary>
+    public int OpenInodes => _open.Count;
+
+    /// <inheritdoc cref="MountSession.StartAsync"/>
+    public ValueTask<Errno> StartAsync() => _session.StartAsync();
+
+    /// <inheritdoc cref="Mutator.CloseAsync"/>
+    public ValueTask CloseAsync() => Mutator.CloseAsync();
 }

@@ -1,6 +1,7 @@
+using BfsClient.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
 /// <summary>
 /// This mount's unlinks and renames that are in flight. Each spares only the files that were in use when it was sent,

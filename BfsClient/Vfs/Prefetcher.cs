@@ -1,159 +1,134 @@
+using System.Runtime.CompilerServices;
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
+using static BfsClient.Rpc.FileTypes;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-// Files that a program is about to open, and directories that it is about to enter.
-internal sealed partial class KnownDrive
+/// <summary>
+/// Chooses the files that a program is about to open and the directories that it is about to list, and tracks their
+/// prefetches. <see cref="InodeReader"/> and <see cref="DirectoryReader"/> send the requests.
+/// </summary>
+internal sealed class Prefetcher(ClientCache cache)
 {
-    /// <summary>How far ahead of a program files are asked for, several at a time.</summary>
+    /// <summary>How far ahead of a program files are prefetched.</summary>
     private const int FilesAhead = 16;
 
-    /// <summary>So many files in the order of the listing are no chance.</summary>
-    private const int FewInOrder = 2;
+    /// <summary>This many opens in listing order count as a scan.</summary>
+    private const int MinOpensInOrder = 2;
 
-    /// <summary>The same for directories.</summary>
     private const int DirectoriesAhead = 16;
-    private const int FewEntered = 2;
+
+    /// <summary>This many listed siblings count as a tree walk.</summary>
+    private const int MinEntered = 2;
     private const int ParentsAhead = 3;
 
-    /// <summary>Contents and listings that were asked for and have not come yet.</summary>
-    private readonly Dictionary<ulong, Latch> _coming = new(HandleComparer.Instance);
-    private readonly BackgroundWork _fetching;
+    private readonly InodeTable _inodes = cache.Inodes;
+    private readonly Dictionary<ulong, Latch> _inFlight = new(HandleComparer.Instance);
+    private readonly BackgroundWork _work = new((failure, _) => cache.NoteFailure("a prefetch is dropped", failure));
 
-    // Files were opened in the order of the listing, in the last directory in which several were.
-    private bool _readsInOrder;
+    // Files were opened in listing order in the last directory in which several were opened.
+    private bool _isScanning;
 
-    /// <summary>
-    /// Who copies, searches or packs a tree opens files in the order in which they are listed: the next ones are asked
-    /// for while the program works on this one.
-    /// </summary>
-    private void LookAhead(in Credentials by, FileHandle opened)
+    /// <summary>Set when the file's prefetch ends; null if none is in flight.</summary>
+    public Latch? InFlight(FileHandle file) => _inFlight.GetValueOrDefault(file.Packed);
+
+    /// <summary>False if the file is being prefetched already: one with several names may be chosen twice.</summary>
+    public bool TryBegin(FileHandle file) => _inFlight.TryAdd(file.Packed, new Latch());
+
+    /// <summary>Takes over the request that followed <see cref="TryBegin"/>.</summary>
+    public void Track<T>(FileHandle file, ValueTask<T> fetch) => _work.Start(TrackAsync(file, fetch));
+
+    /// <summary>Programs that copy, search or pack a tree open its files in listing order.</summary>
+    /// <returns>The files to prefetch; null if none.</returns>
+    public List<FileHandle>? NoteOpened(in Credentials cred, FileHandle opened)
     {
-        if (!_files.TryGetValue(opened.Packed, out CachedInode? file) || file.Directory?.Dentries is not { } names)
+        if (_inodes.Find(opened) is not { Directory.Dentries: { } dentries } file)
         {
-            return;
+            return null;
         }
-        int inOrder = names.NoteOpened(file.Key);
-        _readsInOrder = inOrder >= FewInOrder || (_readsInOrder && inOrder > 0);
-        if (!_readsInOrder)
+        int inOrder = dentries.NoteOpened(file.Key);
+        _isScanning = inOrder >= MinOpensInOrder || (_isScanning && inOrder > 0);
+        if (!_isScanning)
         {
-            return;
+            return null;
         }
         List<FileHandle>? wanted = null;
-        int known = 0;
-        foreach (DentryCache.Entry entry in names.From(file.Key + 1).Take(FilesAhead))
+        int skipped = 0;
+        foreach (DentryCache.Entry entry in dentries.From(file.Key + 1).Take(FilesAhead))
         {
-            if (IsWorthAsking(by, entry.Handle))
+            if (IsWorthReading(cred, entry.Handle))
             {
                 (wanted ??= []).Add(entry.Handle);
             }
-            else if (wanted is null && ++known == FilesAhead / 2)
+            else if (wanted is null && ++skipped == FilesAhead / 2)
             {
-                return;
+                return null;
             }
         }
-        foreach (FileHandle next in wanted ?? [])
-        {
-            Fetch(by, next, isDirectory: false);
-        }
+        return wanted;
     }
 
-    /// <summary>
-    /// Who walks through a tree enters one directory after the other, in whatever order: the small ones beside this one
-    /// are listed meanwhile.
-    /// </summary>
-    private void LookAround(in Credentials by, FileHandle entered)
-    {
-        if (_files.TryGetValue(entered.Packed, out CachedInode? file) && file.Directory?.Dentries is { } names
-            && ++names.Entered >= FewEntered)
-        {
-            ListAhead(by, names, except: entered);
-        }
-    }
+    /// <summary>A tree walk lists sibling directories one by one, in any order.</summary>
+    /// <returns>The small siblings to prefetch; null if none.</returns>
+    public List<FileHandle>? NoteEntered(in Credentials cred, FileHandle entered) =>
+        _inodes.Find(entered) is { Directory.Dentries: { } dentries } && ++dentries.Entered >= MinEntered
+            ? NextSubdirectories(cred, dentries, except: entered) : null;
 
-    /// <summary>
-    /// A program lists a directory that was asked for ahead of it, so it does walk through the tree: it will need what
-    /// is in this one and in the next ones.
-    /// </summary>
-    private void WalkOn(in Credentials by, CachedInode entered)
-    {
-        LookAround(by, entered.Handle);
-        DentryCache[] next = [.. (entered.Directory?.Dentries?.From(entered.Key) ?? []).Take(DentryCache.SmallDirectory)
-            .Select(entry => _files.GetValueOrDefault(entry.Handle.Packed)?.Dentries).OfType<DentryCache>()
-            .Take(ParentsAhead)];
-        foreach (DentryCache names in next)
-        {
-            ListAhead(by, names, except: default);
-        }
-    }
+    /// <summary>The dentries of a directory and its next siblings, whose subdirectories a walk needs next.</summary>
+    public DentryCache[] NextParents(CachedInode entered) =>
+    [
+        .. (entered.Directory?.Dentries?.From(entered.Key) ?? []).Take(DentryCache.SmallDirectory)
+            .Select(entry => _inodes.Find(entry.Handle)?.Dentries).OfType<DentryCache>().Take(ParentsAhead),
+    ];
 
-    /// <summary>Asks for the next directories among some names, several at a time.</summary>
-    private void ListAhead(in Credentials by, DentryCache names, FileHandle except)
+    /// <returns>The next subdirectories to prefetch; null if enough are ahead of the program.</returns>
+    public List<FileHandle>? NextSubdirectories(in Credentials cred, DentryCache dentries, FileHandle except)
     {
-        if (names.Prefetched > names.Entered + (DirectoriesAhead / 2))
+        if (dentries.Prefetched > dentries.Entered + (DirectoriesAhead / 2))
         {
-            return;
+            return null;
         }
         List<FileHandle> wanted = [];
-        foreach (DentryCache.Entry entry in names.From(names.PrefetchCursor).Take(DentryCache.SmallDirectory))
+        foreach (DentryCache.Entry entry in dentries.From(dentries.PrefetchCursor).Take(DentryCache.SmallDirectory))
         {
-            names.PrefetchCursor = entry.Key + 1;
-            if (entry.Handle != except && IsWorthListing(by, entry.Handle))
+            dentries.PrefetchCursor = entry.Key + 1;
+            if (entry.Handle != except && IsWorthListing(cred, entry.Handle))
             {
                 wanted.Add(entry.Handle);
-                if (++names.Prefetched == names.Entered + DirectoriesAhead)
+                if (++dentries.Prefetched == dentries.Entered + DirectoriesAhead)
                 {
                     break;
                 }
             }
         }
-        foreach (FileHandle next in wanted)
-        {
-            Fetch(by, next, isDirectory: true);
-        }
+        return wanted;
     }
 
-    private bool IsWorthListing(in Credentials by, FileHandle next) =>
-        next != default && _files.TryGetValue(next.Packed, out CachedInode? file)
-            && file.TryGetLeased(out FileAttributes attributes) && IsDirectory(attributes)
-            && attributes.Names is > 0 and <= DentryCache.SmallDirectory && file.Dentries is null
-            && by.IsGranted(attributes, ToList) && !_coming.ContainsKey(next.Packed);
+    private bool IsWorthListing(in Credentials cred, FileHandle next) => next != default
+        && _inodes.Find(next) is { } inode && inode.TryGetLeased(out FileAttributes attributes)
+        && IsDirectory(attributes) && attributes.Names is > 0 and <= DentryCache.SmallDirectory
+        && inode.Dentries is null && cred.IsGranted(attributes, AccessMask.Read) && !_inFlight.ContainsKey(next.Packed);
 
-    private bool IsWorthAsking(in Credentials by, FileHandle next) =>
-        next != default && _files.TryGetValue(next.Packed, out CachedInode? file)
-            && file.TryGetLeased(out FileAttributes attributes) && IsRegular(attributes)
-            && attributes.Uid == by.Uid && attributes.SizeBytes is > 0 and <= DataCache.MaxFileBytes
-            && !HasContent(by, file) && !_coming.ContainsKey(next.Packed);
+    private bool IsWorthReading(in Credentials cred, FileHandle next) => next != default
+        && _inodes.Find(next) is { } inode && inode.TryGetLeased(out FileAttributes attributes)
+        && IsRegular(attributes) && attributes.Uid == cred.Uid
+        && attributes.SizeBytes is > 0 and <= DataCache.MaxFileBytes
+        && !cache.HasData(cred, inode) && !_inFlight.ContainsKey(next.Packed);
 
-    /// <summary>A file with several names may be wanted several times.</summary>
-    private void Fetch(in Credentials by, FileHandle next, bool isDirectory)
-    {
-        Latch coming = new();
-        if (_coming.TryAdd(next.Packed, coming))
-        {
-            _fetching.Start(FetchAsync(by, next, isDirectory, coming));
-        }
-    }
-
-    private async ValueTask FetchAsync(Credentials by, FileHandle next, bool isDirectory, Latch coming)
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask TrackAsync<T>(FileHandle file, ValueTask<T> fetch)
     {
         try
         {
-            if (isDirectory)
-            {
-                await FetchListingAsync(by, next, 0, FileLimits.MaxTransferBytes, new DirectoryPage(),
-                    CallToken.Background);
-                _files.GetValueOrDefault(next.Packed)?.Dentries?.WasPrefetched = true;
-            }
-            else
-            {
-                await FetchContentAsync(by, next, CallToken.Background);
-            }
+            await fetch;
         }
         finally
         {
-            _coming.Remove(next.Packed);
-            coming.Set();
+            _inFlight.Remove(file.Packed, out Latch? ended);
+            ended!.Set();
         }
     }
 }

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
 /// <summary>
 /// What /proc/PID/status says of a thread that makes a call. Nothing is known of threads that cannot be seen.

@@ -1,55 +1,62 @@
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-// Limits for users and directories.
-public sealed partial class RemoteFileSystem
+/// <summary>A directory entry.</summary>
+public readonly record struct FoundName(FileHandle Directory, FileHandle Entry, ReadOnlyMemory<byte> Name);
+
+/// <summary>Sets and lists quotas, and finds the names of the directories that have one.</summary>
+internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles files, OpenOperations opens,
+    ListingOperations listings, AttributeOperations attributes)
 {
-    public ValueTask<Errno> SetQuotaAsync(in Caller caller, FileHandle file, QuotaKind kind, uint uid, ulong mostBytes,
-        ulong mostFiles)
+    private delegate bool EntryTest(in DirectoryEntry entry, FileHandle wanted);
+
+    /// <inheritdoc cref="IFileOperations.SetQuotaAsync"/>
+    public ValueTask<Errno> SetAsync(in Credentials cred, FileHandle file, QuotaKind kind, uint uid, ulong maxBytes,
+        ulong maxFiles, CallToken? call)
     {
         byte[] arguments = new byte[1 + sizeof(uint) + (2 * sizeof(ulong))];
         WireWriter writer = new(arguments);
         writer.U8((byte)kind);
         writer.U32(uid);
-        writer.U64(mostBytes);
-        writer.U64(mostFiles);
-        return _drive.ChangeAsync(new OpaqueMutation(FileOp.SetQuota, AskerOf(caller), file, arguments), caller.Call);
+        writer.U64(maxBytes);
+        writer.U64(maxFiles);
+        return mutator.MutateAsync(new OpaqueMutation(FileOp.SetQuota, cred, file, arguments), call);
     }
 
-    public async ValueTask<Outcome<int>> GetQuotasAsync(Caller caller, FileHandle file, ulong first,
-        Memory<byte> destination)
+    /// <inheritdoc cref="IFileOperations.GetQuotasAsync"/>
+    public async ValueTask<Outcome<int>> ListAsync(Credentials cred, FileHandle file, ulong first,
+        Memory<byte> destination, CallToken? call)
     {
-        OpBuffer buffer = _drive.Rent();
-        WireWriter writer = buffer.Begin(FileOp.GetQuotas, AskerOf(caller), file);
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.GetQuotas, cred, file);
         writer.U64(first);
         writer.U16(FileLimits.MaxQuotas);
-        InvokeResult result = await _drive.AskAsync(buffer.Written(writer), destination, caller.Call);
+        InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), destination, call);
         return new Outcome<int>(result.Status, result.BodyBytes);
     }
 
-    ValueTask<Outcome<int>> IFileOperations.GetQuotasAsync(in Caller caller, FileHandle file, ulong first,
-        Memory<byte> destination) => GetQuotasAsync(caller, file, first, destination);
-
-    /// <summary>Anybody can guess a handle, so the caller must be able to walk from the root to the name.</summary>
-    public async ValueTask<Outcome<FoundName>> FindNameAsync(Caller caller, FileHandle directory)
+    /// <summary>Handles can be guessed, so the caller must be able to walk from the root to the name.</summary>
+    public async ValueTask<Outcome<FoundName>> FindNameAsync(Credentials cred, FileHandle directory, CallToken? call)
     {
-        Outcome<FoundName> up = await FindEntryAsync(caller, directory,
-            static (in entry, _) => entry.Name.SequenceEqual(".."u8), directory);
-        Errno error = up.Failed ? up.Error : await CheckReachableAsync(caller, up.Value.Entry);
-        return error != Errno.Ok ? error : await FindEntryAsync(caller, up.Value.Entry,
+        Outcome<FoundName> up = await FindEntryAsync(cred, directory,
+            static (in entry, _) => entry.Name.SequenceEqual(".."u8), directory, call);
+        Errno error = up.Failed ? up.Error : await CheckReachableAsync(cred, up.Value.Entry, call);
+        return error != Errno.Ok ? error : await FindEntryAsync(cred, up.Value.Entry,
             static (in entry, wanted) => entry.Attributes.Handle == wanted && !entry.Name.SequenceEqual("."u8),
-            directory);
+            directory, call);
     }
 
-    /// <summary>Whether the caller may search a directory and all above it.</summary>
-    private async ValueTask<Errno> CheckReachableAsync(Caller caller, FileHandle directory)
+    /// <summary>Whether the caller may search a directory and all its ancestors.</summary>
+    private async ValueTask<Errno> CheckReachableAsync(Credentials cred, FileHandle directory, CallToken? call)
     {
         // As many as a path of PATH_MAX bytes has.
         const int maxDepth = 2048;
         for (int depth = 0; depth < maxDepth; depth++)
         {
-            Outcome<FileAttributes> parent = await LookupAsync(caller, directory, ".."u8);
+            Outcome<FileAttributes> parent = await attributes.LookupAsync(cred, directory, ".."u8, call);
             if (parent.Failed || directory == FileHandle.Root)
             {
                 return parent.Error;
@@ -59,12 +66,10 @@ public sealed partial class RemoteFileSystem
         return Errno.ENAMETOOLONG;
     }
 
-    private delegate bool EntryTest(in DirectoryEntry entry, FileHandle wanted);
-
-    private async ValueTask<Outcome<FoundName>> FindEntryAsync(Caller caller, FileHandle directory, EntryTest test,
-        FileHandle wanted)
+    private async ValueTask<Outcome<FoundName>> FindEntryAsync(Credentials cred, FileHandle directory, EntryTest test,
+        FileHandle wanted, CallToken? call)
     {
-        Outcome<OpenFile> open = await OpenDirectoryAsync(caller, directory);
+        Outcome<OpenFile> open = await opens.OpenDirectoryAsync(cred, directory, call);
         if (open.Failed)
         {
             return open.Error;
@@ -73,21 +78,18 @@ public sealed partial class RemoteFileSystem
         Errno error = Errno.Ok;
         for (ulong cookie = 0, next; found is null && error == Errno.Ok; cookie = next)
         {
-            error = await ReadDirectoryAsync(open.Value, cookie, FileLimits.MaxTransferBytes, caller.Call);
+            error = await listings.ReadAsync(open.Value, cookie, FileLimits.MaxTransferBytes, call);
             next = cookie;
-            while (error == Errno.Ok && found is null && TryPeekEntry(open.Value, out DirectoryEntry entry))
+            while (error == Errno.Ok && found is null && listings.TryPeekEntry(open.Value, out DirectoryEntry entry))
             {
                 found = test(entry, wanted)
                     ? new FoundName(directory, entry.Attributes.Handle, entry.Name.ToArray()) : null;
                 next = entry.NextCookie;
-                NextEntry(open.Value);
+                open.Value.Page!.Step();
             }
             error = error == Errno.Ok && next == cookie ? Errno.ENOENT : error;
         }
-        Release(open.Value);
+        files.Release(open.Value);
         return found is { } name ? name : error;
     }
 }
-
-/// <summary>A name in a directory, and what it stands for.</summary>
-public readonly record struct FoundName(FileHandle Directory, FileHandle Entry, ReadOnlyMemory<byte> Name);

@@ -1,29 +1,37 @@
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-// Copies that the replicas make.
-public sealed partial class RemoteFileSystem
+/// <summary>copy_file_range and fallocate, which the replicas execute in parts of bounded size.</summary>
+internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, AttributeOperations attributes,
+    SeekOperations seeks)
 {
-    /// <summary>One call copies no more, so that signals are heeded in between.</summary>
-    private const uint MostCopiedBytes = 64 << 20;
+    /// <summary>One call copies no more, so that signals are handled in between.</summary>
+    private const uint MaxCopyBytes = 64 << 20;
 
-    private const ulong ShortBytes = 256 * 1024;
+    /// <summary>Up to this size reading and writing is faster: the data may be cached, and no call waits.</summary>
+    private const ulong SmallCopyBytes = 256 * 1024;
 
+    /// <inheritdoc cref="IFileOperations.CopyAsync"/>
     public async ValueTask<Outcome<uint>> CopyAsync(OpenFile source, ulong sourceOffset, OpenFile target,
         ulong targetOffset, ulong length, CallToken? call)
     {
-        await _writes.FlushAsync(source.Inode);
-        await _writes.FlushAsync(target.Inode);
-        if (!IsWorthCopying(source, sourceOffset, length) || !HaveSameRights(source, target))
+        await writes.FlushAsync(source.Inode);
+        await writes.FlushAsync(target.Inode);
+        ulong size = source.Inode.Cached.Last.SizeBytes;
+        // An operation has one set of credentials, which must allow both sides.
+        if (Math.Min(length, size - Math.Min(size, sourceOffset)) <= SmallCopyBytes
+            || !source.Opener.Equals(target.Opener))
         {
             return Errno.EOPNOTSUPP;
         }
-        uint most = (uint)Math.Min(length, MostCopiedBytes), copied = 0, setId = target.Inode.SetId;
-        while (copied < most)
+        uint wanted = (uint)Math.Min(length, MaxCopyBytes), copied = 0, setId = target.Inode.SetId;
+        while (copied < wanted)
         {
             Outcome<uint> part = await CopyPartAsync(source, sourceOffset + copied, target, targetOffset + copied,
-                Math.Min(most - copied, FileLimits.MaxCopyBytes), call);
+                Math.Min(wanted - copied, FileLimits.MaxCopyBytes), call);
             if (part.Failed && copied == 0)
             {
                 return part.Error == Errno.ENOSYS ? Errno.EOPNOTSUPP : part.Error;
@@ -33,20 +41,46 @@ public sealed partial class RemoteFileSystem
                 break;
             }
             copied += part.Value;
-            TellSetId(target.Inode, setId);
+            open.ReportSetIdChange(target.Inode, setId);
         }
         return copied;
     }
 
-    /// <summary>
-    /// Short files are read and written faster: their content may be here, and nobody waits for the replicas.
-    /// </summary>
-    private static bool IsWorthCopying(OpenFile source, ulong offset, ulong length) =>
-        Math.Min(length, source.Inode.Cached.Last.SizeBytes - Math.Min(source.Inode.Cached.Last.SizeBytes, offset))
-            > ShortBytes;
-
-    /// <summary>An operation has one caller, who must be allowed both.</summary>
-    private static bool HaveSameRights(OpenFile source, OpenFile target) => source.Opener.Equals(target.Opener);
+    /// <inheritdoc cref="IFileOperations.AllocateAsync"/>
+    public async ValueTask<Errno> AllocateAsync(OpenFile file, ulong offset, ulong length, AllocateChange change,
+        CallToken? call)
+    {
+        await writes.FlushAsync(file.Inode);
+        uint setId = file.Inode.SetId;
+        ulong end = offset + length;
+        while (offset < end)
+        {
+            ulong blocks = file.Inode.Cached.Last.Blocks512;
+            // Parts end at block boundaries.
+            ulong part = Math.Min(end - offset, FileLimits.MaxAllocateBytes - (offset % FileLimits.MaxAllocateBytes));
+            byte[] arguments = [.. BitConverter.GetBytes(offset), .. BitConverter.GetBytes((uint)part), (byte)change];
+            Outcome<FileAttributes> outcome = await attributes.MutateAsync(
+                new OpaqueMutation(FileOp.Allocate, file.Opener, file.Handle, arguments), call);
+            if (outcome.Failed)
+            {
+                return outcome.Error;
+            }
+            offset += part;
+            open.ReportSetIdChange(file.Inode, setId);
+            if (change != AllocateChange.Free)
+            {
+                continue;
+            }
+            // There is nothing to free beyond the end of the file, or in a hole.
+            end = Math.Min(end, outcome.Value.SizeBytes);
+            if (offset < end && outcome.Value.Blocks512 == blocks)
+            {
+                Outcome<ulong> data = await seeks.SeekAtReplicasAsync(file, offset, SeekTarget.Data, call);
+                offset = data.Error == Errno.ENXIO ? end : data.Failed ? offset : data.Value;
+            }
+        }
+        return Errno.Ok;
+    }
 
     private async ValueTask<Outcome<uint>> CopyPartAsync(OpenFile source, ulong sourceOffset, OpenFile target,
         ulong targetOffset, uint length, CallToken? call)
@@ -57,8 +91,8 @@ public sealed partial class RemoteFileSystem
         writer.Handle(source.Handle);
         writer.U64(sourceOffset);
         writer.U32(length);
-        OpaqueMutation copying = new(FileOp.Copy, target.Opener, target.Handle, arguments);
-        Outcome<FileAttributes> changed = await ChangedAttributesAsync(copying, call);
-        return changed.Failed ? changed.Error : copying.Result.Copied;
+        OpaqueMutation copy = new(FileOp.Copy, target.Opener, target.Handle, arguments);
+        Outcome<FileAttributes> changed = await attributes.MutateAsync(copy, call);
+        return changed.Failed ? changed.Error : copy.Result.Copied;
     }
 }

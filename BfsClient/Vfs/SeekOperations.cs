@@ -1,47 +1,53 @@
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-// Where files have data, and where holes.
-public sealed partial class RemoteFileSystem
+/// <summary>SEEK_DATA and SEEK_HOLE.</summary>
+/// <param name="nowMicros">A monotonic clock.</param>
+internal sealed class SeekOperations(OrderedRpc rpc, WriteBuffer writes, AttributeOperations attributes,
+    Func<long> nowMicros)
 {
-    /// <summary>Replicas that do not know the operation yet are asked again after so long.</summary>
-    private const long UnknownMicros = 10_000_000;
+    /// <summary>Replicas that do not support the operation yet are retried after this time.</summary>
+    private const long RetryMicros = 10_000_000;
 
-    private long _seekFromMicros = long.MinValue;
+    private long _notBeforeMicros = long.MinValue;
 
+    /// <summary>
+    /// Reports no holes while another program may have the file mapped for writing: the kernel does not say which
+    /// pages that has dirtied.
+    /// </summary>
     public ValueTask<Outcome<ulong>> SeekAsync(OpenFile file, ulong offset, SeekTarget target, CallToken? call) =>
-        // Another program may have mapped the file to write to it. The kernel does not say what it has changed in that
-        // way, also where there was a hole.
         file.Inode.MappableCount > (file.IsMappable ? 1 : 0)
-            ? SeekInDataAsync(file, offset, target) : SeekAtReplicasAsync(file, offset, target, call);
+            ? SeekWithoutHolesAsync(file, offset, target) : SeekAtReplicasAsync(file, offset, target, call);
 
-    private async ValueTask<Outcome<ulong>> SeekAtReplicasAsync(OpenFile file, ulong offset, SeekTarget target,
+    public async ValueTask<Outcome<ulong>> SeekAtReplicasAsync(OpenFile file, ulong offset, SeekTarget target,
         CallToken? call)
     {
-        if (_nowMicros() < _seekFromMicros)
+        if (nowMicros() < _notBeforeMicros)
         {
-            return await SeekInDataAsync(file, offset, target);
+            return await SeekWithoutHolesAsync(file, offset, target);
         }
-        await _writes.FlushAsync(file.Inode);
+        await writes.FlushAsync(file.Inode);
         while (true)
         {
-            OpBuffer buffer = _drive.Rent();
+            OpBuffer buffer = rpc.Rent();
             WireWriter writer = buffer.Begin(FileOp.Seek, file.Opener, file.Handle);
             writer.U64(offset);
             writer.U8((byte)target);
             byte[] body = new byte[sizeof(ulong) + 1];
-            InvokeResult result = await _drive.AskAsync(buffer.Written(writer), body, call);
+            InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), body, call);
             WireReader reader = new(body.AsSpan(0, result.BodyBytes));
             offset = result.Status == Errno.Ok ? reader.U64() : offset;
             bool isFound = reader.U8() != 0;
-            bool isWhole = reader.Ok;
+            bool isWellFormed = reader.Ok;
             if (result.Status == Errno.ENOSYS)
             {
-                _seekFromMicros = _nowMicros() + UnknownMicros;
-                return await SeekInDataAsync(file, offset, target);
+                _notBeforeMicros = nowMicros() + RetryMicros;
+                return await SeekWithoutHolesAsync(file, offset, target);
             }
-            if (result.Status != Errno.Ok || !isWhole)
+            if (result.Status != Errno.Ok || !isWellFormed)
             {
                 return result.Status != Errno.Ok ? result.Status : Errno.EIO;
             }
@@ -52,12 +58,11 @@ public sealed partial class RemoteFileSystem
         }
     }
 
-    /// <summary>All of the file counts as data.</summary>
-    private async ValueTask<Outcome<ulong>> SeekInDataAsync(OpenFile file, ulong offset, SeekTarget target)
+    private async ValueTask<Outcome<ulong>> SeekWithoutHolesAsync(OpenFile file, ulong offset, SeekTarget target)
     {
-        Outcome<FileAttributes> attributes = await GetAttrAsync(file.Opener, file.Handle, call: null);
-        return attributes.Failed ? attributes.Error
-            : offset >= attributes.Value.SizeBytes ? Errno.ENXIO
-            : target == SeekTarget.Data ? offset : attributes.Value.SizeBytes;
+        Outcome<FileAttributes> current = await attributes.GetAsync(file.Opener, file.Handle, call: null);
+        return current.Failed ? current.Error
+            : offset >= current.Value.SizeBytes ? Errno.ENXIO
+            : target == SeekTarget.Data ? offset : current.Value.SizeBytes;
     }
 }

@@ -1,39 +1,64 @@
-namespace BfsClient.FileSystem;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Vfs;
 
 /// <summary>
-/// The drive's figures while nobody else can change them, so that not every question costs a round trip: .NET asks for
-/// them with each file that it opens for writing.
+/// Serves statfs, without a round trip while this mount has the delegation: .NET calls it for each file that it opens
+/// for writing.
 /// </summary>
-/// <param name="changes">What the replicas do not know of yet.</param>
-/// <param name="nowMicros">A clock that never goes back.</param>
-internal sealed class StatfsCache(MutationQueue changes, Func<long> nowMicros)
+/// <param name="nowMicros">A monotonic clock.</param>
+internal sealed class StatfsCache(RpcClient rpc, ClientCache cache, MutationQueue queue, QuotaBudget quotas,
+    Mutator mutator, Func<long> nowMicros)
 {
-    /// <summary>They also change by themselves: blocks of removed files are freed by and by.</summary>
+    /// <summary>The figures also change by themselves: blocks of removed files are freed in the background.</summary>
     private const long TtlMicros = 1_000_000;
 
     private DriveStatistics _statistics;
     private ulong _available;
     private long _untilMicros = long.MinValue;
 
-    /// <param name="figures">What the replicas have just answered.</param>
-    public void Store(in DriveStatistics figures)
+    public async ValueTask<Outcome<DriveStatistics>> GetAsync(Credentials cred, FileHandle file, CallToken? call)
     {
-        if (changes.KnowsBlocksAvailable)
+        // A tree with a quota has figures of its own.
+        bool isCached = cache.Inodes.TryGetLeased(file, out FileAttributes attributes);
+        bool isWholeDrive = mutator.HasDelegation && (!quotas.AreSet || (isCached && attributes.Tree == 0));
+        if (isCached && isWholeDrive && TryGet(out DriveStatistics cached))
         {
-            (_statistics, _available) = (figures, changes.BlocksAvailable);
-            _untilMicros = nowMicros() + TtlMicros;
+            cache.NoteHit();
+            return cached;
         }
+        // Not flushed: the reply may lack the mutations of the last milliseconds.
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.Statfs, cred, file);
+        InvokeResult result =
+            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body, call);
+        WireReader body = buffer.Result(result);
+        DriveStatistics reply = new(body.U32(), body.U32(), body.U64(), body.U64(), body.U64(), body.U64(), body.U64());
+        bool isWellFormed = body.Ok;
+        rpc.Return(buffer);
+        if (result.Status != Errno.Ok || !isWellFormed)
+        {
+            return result.Status != Errno.Ok ? result.Status : Errno.EIO;
+        }
+        if (mutator.HasDelegation && isWholeDrive && !mutator.HasDirectMutations && queue.KnowsBlocksAvailable)
+        {
+            (_statistics, _available, _untilMicros) = (reply, queue.BlocksAvailable, nowMicros() + TtlMicros);
+        }
+        return reply;
     }
 
-    /// <summary>As the replicas would answer.</summary>
-    public bool TryGet(out DriveStatistics figures)
+    /// <summary>The cached figures, adjusted by the free blocks that batch results have reported since.</summary>
+    private bool TryGet(out DriveStatistics statistics)
     {
-        ulong freed = changes.BlocksAvailable - _available;
-        figures = _statistics with
+        ulong freed = queue.BlocksAvailable - _available;
+        statistics = _statistics with
         {
             BlocksFree = _statistics.BlocksFree + freed,
             BlocksAvailable = _statistics.BlocksAvailable + freed,
         };
-        return nowMicros() < _untilMicros && changes.KnowsBlocksAvailable;
+        return nowMicros() < _untilMicros && queue.KnowsBlocksAvailable;
     }
 }

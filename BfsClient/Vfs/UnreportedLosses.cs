@@ -1,6 +1,7 @@
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
 /// <summary>
 /// Files that have lost acknowledged changes, until an fsync has reported that. A close reports it too, but does not

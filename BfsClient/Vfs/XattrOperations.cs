@@ -1,77 +1,80 @@
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.Vfs;
 
-// Extended attributes, and protection. Most files have none, and their other attributes say so.
-public sealed partial class RemoteFileSystem
+/// <summary>Extended attributes, and the flags of chattr(1).</summary>
+internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuffer writes, OpenInodeTable open,
+    AttributeOperations attributes)
 {
-    public ValueTask<Outcome<int>> GetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
-        Memory<byte> value)
+    /// <inheritdoc cref="IFileOperations.GetXattrAsync"/>
+    public ValueTask<Outcome<int>> GetAsync(in Credentials cred, FileHandle file, ReadOnlySpan<byte> name,
+        Memory<byte> value, CallToken? call)
     {
-        OpBuffer buffer = _drive.Rent();
-        WireWriter writer = buffer.Begin(FileOp.GetExtended, AskerOf(caller), file);
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.GetExtended, cred, file);
         writer.Name(name);
-        AttributeFlags sign = name.SequenceEqual("system.posix_acl_access"u8) ? AttributeFlags.HasAccessList
+        AttributeFlags flag = name.SequenceEqual("system.posix_acl_access"u8) ? AttributeFlags.HasAccessList
             : name.SequenceEqual("system.posix_acl_default"u8) ? AttributeFlags.HasDefaultList
             : AttributeFlags.HasExtended;
-        return AskExtendedAsync(caller, buffer.Written(writer), value, sign, Errno.ENODATA);
+        return ReadIfFlaggedAsync(cred, buffer.Written(writer), value, flag, Errno.ENODATA, call);
     }
 
-    public ValueTask<Outcome<int>> ListXattrAsync(in Caller caller, FileHandle file, Memory<byte> names)
+    /// <inheritdoc cref="IFileOperations.ListXattrAsync"/>
+    public ValueTask<Outcome<int>> ListAsync(in Credentials cred, FileHandle file, Memory<byte> names, CallToken? call)
     {
-        OpBuffer buffer = _drive.Rent();
-        WireWriter writer = buffer.Begin(FileOp.ListExtended, AskerOf(caller), file);
-        return AskExtendedAsync(caller, buffer.Written(writer), names, AttributeFlags.HasExtended, Errno.Ok);
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.ListExtended, cred, file);
+        return ReadIfFlaggedAsync(cred, buffer.Written(writer), names, AttributeFlags.HasExtended, Errno.Ok, call);
     }
 
-    /// <param name="sign">By which a file's other attributes say that there is something to ask for.</param>
-    /// <param name="ifNone">What the answer is if there is not.</param>
-    private async ValueTask<Outcome<int>> AskExtendedAsync(Caller caller, OpBuffer question, Memory<byte> destination,
-        AttributeFlags sign, Errno ifNone)
-    {
-        Outcome<FileAttributes> attributes = await GetAttrAsync(caller, question.File);
-        if (attributes.Failed || (attributes.Value.Flags & sign) == 0)
-        {
-            _drive.Return(question);
-            return new Outcome<int>(attributes.Failed ? attributes.Error : ifNone, 0);
-        }
-        InvokeResult result = await _drive.AskAsync(question, destination, caller.Call);
-        return new Outcome<int>(result.Status, result.BodyBytes);
-    }
-
-    public ValueTask<Errno> SetXattrAsync(in Caller caller, FileHandle file, ReadOnlySpan<byte> name,
-        ExtendedChange change, ReadOnlySpan<byte> value)
+    public ValueTask<Errno> SetAsync(in Credentials cred, FileHandle file, ReadOnlySpan<byte> name,
+        ExtendedChange change, ReadOnlySpan<byte> value, CallToken? call)
     {
         byte[] arguments = new byte[sizeof(ushort) + name.Length + 1 + value.Length];
         WireWriter writer = new(arguments);
         writer.Name(name);
         writer.U8((byte)change);
         writer.Bytes(value);
-        return SetXattrAsync(new OpaqueMutation(FileOp.SetExtended, AskerOf(caller), file, arguments), caller.Call);
+        return FlushThenSetAsync(new OpaqueMutation(FileOp.SetExtended, cred, file, arguments), call);
     }
 
-    /// <summary>What was written before comes before: it would take capabilities, or an ACL might forbid it.</summary>
-    private async ValueTask<Errno> SetXattrAsync(OpaqueMutation change, CallToken? call)
+    /// <inheritdoc cref="IFileOperations.ProtectAsync"/>
+    public async ValueTask<Outcome<FileAttributes>> ProtectAsync(Credentials cred, FileHandle file,
+        AttributeFlags protection, CallToken? call)
     {
-        if (_nodes.TryGetValue(change.File.Packed, out OpenInode? node))
+        if (open.Find(file) is { } inode)
         {
-            await _writes.FlushAsync(node);
+            await writes.FlushAsync(inode);
         }
-        return await _drive.ChangeAsync(change, call);
-    }
-
-    public async ValueTask<Outcome<FileAttributes>> ProtectAsync(Caller caller, FileHandle file,
-        AttributeFlags protection)
-    {
-        if (_nodes.TryGetValue(file.Packed, out OpenInode? node))
-        {
-            await _writes.FlushAsync(node);
-        }
-        OpaqueMutation change = new(FileOp.Protect, AskerOf(caller), file, BitConverter.GetBytes((uint)protection));
-        Outcome<FileAttributes> changed = await ChangedAttributesAsync(change, caller.Call);
+        OpaqueMutation mutation = new(FileOp.Protect, cred, file, BitConverter.GetBytes((uint)protection));
+        Outcome<FileAttributes> changed = await attributes.MutateAsync(mutation, call);
         return changed.Error == Errno.ENOSYS ? Errno.EOPNOTSUPP : changed;
     }
 
-    ValueTask<Outcome<FileAttributes>> IFileOperations.ProtectAsync(in Caller caller, FileHandle file,
-        AttributeFlags protection) => ProtectAsync(caller, file, protection);
+    /// <summary>Most files have no extended attributes, which a flag in their cached attributes says.</summary>
+    /// <param name="ifNone">The status if the file lacks the flag.</param>
+    private async ValueTask<Outcome<int>> ReadIfFlaggedAsync(Credentials cred, OpBuffer request,
+        Memory<byte> destination, AttributeFlags flag, Errno ifNone, CallToken? call)
+    {
+        Outcome<FileAttributes> file = await attributes.GetAsync(cred, request.File, call);
+        if (file.Failed || (file.Value.Flags & flag) == 0)
+        {
+            rpc.Return(request);
+            return new Outcome<int>(file.Failed ? file.Error : ifNone, 0);
+        }
+        InvokeResult result = await rpc.ReadAsync(request, destination, call);
+        return new Outcome<int>(result.Status, result.BodyBytes);
+    }
+
+    /// <summary>Earlier writes go first: they would clear new capabilities, or a new ACL might forbid them.</summary>
+    private async ValueTask<Errno> FlushThenSetAsync(OpaqueMutation mutation, CallToken? call)
+    {
+        if (open.Find(mutation.File) is { } inode)
+        {
+            await writes.FlushAsync(inode);
+        }
+        return await mutator.MutateAsync(mutation, call);
+    }
 }

@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Windows;

@@ -1,4 +1,4 @@
-using BfsClient.FileSystem;
+using BfsClient.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 

@@ -1,4 +1,4 @@
-using BfsClient.FileSystem;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Windows;

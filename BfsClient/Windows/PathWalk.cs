@@ -1,5 +1,6 @@
 using System.Text;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Windows;

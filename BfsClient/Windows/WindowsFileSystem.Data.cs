@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Windows;

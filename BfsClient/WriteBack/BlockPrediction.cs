@@ -1,11 +1,9 @@
 using System.Numerics;
+using BfsClient.Cache;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
-
-/// <summary>The blocks that writes of this mount have left out of a file, a bit for each.</summary>
-/// <param name="CtimeNanos">The file's change time then: with another one they are not known.</param>
-internal sealed record CachedHoles(long CtimeNanos, BigInteger Blocks);
+namespace BfsClient.WriteBack;
 
 /// <summary>What writing does to the size of a file and the space that it takes, where that can be foreseen.</summary>
 internal static class BlockPrediction
@@ -22,10 +20,10 @@ internal static class BlockPrediction
     private const int SectorsPerBlock = FileRules.BlockBytes / 512;
 
     /// <returns>Whether it is known what writing does.</returns>
-    public static bool TryWrite(ref FileAttributes file, ref CachedHoles? known, ulong offset, int bytes,
+    public static bool TryWrite(ref FileAttributes file, ref CachedHoles? cached, ulong offset, int bytes,
         ChangeTime time)
     {
-        BigInteger holes = known?.CtimeNanos == file.CtimeNanos ? known.Blocks : 0;
+        BigInteger holes = cached?.CtimeNanos == file.CtimeNanos ? cached.Blocks : 0;
         ulong end = offset + (ulong)bytes;
         if (bytes == 0 || Math.Max(file.SizeBytes, Math.Max(offset, end)) > MaxWrittenBytes || !HasAllBut(holes, file))
         {
@@ -38,7 +36,7 @@ internal static class BlockPrediction
         file.SizeBytes = Math.Max(file.SizeBytes, end);
         file.Blocks512 = stays ? 0 : SectorsOf(file.SizeBytes, holes);
         time.SetCtimeAndMtime(ref file);
-        known = holes.IsZero ? null : new CachedHoles(time.Nanos, holes);
+        cached = holes.IsZero ? null : new CachedHoles(time.Nanos, holes);
         return true;
     }
 

@@ -1,7 +1,8 @@
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
 /// Which changes a client's limits may decide (docs/file-protocol.md, "Limited clients"). These are not predicted, as
@@ -10,18 +11,18 @@ namespace BfsClient.FileSystem;
 internal static class ClientLimits
 {
     /// <param name="file">One that the change names.</param>
-    public static bool MayDecide(ClientInfo client, Mutation change, in FileAttributes file)
+    public static bool MayDecide(ClientInfo client, Mutation mutation, in FileAttributes file)
     {
         bool isDirectory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory;
         if (!isDirectory && (file.Mode & (ModeBits.SetUid | ModeBits.SetGid)) != 0)
         {
             return client.IsLimited || !client.MayActAs(file.Uid);
         }
-        bool needsForeignGroup = file.Uid != change.Credentials.Uid && change.Credentials.IsInGroup(file.Gid) && !client.MayUseGroup(file.Gid);
-        return needsForeignGroup || (client.IsLimited && change switch
+        bool needsForeignGroup = file.Uid != mutation.Credentials.Uid && mutation.Credentials.IsInGroup(file.Gid) && !client.MayUseGroup(file.Gid);
+        return needsForeignGroup || (client.IsLimited && mutation switch
         {
-            CreateMutation made => (made.Mode & ModeBits.SetGid) != 0
-                || ((file.Mode & ModeBits.SetGid) == 0 && !client.MayUseGroup(change.Credentials.Gid)),
+            CreateMutation created => (created.Mode & ModeBits.SetGid) != 0
+                || ((file.Mode & ModeBits.SetGid) == 0 && !client.MayUseGroup(mutation.Credentials.Gid)),
             LinkMutation => !isDirectory && !client.MayActAs(file.Uid),
             SetAttrMutation { Attributes: var what } =>
                 ((what.Mask & SetAttrMask.Gid) != 0 && !client.MayUseGroup(what.Gid))

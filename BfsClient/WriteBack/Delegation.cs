@@ -1,22 +1,16 @@
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
 /// The right to change the drive first and tell the replicas afterwards, as long as no other mount uses it
 /// (docs/client-cache.md, "Delegation"). Asked for when there is work, and given back when others want to
 /// use the drive, or there is none.
 /// </summary>
-/// <param name="inner">Asks the replicas.</param>
-/// <param name="lease">Tells when it is recalled.</param>
-/// <param name="caller">Who asks.</param>
-/// <param name="settled">Told of changes whose results are not what was foreseen, or may not be kept.</param>
-/// <param name="late">Told when changes may come after others' that did not wait for them.</param>
-/// <param name="nowMicros">A clock that never goes back.</param>
-/// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials caller, ChangeSettled settled,
-    Action late, Func<long> nowMicros, Action<TimeSpan, Action> after)
+internal sealed class Delegation
 {
     /// <summary>There is no inode 0: as a part of the state its number stands for the delegation.</summary>
     private const uint Part = 0;
@@ -50,7 +44,13 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
     /// </summary>
     private const long UnleasedMicros = 400_000;
 
-    private readonly byte[] _return = caller.Encode(FileOp.Return);
+    private readonly IInvoker _invoker;
+    private readonly IResultLease _lease;
+    private readonly Credentials _self;
+    private readonly MutationQueue _queue;
+    private readonly Func<long> _nowMicros;
+    private readonly Action<TimeSpan, Action> _after;
+    private readonly byte[] _return;
     private readonly Queue<FileHandle> _inodes = new();
     private readonly BackgroundWork _work = new();
     private long _stamp;
@@ -71,41 +71,50 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
     private long _agreedMicros;
     private long _lastNanos;
 
-    /// <summary>Done each time before it is given back.</summary>
-    public Func<ValueTask> BeforeReturn { get; set; } = () => default;
+    /// <param name="lease">Breaks when the delegation is recalled.</param>
+    /// <param name="queue">The mutations that were acknowledged under the delegation.</param>
+    /// <param name="nowMicros">A monotonic clock.</param>
+    /// <param name="after">Runs an action after a delay.</param>
+    public Delegation(IInvoker invoker, IResultLease lease, Credentials self, MutationQueue queue, Func<long> nowMicros,
+        Action<TimeSpan, Action> after)
+    {
+        (_invoker, _lease, _self, _queue, _nowMicros, _after) = (invoker, lease, self, queue, nowMicros, after);
+        _return = self.Encode(FileOp.Return);
+        EventPump.Drain(lease.Breaks, _ => ReturnIfRecalled());
+    }
 
-    /// <summary>Told when the replicas had taken it away before it was returned.</summary>
-    public Action Revoked { get; set; } = () => { };
+    /// <summary>Posted for each grant, with whether the drive has quotas.</summary>
+    public EventQueue<bool> Grants { get; } = new();
 
-    /// <summary>Told each time that it is given whether there are limits to keep to.</summary>
-    public Action<bool> Given { get; set; } = _ => { };
+    /// <summary>Posted when the queue is flushed and the delegation is about to be returned, which waits.</summary>
+    public RequestQueue<Unit> Returns { get; } = new();
 
-    /// <summary>By how much the times of changes are ahead of their dates.</summary>
+    /// <summary>Posted when the replicas had revoked the delegation before it was returned.</summary>
+    public EventQueue<Unit> Revocations { get; } = new();
+
+    /// <summary>By how much the times of mutations are ahead of their dates.</summary>
     public long ShiftNanos { get; private set; }
 
     /// <summary>The replicas accepted fencing tokens when it was last given.</summary>
     public bool HasFencing { get; private set; }
 
-    /// <summary>What the replicas do not know of yet.</summary>
-    public MutationQueue Queue { get; } = new(inner, caller, settled, late, after);
-
     /// <summary>Changes may be answered before the replicas know of them.</summary>
-    public bool IsHeld => _isGranted && Queue.BlocksAvailable > SpareBlocks && lease.Holds(Part, _stamp);
+    public bool IsHeld => _isGranted && _queue.BlocksAvailable > SpareBlocks && _lease.Holds(Part, _stamp);
 
     /// <summary>A change is made: it will be worth having, and inodes are needed.</summary>
     public void Use()
     {
         _mutations++;
         ReturnIfRecalled();
-        if (_isGranted && !_isRequesting && Queue.BlocksAvailable <= SpareBlocks)
+        if (_isGranted && !_isRequesting && _queue.BlocksAvailable <= SpareBlocks)
         {
             // Maybe more is free than is known here: the next one tells.
-            _notBeforeMicros = nowMicros() + RefusedMicros;
+            _notBeforeMicros = _nowMicros() + RefusedMicros;
             Return();
         }
-        if (!_isClosed && !_isRequesting && !_isReturning && nowMicros() >= _notBeforeMicros
+        if (!_isClosed && !_isRequesting && !_isReturning && _nowMicros() >= _notBeforeMicros
             && (_isGranted ? _inodes.Count < WantedInodes - FileLimits.MaxReserved : _mutations >= MinMutations
-            && lease.Holds(Part, lease.TakeStamp())))
+            && _lease.Holds(Part, _lease.TakeStamp())))
         {
             _isRequesting = true;
             _work.Start(RequestAsync());
@@ -117,16 +126,16 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
 
     /// <summary>The time of a change that is made now: as the replicas have it, and later than all before.</summary>
     public long NextTime() =>
-        _lastNanos = Math.Max(_lastNanos + 1, _agreedNanos + ((nowMicros() - _agreedMicros) * 1000));
+        _lastNanos = Math.Max(_lastNanos + 1, _agreedNanos + ((_nowMicros() - _agreedMicros) * 1000));
 
     /// <summary>A change was made that the replicas were asked for: they did not say what is free now.</summary>
     /// <param name="status">What became of it.</param>
     /// <returns>How many blocks it took at most.</returns>
     public int NoteUnpredicted(FileOp op, Errno status)
     {
-        int most = op is FileOp.Copy or FileOp.Allocate ? MaxBlocksWithoutData : MaxBlocks;
-        Queue.NoteTaken(status == Errno.ENOSPC ? ulong.MaxValue : (ulong)most);
-        return most;
+        int max = op is FileOp.Copy or FileOp.Allocate ? MaxBlocksWithoutData : MaxBlocks;
+        _queue.NoteTaken(status == Errno.ENOSPC ? ulong.MaxValue : (ulong)max);
+        return max;
     }
 
     /// <summary>A change has happened at this time.</summary>
@@ -135,7 +144,7 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
     /// <summary>Others want it back, or replicas promise nothing any more.</summary>
     public void ReturnIfRecalled()
     {
-        if (_isGranted && !lease.Holds(Part, _stamp))
+        if (_isGranted && !_lease.Holds(Part, _stamp))
         {
             Return();
         }
@@ -158,8 +167,8 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
         _inodes.Clear();
         _rollbacks++;
         _mayBeUndone = true;
-        Queue.NoteRollback();
-        _notBeforeMicros = nowMicros() + RefusedMicros;
+        _queue.NoteRollback();
+        _notBeforeMicros = _nowMicros() + RefusedMicros;
         if (!_isReturning)
         {
             BeginReturn();
@@ -180,12 +189,12 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
     {
         _isClosed = true;
         Return();
-        while (_work.Count > 0 || !Queue.IsEmpty)
+        while (_work.Count > 0 || !_queue.IsEmpty)
         {
             // One after the other: what is under way, the changes, the return.
             var signal = Signal.Rent();
             ValueTask passed = signal.Task;
-            after(TimeSpan.FromMilliseconds(1), signal.Set);
+            _after(TimeSpan.FromMilliseconds(1), signal.Set);
             await passed;
         }
     }
@@ -195,17 +204,17 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
         // Those of an earlier delegation are still reserved.
         int inodes = Math.Min(FileLimits.MaxReserved, WantedInodes - _inodes.Count);
         const byte knowsQuotas = 1, knowsShift = 1, knowsClientLimits = 1, knowsFencing = 1;
-        byte[] operation = [.. caller.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas, knowsShift,
+        byte[] operation = [.. _self.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas, knowsShift,
             knowsClientLimits, knowsFencing];
         byte[] body = new byte[Limits.MaxResultBytes];
-        (long stamp, int rollbacks) = (lease.TakeStamp(), _rollbacks);
+        (long stamp, int rollbacks) = (_lease.TakeStamp(), _rollbacks);
         // Times predicted under an earlier delegation may be from a clock that has been set back since.
         _lastNanos = _isGranted ? _lastNanos : 0;
-        InvokeResult result = await inner.InvokeAsync(operation, readOnly: false, body);
+        InvokeResult result = await _invoker.InvokeAsync(operation, readOnly: false, body);
         _isRequesting = false;
         if (result.Status != Errno.Ok)
         {
-            _notBeforeMicros = nowMicros() + RefusedMicros;
+            _notBeforeMicros = _nowMicros() + RefusedMicros;
         }
         else if (result.IsLeased)
         {
@@ -214,7 +223,7 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
         else
         {
             // Without a lease it is of no use, and costs others all that they know.
-            _notBeforeMicros = nowMicros() + _backoffMicros;
+            _notBeforeMicros = _nowMicros() + _backoffMicros;
             _backoffMicros = Math.Min(2 * _backoffMicros, RefusedMicros);
         }
         if (result.Status == Errno.Ok)
@@ -228,8 +237,8 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
             if (!_isGranted && !_isReturning)
             {
                 (_isGranted, _stamp) = (true, result.IsLeased ? stamp : -1);
-                Queue.Begin(_agreedNanos);
-                Given(hasQuotas);
+                _queue.Begin(_agreedNanos);
+                Grants.Post(hasQuotas);
                 ReturnWhenIdle(_mutations);
             }
         }
@@ -247,10 +256,10 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
     /// <returns>Whether there are limits.</returns>
     private bool ReadGrant(WireReader body)
     {
-        (_agreedNanos, _agreedMicros) = (body.I64(), nowMicros());
+        (_agreedNanos, _agreedMicros) = (body.I64(), _nowMicros());
         NoteTime(_agreedNanos);
         ulong available = body.U64();
-        Queue.NoteAvailable(available & ~(FileLimits.HasQuotas | FileLimits.HasShift | FileLimits.HasFencing));
+        _queue.NoteAvailable(available & ~(FileLimits.HasQuotas | FileLimits.HasShift | FileLimits.HasFencing));
         HasFencing = (available & FileLimits.HasFencing) != 0;
         ShiftNanos = (available & FileLimits.HasShift) != 0 ? body.I64() : 0;
         while (body.Remaining > 0)
@@ -261,9 +270,9 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
     }
 
     /// <summary>Who does nothing need not be asked by others.</summary>
-    private void ReturnWhenIdle(int changes) => after(s_idleTime, () =>
+    private void ReturnWhenIdle(int mutations) => _after(s_idleTime, () =>
     {
-        if (_isGranted && _mutations != changes)
+        if (_isGranted && _mutations != mutations)
         {
             ReturnWhenIdle(_mutations);
         }
@@ -275,12 +284,12 @@ internal sealed class Delegation(IInvoker inner, IResultLease lease, Credentials
 
     private async ValueTask ReturnAsync()
     {
-        await Queue.FlushAsync();
-        await BeforeReturn();
-        InvokeResult result = await inner.InvokeAsync(_return, readOnly: false, default);
+        await _queue.FlushAsync();
+        await Returns.PostAsync(default);
+        InvokeResult result = await _invoker.InvokeAsync(_return, readOnly: false, default);
         if (result.Status == Errno.ESTALE && !_mayBeUndone)
         {
-            Revoked();
+            Revocations.Post(default);
         }
         (_isReturning, _mayBeUndone, _mutations) = (false, false, 0);
     }

@@ -1,15 +1,18 @@
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
 /// This mount's locks at the replicas, which grant them for as long as they are renewed. Sets and renews them, detects
 /// their loss, and fences changes of locked files (docs/client-cache.md, "Locks").
 /// </summary>
-/// <param name="drive">Sends the operations.</param>
-/// <param name="isAlone">Whether this mount holds the delegation.</param>
-/// <param name="lost">Told of a file whose locks were lost.</param>
-internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<OpenInode> lost)
+/// <param name="delegation">Null if the mount never requests it.</param>
+/// <param name="hasDelegation">Whether this mount holds it now.</param>
+internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator, Syncer syncer, Delegation? delegation,
+    Func<bool> hasDelegation)
 {
     private readonly LockBudget _budget = new();
     private uint _serial;
@@ -19,11 +22,17 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
     // As the last grant of locks, or of the delegation, has said.
     private bool _replicasFence;
 
+    /// <summary>Posts each file whose locks were lost to another mount, by expiry or in a rollback.</summary>
+    public EventQueue<OpenInode> Losses { get; } = new();
+
+    /// <summary>No other mount can change or lock anything now.</summary>
+    public bool HasDelegation => hasDelegation();
+
     /// <summary>While it stays the same nobody else has used the drive; null if somebody may do so now.</summary>
-    public long? DelegationEpoch() => isAlone() ? _returns : null;
+    public long? DelegationEpoch() => HasDelegation ? _returns : null;
 
     /// <summary>Whether a file's locks can change without the replicas.</summary>
-    public bool AreLocal(LockedFile locked) => locked.IsDelegated && isAlone();
+    public bool AreLocal(LockedFile locked) => locked.IsDelegated && HasDelegation;
 
     public void NoteDelegationReturn() => _returns++;
 
@@ -31,16 +40,16 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
 
     /// <summary>Replaces a file's locks by a set that adds to them.</summary>
     /// <returns>ELOCKLOST if the present ones are lost.</returns>
-    public async ValueTask<Errno> AcquireAsync(OpenInode node, ProgramLocks next)
+    public async ValueTask<Errno> AcquireAsync(OpenInode inode, ProgramLocks next)
     {
-        LockedFile locked = node.Locked!;
+        LockedFile locked = inode.Locked!;
         await locked.Exchange.EnterAsync();
         try
         {
             return locked.IsLost ? Errno.ELOCKLOST
                 : !_budget.Allows(locked, next.Held.Count) ? Errno.ENOLCK
-                : AreLocal(locked) ? SetLocally(node, next)
-                : await AcquireAtReplicasAsync(node, next);
+                : AreLocal(locked) ? SetLocally(inode, next)
+                : await AcquireAtReplicasAsync(inode, next);
         }
         finally
         {
@@ -49,9 +58,9 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
     }
 
     /// <summary>Replaces a file's locks by a set that adds nothing.</summary>
-    public async ValueTask<Errno> ReleaseAsync(OpenInode node, ProgramLocks next)
+    public async ValueTask<Errno> ReleaseAsync(OpenInode inode, ProgramLocks next)
     {
-        LockedFile locked = node.Locked!;
+        LockedFile locked = inode.Locked!;
         await locked.Exchange.EnterAsync();
         Errno status = Errno.Ok;
         try
@@ -66,7 +75,7 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
             }
             else if (AreLocal(locked))
             {
-                SetLocally(node, next);
+                SetLocally(inode, next);
             }
             else
             {
@@ -74,8 +83,8 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
                 LockFence fence = locked.Fence;
                 locked.Locks = next;
                 _budget.Reserve(locked, Math.Max(locked.Reserved, next.Held.Count));
-                status = await ConfirmAsync(node, fence);
-                NoteUnsynced(node);
+                status = await ConfirmAsync(inode, fence);
+                NoteUnsynced(inode);
             }
         }
         finally
@@ -87,19 +96,19 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
 
     /// <summary>Tells the replicas of a file's locks as they are, or finds that they are lost.</summary>
     /// <param name="isRecovery">A rollback may have undone their last change.</param>
-    public async ValueTask<Errno> RenewAsync(OpenInode node, bool isRecovery = false)
+    public async ValueTask<Errno> RenewAsync(OpenInode inode, bool isRecovery = false)
     {
-        LockedFile locked = node.Locked!;
+        LockedFile locked = inode.Locked!;
         await locked.Exchange.EnterAsync();
         Errno status = locked.IsLost ? Errno.ELOCKLOST : Errno.Ok;
         // A node that was dropped meanwhile has nothing to tell: the file's locks may be those of a new node.
         if (isRecovery || (!locked.IsLost && (locked.IsUnsent || locked.Locks.Held.Count > 0)))
         {
-            status = await (locked.IsLost ? ClearAsync(node) : ConfirmAsync(node, locked.Fence));
+            status = await (locked.IsLost ? ClearAsync(inode) : ConfirmAsync(inode, locked.Fence));
         }
         if (isRecovery)
         {
-            NoteUnsynced(node);
+            NoteUnsynced(inode);
         }
         EndExchange(locked);
         return status;
@@ -108,18 +117,18 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
     /// <summary>
     /// Has a file's content changed, unless locks that this mount holds on it are lost: then the result is EIO.
     /// </summary>
-    public ValueTask<Errno> MutateAsync(OpenInode node, Mutation change, CallToken? call) =>
-        node.Locked is { Locks.Held.Count: > 0 } or { DirtyPagesCtimeNanos: not 0 }
-            ? MutateFencedAsync(node, change, call) : drive.ChangeAsync(change, call);
+    public ValueTask<Errno> MutateAsync(OpenInode inode, Mutation mutation, CallToken? call) =>
+        inode.Locked is { Locks.Held.Count: > 0 } or { DirtyPagesCtimeNanos: not 0 }
+            ? MutateFencedAsync(inode, mutation, call) : mutator.MutateAsync(mutation, call);
 
-    private async ValueTask<Errno> MutateFencedAsync(OpenInode node, Mutation change, CallToken? call)
+    private async ValueTask<Errno> MutateFencedAsync(OpenInode inode, Mutation mutation, CallToken? call)
     {
-        LockedFile locked = node.Locked!;
+        LockedFile locked = inode.Locked!;
         for (int losses = locked.Losses; !locked.IsLost && locked.Losses == losses;)
         {
-            change.Fence = _replicasFence ? locked.WriteFence : default;
-            Errno status = await drive.ChangeAsync(change, call);
-            if (status == Errno.ENOSYS && change.Fence != default)
+            mutation.Fence = _replicasFence ? locked.WriteFence : default;
+            Errno status = await mutator.MutateAsync(mutation, call);
+            if (status == Errno.ENOSYS && mutation.Fence != default)
             {
                 _replicasFence = false;
             }
@@ -128,20 +137,20 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
                 return status;
             }
             // The token may only be out of date: an unlock has overtaken the change, or a rollback undid the lock.
-            else if (await RenewAsync(node) != Errno.Ok || locked.WriteFence == change.Fence)
+            else if (await RenewAsync(inode) != Errno.Ok || locked.WriteFence == mutation.Fence)
             {
                 break;
             }
         }
-        drive.ForgetContent(node.Cached);
+        data.Invalidate(inode.Cached);
         return Errno.EIO;
     }
 
-    private Errno SetLocally(OpenInode node, ProgramLocks next)
+    private Errno SetLocally(OpenInode inode, ProgramLocks next)
     {
-        LockedFile locked = node.Locked!;
-        _replicasFence |= drive.DelegationHasFencing;
-        if (node.NeedsWriteBack && locked.DirtyPagesCtimeNanos == 0)
+        LockedFile locked = inode.Locked!;
+        _replicasFence |= delegation is { HasFencing: true };
+        if (inode.NeedsWriteBack && locked.DirtyPagesCtimeNanos == 0)
         {
             locked.DirtyPagesCtimeNanos = locked.CtimeNanos;
         }
@@ -149,26 +158,26 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
         return Errno.Ok;
     }
 
-    private async ValueTask<Errno> AcquireAtReplicasAsync(OpenInode node, ProgramLocks next)
+    private async ValueTask<Errno> AcquireAtReplicasAsync(OpenInode inode, ProgramLocks next)
     {
-        LockedFile locked = node.Locked!;
+        LockedFile locked = inode.Locked!;
         _budget.Reserve(locked, Math.Max(locked.Reserved, next.Held.Count));
         // EAGAIN does not say whether the conflict is with the new lock, or with one that they did not know.
         bool isInDoubt = locked.IsUnsent && locked.Locks.Held.Count > 0;
         while (true)
         {
-            if (isInDoubt && await ConfirmAsync(node, locked.Fence) is not Errno.Ok and var failure)
+            if (isInDoubt && await ConfirmAsync(inode, locked.Fence) is not Errno.Ok and var failure)
             {
                 return failure;
             }
             // The reply may be older than the delegation: then others may have locked the file between the two.
-            long? alone = DelegationEpoch();
+            long? epoch = DelegationEpoch();
             int rollbacks = _rollbacks;
-            LockReply reply = await SendAsync(node, next, locked.Fence, isNew: true);
+            LockReply reply = await SendAsync(inode, next, locked.Fence, isNew: true);
             if (reply.Status == Errno.Ok)
             {
                 locked.Locks = next;
-                locked.IsDelegated = !reply.HaveOthers && alone is not null && DelegationEpoch() == alone
+                locked.IsDelegated = !reply.HaveOthers && epoch is not null && DelegationEpoch() == epoch
                     && rollbacks == _rollbacks;
             }
             if (reply.Status != Errno.ELOCKLOST)
@@ -180,19 +189,19 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
     }
 
     /// <summary>Sends locks that programs hold already. If they are refused they are lost: ELOCKLOST.</summary>
-    private async ValueTask<Errno> ConfirmAsync(OpenInode node, LockFence fence)
+    private async ValueTask<Errno> ConfirmAsync(OpenInode inode, LockFence fence)
     {
-        LockedFile locked = node.Locked!;
-        Errno status = (await SendAsync(node, locked.Locks, fence, isNew: locked.IsUnsent)).Status;
-        if (status == Errno.ELOCKLOST && locked.Rollbacks == _rollbacks && drive.Unsynced is not null)
+        LockedFile locked = inode.Locked!;
+        Errno status = (await SendAsync(inode, locked.Locks, fence, isNew: locked.IsUnsent)).Status;
+        if (status == Errno.ELOCKLOST && locked.Rollbacks == _rollbacks && syncer.Unsynced is not null)
         {
             // Only a durable reply is sure to come after the report of a rollback.
-            await drive.SyncInBackgroundAsync(locked.User!.Opener);
+            await syncer.SyncInBackgroundAsync(locked.User!.Opener);
         }
         if (status == Errno.ELOCKLOST && locked.Rollbacks != _rollbacks)
         {
             // The replicas have forgotten them, which did no harm unless another mount has used the file since.
-            status = (await SendAsync(node, locked.Locks, new LockFence(0, locked.CtimeNanos), isNew: true)).Status;
+            status = (await SendAsync(inode, locked.Locks, new LockFence(0, locked.CtimeNanos), isNew: true)).Status;
         }
         if (status is not (Errno.ELOCKLOST or Errno.EAGAIN))
         {
@@ -200,22 +209,25 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
         }
         (locked.IsLost, locked.IsDelegated, locked.IsUnsent) = (locked.Locks.Held.Count > 0, false, false);
         locked.Losses++;
-        lost(node);
-        await ClearAsync(node);
+        Losses.Post(inode);
+        await ClearAsync(inode);
         return Errno.ELOCKLOST;
     }
 
     /// <summary>The replicas may still have an earlier set of locks that were lost.</summary>
-    private async ValueTask<Errno> ClearAsync(OpenInode node) =>
-        (await SendAsync(node, ProgramLocks.None, fence: default, isNew: false)).Status;
+    private async ValueTask<Errno> ClearAsync(OpenInode inode) =>
+        (await SendAsync(inode, ProgramLocks.None, fence: default, isNew: false)).Status;
 
     /// <param name="isNew">The set adds to what the replicas have, so earlier sets must not pass for it.</param>
-    private async ValueTask<LockReply> SendAsync(OpenInode node, ProgramLocks locks, LockFence fence, bool isNew)
+    private async ValueTask<LockReply> SendAsync(OpenInode inode, ProgramLocks locks, LockFence fence, bool isNew)
     {
-        LockedFile locked = node.Locked!;
+        LockedFile locked = inode.Locked!;
         uint serial = isNew || locked.Serial == 0 ? _serial = Math.Max(1, unchecked(_serial + 1)) : locked.Serial;
         int rollbacks = _rollbacks;
-        LockReply reply = await drive.TellOfLocksAsync(Encode(node, locks, serial, fence));
+        OpBuffer request = Encode(inode, locks, serial, fence);
+        // Locking counts as work that makes the delegation worth having.
+        delegation?.Use();
+        LockReply reply = await rpc.SetLocksAsync(request);
         // Replicas of an earlier version keep no locks: they count on this machine only.
         reply = reply.Status == Errno.ENOSYS ? new LockReply(Errno.Ok, HaveOthers: true, CtimeNanos: null) : reply;
         if (reply.Status == Errno.Ok)
@@ -227,7 +239,7 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
             locked.CtimeNanos = reply.CtimeNanos ?? 0;
             if (isNew)
             {
-                NoteUnsynced(node);
+                NoteUnsynced(inode);
             }
         }
         // After an error, locks that are held are sent again with the next heartbeat.
@@ -235,10 +247,10 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
         return reply;
     }
 
-    private OpBuffer Encode(OpenInode node, ProgramLocks locks, uint serial, LockFence fence)
+    private OpBuffer Encode(OpenInode inode, ProgramLocks locks, uint serial, LockFence fence)
     {
-        OpBuffer buffer = drive.Rent();
-        WireWriter writer = buffer.Begin(FileOp.SetLocks, node.Locked!.User!.Opener, node.Handle);
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.SetLocks, inode.Locked!.User!.Opener, inode.Handle);
         writer.U16((ushort)locks.Held.Count);
         foreach (FileLock held in locks.Held)
         {
@@ -252,7 +264,7 @@ internal sealed class LockLeases(KnownDrive drive, Func<bool> isAlone, Action<Op
         return buffer.Written(writer);
     }
 
-    private void NoteUnsynced(OpenInode node) => drive.Unsynced?.Add(UnsyncedKind.Locks, node.Handle);
+    private void NoteUnsynced(OpenInode inode) => syncer.NoteUnsynced(UnsyncedKind.Locks, inode.Handle);
 
     private void EndExchange(LockedFile locked)
     {

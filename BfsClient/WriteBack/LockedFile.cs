@@ -1,6 +1,7 @@
+using BfsClient.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>The locks on a file that is open here, and who waits for some of them.</summary>
 internal sealed class LockedFile

@@ -1,6 +1,8 @@
+using BfsClient.Cache;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>A change that programs were told of and the replicas did not make.</summary>
 /// <param name="File">
@@ -10,18 +12,18 @@ namespace BfsClient.FileSystem;
 /// <param name="Status">What the replicas said.</param>
 internal readonly record struct LostMutation(FileHandle File, string Path, Errno Status)
 {
-    /// <param name="made">The inode that the change was to make something of.</param>
+    /// <param name="created">The inode that the change was to make something of.</param>
     /// <returns>Null if nothing is lost: what was to be removed is gone.</returns>
-    public static LostMutation? Of(Mutation change, FileHandle made, Errno status, PathSnapshot paths) => change switch
+    public static LostMutation? Of(Mutation mutation, FileHandle created, Errno status, PathSnapshot paths) => mutation switch
     {
         RemoveMutation when status == Errno.ENOENT => null,
-        RemoveMutation removal => new LostMutation(change.File, paths.PathOf(change.File, removal.Name), status),
-        CreateMutation file => new LostMutation(made, paths.PathOf(change.File, file.Name), status),
-        RenameMutation renaming => new LostMutation(renaming.SecondDirectory,
-            paths.PathOf(renaming.SecondDirectory, renaming.NewName), status),
-        LinkMutation linking => new LostMutation(linking.SecondDirectory,
-            paths.PathOf(linking.SecondDirectory, linking.Name), status),
-        WriteMutation or SetAttrMutation => new LostMutation(change.File, paths.PathOf(change.File), status),
+        RemoveMutation remove => new LostMutation(mutation.File, paths.PathOf(mutation.File, remove.Name), status),
+        CreateMutation file => new LostMutation(created, paths.PathOf(mutation.File, file.Name), status),
+        RenameMutation rename => new LostMutation(rename.SecondDirectory,
+            paths.PathOf(rename.SecondDirectory, rename.NewName), status),
+        LinkMutation link => new LostMutation(link.SecondDirectory,
+            paths.PathOf(link.SecondDirectory, link.Name), status),
+        WriteMutation or SetAttrMutation => new LostMutation(mutation.File, paths.PathOf(mutation.File), status),
         _ => null,
     };
 

@@ -1,8 +1,10 @@
 using System.Buffers.Binary;
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>What became of a change whose result was not foreseen: who made it waits.</summary>
 internal sealed class AwaitedMutation
@@ -10,6 +12,11 @@ internal sealed class AwaitedMutation
     public Errno Status { get; set; }
     public bool IsLeased { get; set; }
 }
+
+/// <summary>A predicted mutation whose real result differs from the prediction, or is not leased.</summary>
+/// <param name="Created">The reserved inode that it was to use.</param>
+/// <param name="IsAsPredicted">Only the lease is missing.</param>
+internal readonly record struct Mismatch(Mutation Mutation, FileHandle Created, Errno Status, bool IsAsPredicted);
 
 /// <summary>Changes that go to the replicas in one operation, with the results that were foreseen.</summary>
 /// <param name="head">What the operation begins with.</param>
@@ -78,26 +85,26 @@ internal sealed class MutationBatch(byte[] head)
     public Memory<byte> Body => _body;
 
     /// <param name="number">Later changes have higher ones.</param>
-    /// <param name="made">The inode that it makes something of; zero if none.</param>
+    /// <param name="created">The inode that it makes something of; zero if none.</param>
     /// <param name="awaited">Told what became of it if that was not foreseen.</param>
     /// <returns>Whether there was room for it.</returns>
-    public bool TryAdd(long number, long timeNanos, FileHandle made, Mutation change, AwaitedMutation? awaited)
+    public bool TryAdd(long number, long timeNanos, FileHandle created, Mutation mutation, AwaitedMutation? awaited)
     {
         int room = (Count == 0 ? _operation.Length : FileLimits.MaxTransferBytes) - _operationBytes;
-        if (IsFull || HeadBytes + change.EncodedBytes > room)
+        if (IsFull || HeadBytes + mutation.EncodedBytes > room)
         {
             return false;
         }
         (First, Last) = (Count == 0 ? number : First, number);
         WireWriter writer = new WireWriter(_operation).Truncated(_operationBytes);
         writer.I64(timeNanos);
-        writer.Handle(made);
+        writer.Handle(created);
         Span<byte> length = writer.Reserve(sizeof(uint));
         int start = writer.Length;
-        change.Write(ref writer);
+        mutation.Write(ref writer);
         BinaryPrimitives.WriteInt32LittleEndian(length, writer.Length - start);
         _operationBytes = writer.Length;
-        _mutations.Add((change, made, awaited));
+        _mutations.Add((mutation, created, awaited));
         return true;
     }
 
@@ -111,29 +118,29 @@ internal sealed class MutationBatch(byte[] head)
 
     /// <summary>Tells of what is not as it was foreseen, or may not be kept.</summary>
     /// <returns>Free blocks of the drive; null if the result does not tell.</returns>
-    public ulong? Settle(ChangeSettled settled)
+    public ulong? Settle(EventQueue<Mismatch> mismatches)
     {
         InvokeResult result = Result!.Value;
         WireReader reader = new(_body.AsSpan(0, result.BodyBytes));
         ulong available = reader.U64();
-        foreach ((Mutation change, FileHandle made, AwaitedMutation? awaited) in _mutations)
+        foreach ((Mutation mutation, FileHandle created, AwaitedMutation? awaited) in _mutations)
         {
             Errno status = result.Status != Errno.Ok ? result.Status : (Errno)reader.I32();
             WireReader body = new(reader.Name());
-            MutationResult became = status == Errno.Ok ? MutationResult.Read(change.Op, ref body) : default;
+            MutationResult actual = status == Errno.Ok ? MutationResult.Read(mutation.Op, ref body) : default;
             status = status == Errno.Ok && !(reader.Ok && body.Ok) ? Errno.EIO : status;
             if (awaited is not null)
             {
-                change.Result = became;
+                mutation.Result = actual;
                 (awaited.Status, awaited.IsLeased) = (status, result.IsLeased);
                 continue;
             }
-            bool isSame = status == Errno.Ok && became.IsSameAs(change.Result);
+            bool isSame = status == Errno.Ok && actual.IsSameAs(mutation.Result);
             // What was found in the place of a file that was made here is another one. Else other times may be all.
-            status = status == Errno.Ok && became.Existed ? Errno.EIO : status;
+            status = status == Errno.Ok && actual.Existed ? Errno.EIO : status;
             if (!isSame || !result.IsLeased)
             {
-                settled(change, made, status, isSame);
+                mismatches.Post(new Mismatch(mutation, created, status, isSame));
             }
         }
         return result.Status == Errno.Ok && reader.Ok ? available : null;

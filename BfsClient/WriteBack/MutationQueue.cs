@@ -1,20 +1,19 @@
 using System.Runtime.CompilerServices;
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
 /// Changes that were answered here, on their way to the replicas, which execute them in the order in which they were
 /// made. Some batches are under way at a time; what comes meanwhile makes up the next.
 /// </summary>
 /// <param name="inner">Executes them.</param>
-/// <param name="caller">Who they are sent as; each has its own caller.</param>
-/// <param name="settled">Told of changes whose results are not what was foreseen, or may not be kept.</param>
-/// <param name="late">Told when changes may come after others' that did not wait for them.</param>
+/// <param name="self">Who they are sent as; each has its own caller.</param>
 /// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSettled settled, Action late,
-    Action<TimeSpan, Action> after)
+internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<TimeSpan, Action> after)
 {
     /// <summary>How long a change waits for others to go with it, unless somebody waits for it.</summary>
     private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(5);
@@ -34,7 +33,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
     /// <summary>Who asks for the disks waits for so many later batches at most.</summary>
     private const int MaxHandOffs = 4;
 
-    private readonly byte[] _head = caller.Encode(FileOp.Changes);
+    private readonly byte[] _head = self.Encode(FileOp.Changes);
     private readonly Queue<MutationBatch> _batches = new();
     private readonly Stack<MutationBatch> _pool = new();
     private readonly Queue<Signal> _throttled = new();
@@ -59,6 +58,11 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
     // When that was given, on the agreed clock.
     private long _grantedNanos;
 
+    public EventQueue<Mismatch> Mismatches { get; } = new();
+
+    /// <summary>Posted when a batch is resent as late: it may follow other mounts' mutations.</summary>
+    public EventQueue<Unit> LateBatches { get; } = new();
+
     /// <summary>All have their results.</summary>
     public bool IsEmpty => _batches.Count == 0;
 
@@ -76,26 +80,26 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
 
     /// <param name="number">Later changes have higher ones.</param>
     /// <param name="timeNanos">When the change was made.</param>
-    /// <param name="made">The inode that it makes something of; zero if none.</param>
-    /// <param name="change">With the result that is foreseen. It is encoded at once.</param>
-    public void Add(long number, long timeNanos, FileHandle made, Mutation change) =>
-        Add(number, timeNanos, made, change, awaited: null);
+    /// <param name="created">The inode that it makes something of; zero if none.</param>
+    /// <param name="mutation">With the result that is foreseen. It is encoded at once.</param>
+    public void Add(long number, long timeNanos, FileHandle created, Mutation mutation) =>
+        Add(number, timeNanos, created, mutation, awaited: null);
 
     /// <summary>The same where the result is not foreseen, and has to be waited for.</summary>
-    public async ValueTask<(Errno Status, bool IsPromised)> AddAndWaitAsync(long number, long timeNanos, Mutation change)
+    public async ValueTask<(Errno Status, bool IsLeased)> AddAndWaitAsync(long number, long timeNanos, Mutation mutation)
     {
         AwaitedMutation awaited = new();
-        Add(number, timeNanos, made: default, change, awaited);
+        Add(number, timeNanos, created: default, mutation, awaited);
         await FlushAsync();
         return (awaited.Status, awaited.IsLeased);
     }
 
-    private void Add(long number, long timeNanos, FileHandle made, Mutation change, AwaitedMutation? awaited)
+    private void Add(long number, long timeNanos, FileHandle created, Mutation mutation, AwaitedMutation? awaited)
     {
-        if (!_isCoalescing || !_last!.TryAdd(number, timeNanos, made, change, awaited))
+        if (!_isCoalescing || !_last!.TryAdd(number, timeNanos, created, mutation, awaited))
         {
             BeginBatch();
-            BfsAssert.That(_last!.TryAdd(number, timeNanos, made, change, awaited));
+            BfsAssert.That(_last!.TryAdd(number, timeNanos, created, mutation, awaited));
         }
         Count++;
         Send();
@@ -114,20 +118,20 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
         }
         _batches.Enqueue(batch);
         (_last, _isCoalescing) = (batch, true);
-        long life = batch.Generation;
+        long generation = batch.Generation;
         after(s_coalesceTime, () =>
         {
-            batch.IsLate |= batch.Generation == life;
-            MarkDue(batch, life);
+            batch.IsLate |= batch.Generation == generation;
+            MarkDue(batch, generation);
         });
     }
 
     /// <summary>A delegation begins: nothing has been sent under it.</summary>
-    /// <param name="givenNanos">When it was given, on the agreed clock.</param>
-    public void Begin(long givenNanos)
+    /// <param name="grantedNanos">When it was given, on the agreed clock.</param>
+    public void Begin(long grantedNanos)
     {
         BfsAssert.That(IsEmpty);
-        (_sent, _grantedNanos) = (0, givenNanos);
+        (_sent, _grantedNanos) = (0, grantedNanos);
     }
 
     /// <summary>
@@ -188,9 +192,9 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
         return _lastDurable >= last;
     }
 
-    private void MarkDue(MutationBatch batch, long life)
+    private void MarkDue(MutationBatch batch, long generation)
     {
-        if (batch.Generation == life)
+        if (batch.Generation == generation)
         {
             batch.IsDue = true;
             Send();
@@ -221,18 +225,18 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
         return true;
     }
 
-    private void ArmGroupCommitTimer(MutationBatch batch, long life)
+    private void ArmGroupCommitTimer(MutationBatch batch, long generation)
     {
         int waiting = batch.Waiters.Count;
         after(s_groupCommitWindow, () =>
         {
-            if (batch.Generation != life || batch.IsInFlight)
+            if (batch.Generation != generation || batch.IsInFlight)
             {
                 return;
             }
             if (batch.Waiters.Count > waiting)
             {
-                ArmGroupCommitTimer(batch, life);
+                ArmGroupCommitTimer(batch, generation);
                 return;
             }
             batch.IsLate = true;
@@ -279,21 +283,21 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
     private async ValueTask SendAsync(MutationBatch batch)
     {
         CallToken? call = batch.IsDurable ? CallToken.Durable : batch.Waiters.Count > 0 ? null : CallToken.Background;
-        InvokeResult answer = await inner.InvokeAsync(batch.Operation, readOnly: false, batch.Body, call);
-        if (answer.Status == Errno.EAGAIN && batch != _batches.Peek() && batch.Retries++ < MaxRetries)
+        InvokeResult reply = await inner.InvokeAsync(batch.Operation, readOnly: false, batch.Body, call);
+        if (reply.Status == Errno.EAGAIN && batch != _batches.Peek() && batch.Retries++ < MaxRetries)
         {
             // What it overtook arrives meanwhile.
             _work.Start(SendAsync(batch));
             return;
         }
-        batch.Result = answer;
+        batch.Result = reply;
         while (_batches.TryPeek(out MutationBatch? first) && first.Result is { } result)
         {
             if (result.Status == Errno.EAGAIN)
             {
                 // It came before its turn, or after the delegation had ended. Now it is its turn, whatever the replicas
                 // count; but what others have changed since then stays.
-                late();
+                LateBatches.Post(default);
                 (first.Result, first.Before) = (null, FileLimits.Late + (ulong)_grantedNanos);
                 _work.Start(SendAsync(first));
                 return;
@@ -309,7 +313,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
         _inFlight--;
         Count -= batch.Count;
         _lastDurable = batch is { IsDurable: true, Result.Status: Errno.Ok } ? batch.Last : _lastDurable;
-        if (batch.Settle(settled) is { } available)
+        if (batch.Settle(Mismatches) is { } available)
         {
             NoteAvailable(available);
         }
@@ -327,9 +331,3 @@ internal sealed class MutationQueue(IInvoker inner, Credentials caller, ChangeSe
         }
     }
 }
-
-/// <summary>A change that was answered here has its result.</summary>
-/// <param name="made">The inode that it was to make something of.</param>
-/// <param name="status">What became of it.</param>
-/// <param name="isForeseen">The result is what was foreseen.</param>
-internal delegate void ChangeSettled(Mutation change, FileHandle made, Errno status, bool isForeseen);

@@ -1,104 +1,247 @@
+using System.Runtime.CompilerServices;
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
-// Changes that may reach a limit: who makes them waits for their results, others need not.
-internal sealed partial class KnownDrive
+/// <summary>
+/// The path of every mutation to the replicas. Under the delegation, one whose result can be predicted is acknowledged
+/// at once and queued; one that may exceed a quota is queued and awaited. Any other waits for the queue to drain, and
+/// is sent by itself.
+/// </summary>
+internal sealed class Mutator
 {
-    /// <summary>More blocks than a directory needs for another name.</summary>
-    private const int BlocksForName = 32;
+    private readonly RpcClient _rpc;
+    private readonly ClientCache _cache;
+    private readonly CacheUpdater _updater;
+    private readonly MutationQueue _queue;
+    private readonly QuotaBudget _quotas;
+    private readonly Syncer _syncer;
+    private readonly Delegation? _delegation;
+    private readonly Predictor? _predictor;
 
-    private QuotaBudget? _quotas;
+    // Unpredicted mutations in flight outside the queue. Nothing that follows them can be predicted.
+    private int _direct;
 
-    // What was to be foreseen last was kept from it by a limit alone.
-    private bool _mayReachLimit;
+    // Unpredicted mutations in the queue.
+    private int _awaited;
 
-    // The file that it would have given another name, which the operation does not say.
-    private FileHandle _moved;
+    // Taken before the cache was invalidated, to name the files of late mutations that are refused.
+    private PathSnapshot? _paths;
 
-    // Changes that are sent in their turn, and have no result yet.
-    private int _inTurn;
-
-    /// <summary>
-    /// Whether the owner of a file, and the limited directory that it is in, are sure to have so much room; it counts
-    /// as taken in any case. Root keeps to the limits of directories only.
-    /// </summary>
-    private bool TryTakeRoom(in Credentials by, uint owner, ushort tree, int files, long blocks)
+    /// <param name="delegation">Null if the mount never requests it.</param>
+    /// <param name="rights">What the replicas let this client do; null if that is everything.</param>
+    public Mutator(RpcClient rpc, ClientCache cache, CacheUpdater updater, MutationQueue queue, QuotaBudget quotas,
+        Syncer syncer, Delegation? delegation, ClientInfo? rights)
     {
-        if (!_quotas!.AreSet)
+        (_rpc, _cache, _updater, _queue) = (rpc, cache, updater, queue);
+        (_quotas, _syncer, _delegation) = (quotas, syncer, delegation);
+        if (delegation is not null)
         {
-            return true;
-        }
-        ulong subject = FileLimits.FirstTree + tree;
-        bool isSure = (by.Uid == 0 || owner == 0 || _quotas.Allows(owner, files, blocks))
-            & (tree == 0 || _quotas.Allows(subject, files, blocks));
-        _quotas.Take(owner, files, blocks);
-        _quotas.Take(subject, files, blocks);
-        _mayReachLimit |= !isSure;
-        return isSure;
-    }
-
-    /// <summary>The same for another name in a directory.</summary>
-    private bool TryTakeRoomForName(in Credentials by, in FileAttributes directory) =>
-        TryTakeRoom(by, directory.Uid, directory.Tree, 0, BlocksForName);
-
-    /// <summary>A change is made of which is not known here who takes how much.</summary>
-    private void TakeUnforeseen(Mutation change, int mostBlocks)
-    {
-        _quotas!.TakeFromAll(mostBlocks + BlocksForName);
-        if (change is SetAttrMutation { Attributes: { } what } && (what.Mask & SetAttrMask.Uid) != 0)
-        {
-            // Whoever gets a file gets all that it has.
-            _quotas.Invalidate(what.Uid);
+            _predictor = new Predictor(cache, updater, delegation, quotas, rights);
+            EventPump.Drain(delegation.Grants, quotas.Reset);
+            EventPump.Drain(queue.Mismatches, OnMismatch);
+            EventPump.Drain(queue.LateBatches, _ => OnLateBatch());
         }
     }
 
-    /// <summary>
-    /// Whether a change that is not foreseen can take its turn among those that are, as it is known which files it
-    /// changes. So can what follows it in the same directories, of which nothing is known until it has its result.
-    /// </summary>
-    private bool MayTakeTurn(FileOp op) => _mayReachLimit
-        || (_inTurn > 0 && _unforeseen == 0 && HasDelegation && op is FileOp.Create or FileOp.Mkdir or FileOp.Mknod
-            or FileOp.Symlink or FileOp.Link or FileOp.SetAttr or FileOp.Write or FileOp.WriteParts);
+    /// <summary>A predicted result was wrong. The payload is the mutation if it did not take effect at all.</summary>
+    public EventQueue<LostMutation?> Mispredictions { get; } = new();
 
-    private async ValueTask<Errno> ChangeInTurnAsync(Mutation change, CallToken? call)
+    /// <summary>Mutations that were acknowledged before the replicas had them.</summary>
+    public long Predicted { get; private set; }
+
+    /// <summary>Of these, how many had another result.</summary>
+    public long Mispredicted { get; private set; }
+
+    /// <summary>No other mount can change anything now.</summary>
+    public bool HasDelegation => _delegation is { IsHeld: true };
+
+    /// <summary>A mutation is in flight whose use of space the queue does not account for.</summary>
+    public bool HasDirectMutations => _direct > 0;
+
+    /// <summary>On success <see cref="Mutation.Result"/> is set; at once if the result is predicted.</summary>
+    public ValueTask<Errno> MutateAsync(Mutation mutation, CallToken? call)
     {
-        if (!_mayReachLimit)
+        Prediction prediction = HasDelegation && _direct == 0 ? _predictor!.Predict(mutation) : default;
+        ValueTask<Errno> done = prediction.HasResult ? AcknowledgeAsync(mutation, prediction)
+            : prediction.MayExceedQuota || MayFollowAwaited(mutation.Op) ? QueueAndWaitAsync(mutation, prediction, call)
+            : SendDirectAsync(mutation, call);
+        _quotas.Refresh();
+        return done;
+    }
+
+    /// <summary>Flushes the queue and returns the delegation for good.</summary>
+    public ValueTask CloseAsync() => _delegation?.CloseAsync() ?? default;
+
+    /// <summary>
+    /// A power failure has undone operations. Cached data goes too: data with a lost write in it would get the change
+    /// time of the next write.
+    /// </summary>
+    /// <returns>The files' paths before the rollback, for the log.</returns>
+    public PathSnapshot NoteRollback()
+    {
+        PathSnapshot paths = _paths = _cache.Inodes.SnapshotPaths();
+        _cache.Inodes.InvalidateAll();
+        _updater.InvalidateLocalEffects();
+        _delegation?.NoteRollback();
+        return paths;
+    }
+
+    private ValueTask<Errno> AcknowledgeAsync(Mutation mutation, in Prediction prediction)
+    {
+        long number = _cache.Inodes.LastMutation + 1;
+        End(_updater.Begin(mutation), mutation, Errno.Ok, isLeased: true);
+        if (prediction.Created != default)
         {
-            TakeUnforeseen(change, Delegation.MaxBlocks);
+            _cache.Inodes.GetOrAdd(prediction.Created).Touch(_cache.Inodes.LastMutation);
         }
-        long number = _changes + 1;
-        UnderWay underWay = Begin(change);
-        CachedInode? moved = change.Op == FileOp.Rename ? FileOf(_moved) : null;
-        moved?.BeginMutation(_changes, underWay.Asked);
-        _inTurn++;
+        Predicted++;
+        _paths = null;
+        _queue.Add(number, prediction.TimeNanos, prediction.Created, mutation);
+        _delegation!.Use();
+        ValueTask throttled = _queue.ThrottleAsync();
+        return throttled.IsCompletedSuccessfully ? new(Errno.Ok) : SucceedAfterAsync(throttled);
+    }
+
+    private static async ValueTask<Errno> SucceedAfterAsync(ValueTask throttled)
+    {
+        await throttled;
+        return Errno.Ok;
+    }
+
+    /// <summary>
+    /// An awaited mutation leaves its directories uncached, so the next ones there cannot be predicted. They can still
+    /// be queued if it is known which files they change.
+    /// </summary>
+    private bool MayFollowAwaited(FileOp op) => _awaited > 0 && _direct == 0 && HasDelegation
+        && op is FileOp.Create or FileOp.Mkdir or FileOp.Mknod or FileOp.Symlink or FileOp.Link or FileOp.SetAttr
+            or FileOp.Write or FileOp.WriteParts;
+
+    /// <summary>Only this caller waits for the replicas: prediction goes on for other files.</summary>
+    private async ValueTask<Errno> QueueAndWaitAsync(Mutation mutation, Prediction prediction, CallToken? call)
+    {
+        if (!prediction.MayExceedQuota)
+        {
+            _quotas.TakeUnpredicted(mutation, Delegation.MaxBlocks);
+        }
+        InodeTable inodes = _cache.Inodes;
+        long number = inodes.LastMutation + 1;
+        PendingMutation pending = _updater.Begin(mutation);
+        CachedInode? moved = mutation.Op == FileOp.Rename ? inodes.GetOrAdd(prediction.Moved) : null;
+        moved?.BeginMutation(inodes.LastMutation, pending.Stamp);
+        _awaited++;
         long time = _delegation!.NextTime();
-        // It may be several changes, of which each has a later time.
+        // Each part of a WriteParts takes a later time.
         _delegation.NoteTime(time + FileLimits.MaxParts);
-        (Errno status, bool isPromised) = await _delegation.Queue.AddAndWaitAsync(number, time, change);
+        (Errno status, bool isLeased) = await _queue.AddAndWaitAsync(number, time, mutation);
         if (status == Errno.EOUTDATED)
         {
-            // It came after the delegation had ended, and nobody was told yet that it was made.
-            (status, isPromised) = await SendAsync(change, call);
+            // It arrived after the delegation had ended. It was not acknowledged, so it can be sent again.
+            (status, isLeased) = await SendAsync(mutation, call);
         }
-        _inTurn--;
-        moved?.EndMutation(_changes, attributes: null);
-        End(underWay, change, status, isPromised);
+        _awaited--;
+        moved?.EndMutation(inodes.LastMutation, attributes: null);
+        End(pending, mutation, status, isLeased);
         _delegation.Use();
         return status;
     }
 
-    private async ValueTask<QuotaEntry?> AskQuotaAsync(Credentials caller, ulong subject)
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Errno> SendDirectAsync(Mutation mutation, CallToken? call)
     {
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.GetQuotas, caller, FileHandle.Root);
-        writer.U64(subject);
-        writer.U16(1);
-        byte[] body = new byte[256];
-        InvokeResult result = await AskAsync(buffer.Written(writer), body, CallToken.Background);
-        WireReader reader = new(body.AsSpan(0, result.BodyBytes));
-        reader.U64();
-        QuotaEntry next = QuotaEntry.Read(ref reader);
-        return result.Status != Errno.Ok ? null : reader.Ok && next.Subject == subject ? next : default(QuotaEntry);
+        PendingMutation pending = _updater.Begin(mutation);
+        _direct++;
+        await _queue.FlushAsync();
+        (Errno status, bool isLeased) = await SendAsync(mutation, call);
+        if (status != Errno.Ok && HasDelegation && mutation.Op == FileOp.WriteParts)
+        {
+            await FetchChangeTimeAsync(mutation);
+        }
+        _direct--;
+        if (_delegation?.NoteUnpredicted(mutation.Op, status) is { } maxBlocks)
+        {
+            _quotas.TakeUnpredicted(mutation, maxBlocks);
+        }
+        End(pending, mutation, status, isLeased);
+        _delegation?.Use();
+        if (mutation.Op == FileOp.SetQuota)
+        {
+            // The replicas count existing files against a new quota only while no mount has the delegation.
+            _delegation?.Return();
+        }
+        return status;
+    }
+
+    private async ValueTask<(Errno Status, bool IsLeased)> SendAsync(Mutation mutation, CallToken? call)
+    {
+        OpBuffer buffer = _rpc.Rent();
+        InvokeResult result = await _rpc.InvokeAsync(mutation.Encode(buffer), readOnly: false, buffer.Body, call);
+        WireReader body = buffer.Result(result);
+        mutation.Result = result.Status == Errno.Ok ? MutationResult.Read(mutation.Op, ref body) : default;
+        Errno status = result.Status == Errno.Ok && !body.Ok ? Errno.EIO : result.Status;
+        _rpc.Return(buffer);
+        return (status, result.IsLeased);
+    }
+
+    /// <summary>
+    /// A failed WriteParts may have written some parts. Only the file's change time says when, and predicted times must
+    /// be later.
+    /// </summary>
+    private async ValueTask FetchChangeTimeAsync(Mutation mutation)
+    {
+        OpBuffer buffer = _rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.GetAttr, mutation.Credentials, mutation.File);
+        InvokeResult result = await _rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body);
+        _delegation!.NoteTime(result.Status == Errno.Ok ? buffer.Result(result).Attributes().CtimeNanos : 0);
+        _rpc.Return(buffer);
+    }
+
+    private void End(in PendingMutation pending, Mutation mutation, Errno status, bool isLeased)
+    {
+        RenamedFiles renamed = _updater.End(pending, mutation, status, isLeased);
+        if (status != Errno.Ok)
+        {
+            return;
+        }
+        MutationResult result = mutation.Result;
+        foreach (FileHandle file in (ReadOnlySpan<FileHandle>)[mutation.File, mutation.SecondDirectory,
+            result.Created.Handle, result.Unlinked, renamed.Moved, renamed.Exchanged])
+        {
+            _syncer.NoteUnsynced(UnsyncedKind.Mutation, file);
+        }
+        _delegation?.NoteTime(
+            Math.Max(result.Created.CtimeNanos, Math.Max(result.First.CtimeNanos, result.Second.CtimeNanos)));
+    }
+
+    /// <summary>Late mutations may be refused; the log then needs the paths of their files.</summary>
+    private void OnLateBatch()
+    {
+        if (!HasDelegation)
+        {
+            _paths ??= _cache.Inodes.SnapshotPaths();
+        }
+    }
+
+    private void OnMismatch(Mismatch mismatch)
+    {
+        if (_cache.Validity.InvalidatedAt != _cache.Inodes.LastMutation)
+        {
+            // What later mutations put into the cache rests on this result.
+            _cache.Inodes.InvalidateAll();
+        }
+        if (mismatch.IsAsPredicted)
+        {
+            return;
+        }
+        Mispredicted++;
+        _updater.InvalidateLocalEffects();
+        // Whether the time was wrong or another mount has interfered, a new delegation starts clean.
+        _delegation!.Return();
+        Mispredictions.Post(mismatch.Status == Errno.Ok ? null : LostMutation.Of(mismatch.Mutation, mismatch.Created,
+            mismatch.Status, _paths ??= _cache.Inodes.SnapshotPaths()));
     }
 }

@@ -1,16 +1,21 @@
+using BfsClient.Cache;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>An open file or directory. Its operations run as whoever opened it, as POSIX has it.</summary>
 public sealed class OpenFile
 {
     private HashSet<ulong>? _lockOwners;
 
-    internal OpenFile(OpenInode node, Credentials opener, OpenMode mode)
+    // How many of the inode's losses an fsync has reported through this file.
+    private int _seenLosses;
+
+    internal OpenFile(OpenInode inode, Credentials opener, OpenMode mode)
     {
-        (Inode, Opener, Mode) = (node, opener, mode);
-        (SeenErrors, SeenLosses) = (node.Writes.ErrorCount, node.Losses);
+        (Inode, Opener, Mode) = (inode, opener, mode);
+        (SeenErrors, _seenLosses) = (inode.Writes.ErrorCount, inode.Losses);
     }
 
     public FileHandle Handle => Inode.Handle;
@@ -48,10 +53,7 @@ public sealed class OpenFile
     internal bool IsTruncatedByOthers => Inode.TruncatingCount > (Truncates ? 1 : 0);
 
     /// <summary>How many of the node's write errors were reported here; like errseq of Linux.</summary>
-    internal int SeenErrors { get; set; }
-
-    /// <summary>How many of the node's losses an fsync has reported here.</summary>
-    internal int SeenLosses { get; set; }
+    internal int SeenErrors { get; private set; }
 
     /// <summary>Its program believes that it holds a lock which another mount has taken.</summary>
     internal bool HasLostLocks => Inode.Locked?.HasLost(this) ?? false;
@@ -68,4 +70,24 @@ public sealed class OpenFile
 
     /// <summary>Null until something is read that was not known.</summary>
     internal ReadaheadWindow? Readahead { get; set; }
+
+    /// <summary>The inode's last write error, unless it was reported through this file already.</summary>
+    internal Errno TakeError()
+    {
+        WriteQueue queue = Inode.Writes;
+        if (SeenErrors == queue.ErrorCount)
+        {
+            return Errno.Ok;
+        }
+        SeenErrors = queue.ErrorCount;
+        return queue.LastError;
+    }
+
+    /// <summary>Whether the inode has had a loss that no fsync of this file has reported.</summary>
+    internal bool TakeLoss()
+    {
+        bool isNew = _seenLosses != Inode.Losses;
+        _seenLosses = Inode.Losses;
+        return isNew;
+    }
 }

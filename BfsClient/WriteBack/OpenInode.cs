@@ -1,29 +1,30 @@
+using BfsClient.Cache;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
 /// An inode that is open here or has writes under way. Others need no memory: the handle is in the kernel's node
 /// identifier.
 /// </summary>
-/// <param name="known">What is known of it.</param>
-internal sealed class OpenInode(CachedInode known)
+/// <param name="cached">What is known of it.</param>
+internal sealed class OpenInode(CachedInode cached)
 {
     private const uint SetIdBits = ModeBits.SetUid | ModeBits.SetGid;
 
-    public FileHandle Handle => known.Handle;
-    public CachedInode Cached => known;
+    public FileHandle Handle => cached.Handle;
+    public CachedInode Cached => cached;
 
     /// <summary>Which of the two bits the file has, set-user-ID and set-group-ID, as far as known.</summary>
-    public uint SetId => known.Last.Mode & SetIdBits;
+    public uint SetId => cached.Last.Mode & SetIdBits;
 
-    public int OpenCount { get; set; }
+    public int OpenCount { get; private set; }
 
     /// <summary>Of these, how many are <see cref="OpenFile.IsMappable"/>.</summary>
-    public int MappableCount { get; set; }
+    public int MappableCount { get; private set; }
 
     /// <summary>Of these, how many were opened with <see cref="OpenMode.Truncate"/>.</summary>
-    public int TruncatingCount { get; set; }
+    public int TruncatingCount { get; private set; }
 
     /// <summary>Calls that have looked it up, and must be able to open it.</summary>
     public int Pins { get; set; }
@@ -40,7 +41,7 @@ internal sealed class OpenInode(CachedInode known)
     public WriteQueue Writes { get; } = new();
 
     /// <summary>How often it has lost acknowledged changes or its locks while it was in use here.</summary>
-    public int Losses { get; set; }
+    public int Losses { get; private set; }
 
     /// <summary>
     /// How often the drive had been shared when this mount, alone on it, made the file; null if it did not.
@@ -51,4 +52,22 @@ internal sealed class OpenInode(CachedInode known)
     public LockedFile? Locked { get; set; }
 
     public bool InUse => OpenCount > 0 || Pins > 0 || !Writes.IsEmpty || Locked is { IsIdle: false };
+
+    public void AddOpen(OpenFile file) => CountOpen(file, 1);
+
+    public void RemoveOpen(OpenFile file) => CountOpen(file, -1);
+
+    /// <summary>The next close and the next fsync of each open file fail with EIO.</summary>
+    public void NoteLoss()
+    {
+        Writes.Fail(Errno.EIO);
+        Losses++;
+    }
+
+    private void CountOpen(OpenFile file, int step)
+    {
+        OpenCount += step;
+        MappableCount += file.IsMappable ? step : 0;
+        TruncatingCount += file.Truncates ? step : 0;
+    }
 }

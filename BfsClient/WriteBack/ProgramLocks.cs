@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>A lock of a program on a part of a file, or with flock(2) on the whole.</summary>
 /// <param name="Owner">As the kernel numbers those who lock.</param>

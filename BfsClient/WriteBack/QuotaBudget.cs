@@ -1,39 +1,144 @@
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
-/// What limits leave to users and to directories, at least, while nobody else can change the drive. Who is close to a
-/// limit waits for the replicas to say whether there is room; others do not.
+/// A lower bound on what quotas leave to each user and directory tree while this mount has the delegation. Mutations
+/// within the bound can be predicted; those close to a quota wait for the replicas.
 /// </summary>
-/// <param name="ask">Asks the replicas for a subject's limit when they know of all changes.</param>
-/// <param name="nowMicros">A clock that never goes back.</param>
-internal sealed class QuotaBudget(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<long> nowMicros)
+/// <param name="self">The credentials with which quotas are read.</param>
+/// <param name="nowMicros">A monotonic clock.</param>
+internal sealed class QuotaBudget(OrderedRpc rpc, Credentials self, Func<long> nowMicros)
 {
+    /// <summary>More blocks than a directory needs for another name.</summary>
+    public const int BlocksForName = 32;
+
     private const int BlockBytes = 4096;
 
-    /// <summary>What is left is asked for again after so long.</summary>
+    /// <summary>The minimum time between two reads of a subject's quota.</summary>
     private const long RefreshMicros = 100_000;
 
-    /// <summary>More than anybody can take.</summary>
     private const long Unlimited = long.MaxValue / 4;
 
-    private readonly Dictionary<ulong, Room> _budgets = [];
-    private readonly Queue<(ulong Subject, Room Room)> _toRefresh = new();
+    private readonly Dictionary<ulong, Budget> _budgets = [];
+    private readonly Queue<(ulong Subject, Budget Budget)> _toRefresh = new();
     private readonly BackgroundWork _work = new();
 
-    /// <summary>What is left to a subject, and what it has taken since the replicas were asked for that.</summary>
-    private sealed class Room
+    /// <summary>The drive has quotas.</summary>
+    public bool AreSet { get; private set; }
+
+    /// <summary>A delegation begins.</summary>
+    public void Reset(bool areSet)
+    {
+        AreSet = areSet;
+        _budgets.Clear();
+    }
+
+    /// <summary>Charges a file's owner and tree, whatever the result. Only tree quotas apply to root.</summary>
+    /// <returns>Whether both are certain to stay within their quotas.</returns>
+    public bool TryTake(in Credentials cred, uint owner, ushort tree, int files, long blocks)
+    {
+        if (!AreSet)
+        {
+            return true;
+        }
+        ulong subject = FileLimits.FirstTree + tree;
+        bool fits = (cred.Uid == 0 || owner == 0 || Allows(owner, files, blocks))
+            & (tree == 0 || Allows(subject, files, blocks));
+        _budgets.GetValueOrDefault(owner)?.Take(files, blocks);
+        _budgets.GetValueOrDefault(subject)?.Take(files, blocks);
+        return fits;
+    }
+
+    /// <summary>Charges every subject, for a mutation whose cost and payer are not known here.</summary>
+    public void TakeUnpredicted(Mutation mutation, int maxBlocks)
+    {
+        foreach (Budget budget in _budgets.Values)
+        {
+            budget.Take(files: 1, maxBlocks + BlocksForName);
+        }
+        if (mutation is SetAttrMutation { Attributes: var set } && (set.Mask & SetAttrMask.Uid) != 0)
+        {
+            Invalidate(set.Uid);
+        }
+    }
+
+    /// <summary>The subject is charged an unknown amount, as when it is given a file.</summary>
+    public void Invalidate(ulong subject) => _budgets.Remove(subject);
+
+    /// <summary>
+    /// Reads the quotas whose budgets run low. Every mutation that was charged must be queued or sent by now, as the
+    /// reply replaces its charge.
+    /// </summary>
+    public void Refresh()
+    {
+        while (_toRefresh.TryDequeue(out (ulong Subject, Budget Budget) next))
+        {
+            _work.Start(RefreshAsync(next.Subject, next.Budget));
+        }
+    }
+
+    private static long Remaining(ulong limit, ulong used) => limit == 0 ? Unlimited : (long)limit - (long)used;
+
+    private bool Allows(ulong subject, int files, long blocks)
+    {
+        if (!_budgets.TryGetValue(subject, out Budget? budget))
+        {
+            _budgets.Add(subject, budget = new Budget());
+        }
+        bool allows = (files == 0 || budget.Files >= files) && (blocks == 0 || budget.Blocks >= blocks);
+        if ((!allows || budget.Files < budget.LowFiles || budget.Blocks < budget.LowBlocks) && !budget.IsRefreshing
+            && nowMicros() >= budget.NotBeforeMicros)
+        {
+            budget.IsRefreshing = true;
+            _toRefresh.Enqueue((subject, budget));
+        }
+        return allows;
+    }
+
+    private async ValueTask RefreshAsync(ulong subject, Budget budget)
+    {
+        (budget.TakenFiles, budget.TakenBlocks) = (0, 0);
+        QuotaEntry? reply = await FetchAsync(subject);
+        (budget.IsRefreshing, budget.NotBeforeMicros) = (false, nowMicros() + RefreshMicros);
+        if (reply is { } quota)
+        {
+            long files = Remaining(quota.MostFiles, quota.Files);
+            long blocks = Remaining(quota.MostBytes / BlockBytes, quota.Bytes / BlockBytes);
+            (budget.LowFiles, budget.LowBlocks) = (files / 2, blocks / 2);
+            // Charges since the request count twice if the reply includes them, which errs on the safe side.
+            (budget.Files, budget.Blocks) = (files - budget.TakenFiles, blocks - budget.TakenBlocks);
+        }
+    }
+
+    private async ValueTask<QuotaEntry?> FetchAsync(ulong subject)
+    {
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.GetQuotas, self, FileHandle.Root);
+        writer.U64(subject);
+        writer.U16(1);
+        byte[] body = new byte[256];
+        InvokeResult result = await rpc.ReadAsync(buffer.Written(writer), body, CallToken.Background);
+        WireReader reader = new(body.AsSpan(0, result.BodyBytes));
+        reader.U64();
+        QuotaEntry next = QuotaEntry.Read(ref reader);
+        return result.Status != Errno.Ok ? null : reader.Ok && next.Subject == subject ? next : default(QuotaEntry);
+    }
+
+    /// <summary>What is left to a subject, and what it has taken since its quota was requested.</summary>
+    private sealed class Budget
     {
         public long Blocks { get; set; }
         public long Files { get; set; }
         public long TakenBlocks { get; set; }
         public long TakenFiles { get; set; }
 
-        /// <summary>Below this it is time to ask again, as something may have been removed.</summary>
-        public long FewBlocks { get; set; }
-        public long FewFiles { get; set; }
-        public bool IsAsked { get; set; }
+        /// <summary>Low water marks: below them the quota is read again, as files may have been removed.</summary>
+        public long LowBlocks { get; set; }
+        public long LowFiles { get; set; }
+        public bool IsRefreshing { get; set; }
         public long NotBeforeMicros { get; set; } = long.MinValue;
 
         public void Take(int files, long blocks)
@@ -42,80 +147,4 @@ internal sealed class QuotaBudget(Func<ulong, ValueTask<QuotaEntry?>> ask, Func<
             (TakenFiles, TakenBlocks) = (TakenFiles + files, TakenBlocks + blocks);
         }
     }
-
-    /// <summary>There are limits on the drive.</summary>
-    public bool AreSet { get; private set; }
-
-    /// <summary>From now on nobody else changes the drive.</summary>
-    public void Reset(bool areSet)
-    {
-        AreSet = areSet;
-        _budgets.Clear();
-    }
-
-    /// <summary>Whether it is sure that a user or a tree may take so much more.</summary>
-    public bool Allows(ulong subject, int files, long blocks)
-    {
-        if (!_budgets.TryGetValue(subject, out Room? room))
-        {
-            _budgets.Add(subject, room = new Room());
-        }
-        bool allows = (files == 0 || room.Files >= files) && (blocks == 0 || room.Blocks >= blocks);
-        if ((!allows || room.Files < room.FewFiles || room.Blocks < room.FewBlocks) && !room.IsAsked
-            && nowMicros() >= room.NotBeforeMicros)
-        {
-            room.IsAsked = true;
-            _toRefresh.Enqueue((subject, room));
-        }
-        return allows;
-    }
-
-    /// <summary>
-    /// Asks for what may have become more. All that was taken must be on its way: the answer takes its place.
-    /// </summary>
-    public void Refresh()
-    {
-        while (_toRefresh.TryDequeue(out (ulong Subject, Room Room) next))
-        {
-            _work.Start(RefreshAsync(next.Subject, next.Room));
-        }
-    }
-
-    /// <summary>They take it, or may do so.</summary>
-    public void Take(ulong subject, int files, long blocks)
-    {
-        if (_budgets.TryGetValue(subject, out Room? room))
-        {
-            room.Take(files, blocks);
-        }
-    }
-
-    /// <summary>Somebody may take one file and so many blocks.</summary>
-    public void TakeFromAll(long blocks)
-    {
-        foreach (Room room in _budgets.Values)
-        {
-            room.Take(files: 1, blocks);
-        }
-    }
-
-    /// <summary>They get something, and nobody here knows how much that takes.</summary>
-    public void Invalidate(ulong subject) => _budgets.Remove(subject);
-
-    private async ValueTask RefreshAsync(ulong subject, Room room)
-    {
-        (room.TakenFiles, room.TakenBlocks) = (0, 0);
-        QuotaEntry? answer = await ask(subject);
-        (room.IsAsked, room.NotBeforeMicros) = (false, nowMicros() + RefreshMicros);
-        if (answer is { } quota)
-        {
-            long files = LeftOf(quota.MostFiles, quota.Files);
-            long blocks = LeftOf(quota.MostBytes / BlockBytes, quota.Bytes / BlockBytes);
-            (room.FewFiles, room.FewBlocks) = (files / 2, blocks / 2);
-            // What was taken since is there twice if the answer has it already: that does no harm.
-            (room.Files, room.Blocks) = (files - room.TakenFiles, blocks - room.TakenBlocks);
-        }
-    }
-
-    private static long LeftOf(ulong most, ulong taken) => most == 0 ? Unlimited : (long)most - (long)taken;
 }

@@ -1,111 +1,88 @@
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
-// Operations that change nothing of what is known of files.
-internal sealed partial class KnownDrive
+/// <summary>
+/// Sends durable requests, and records what a power failure of the replicas may undo until one succeeds. A background
+/// sync follows each record within seconds. That bounds the log, keeps a later failure from being reported for files
+/// that were durable long before, and tells an idle mount of a rollback once the replicas are back.
+/// </summary>
+/// <param name="self">The credentials of background syncs.</param>
+/// <param name="unsynced">Null if nothing would report a rollback.</param>
+/// <param name="after">Runs an action after a delay.</param>
+internal sealed class Syncer(RpcClient rpc, MutationQueue queue, Credentials self, UnsyncedLog? unsynced,
+    Action<TimeSpan, Action> after)
 {
-    /// <summary>
-    /// Has an operation executed that changes nothing of what is known, when the replicas know of what comes before it.
-    /// Gives the buffer back.
-    /// </summary>
-    public async ValueTask<Errno> TellAsync(OpBuffer operation, CallToken? call)
+    public static readonly TimeSpan SyncDelay = TimeSpan.FromSeconds(5);
+
+    // Separate from the mount's other work: unmounting does not wait for it.
+    private readonly BackgroundWork _work = new();
+    private bool _isSyncScheduled;
+
+    public UnsyncedLog? Unsynced => unsynced;
+
+    public void NoteUnsynced(UnsyncedKind kind, FileHandle file)
     {
-        // Files that are open have nothing to do with changes that are on their way.
-        if (operation.Op != FileOp.KeepOpen && !IsDrained)
+        if (unsynced is not null && file != default)
         {
-            await _delegation!.Queue.FlushAsync();
+            unsynced.Add(kind, file);
+            ScheduleSync();
         }
-        InvokeResult result = await _replicas.InvokeAsync(operation.Operation, readOnly: false, operation.Body, call);
-        Return(operation);
-        return result.Status;
     }
 
-    /// <summary>
-    /// Tells of all locks that programs hold on a file. They are known here alone while nobody else uses the drive.
-    /// </summary>
-    public async ValueTask<LockReply> TellOfLocksAsync(OpBuffer locks)
+    /// <summary>Waits until all mutations so far are durable, or known to be lost.</summary>
+    public async ValueTask<Errno> SyncAsync(Credentials cred, FileHandle file)
     {
-        _delegation?.Use();
-        if (!KnowsAllOf(locks.File))
-        {
-            await _delegation!.Queue.FlushAsync();
-        }
-        InvokeResult result = await _replicas.InvokeAsync(locks.Operation, readOnly: false, locks.Body);
-        var reply = LockReply.Read(result.Status, locks.Result(result));
-        Return(locks);
-        return reply;
-    }
-
-    /// <summary>What a power failure of the replicas may undo; null where nothing would tell of one.</summary>
-    public UnsyncedLog? Unsynced { get; set; }
-
-    /// <summary>Waits until all that was changed so far is on the disks, or known to be lost.</summary>
-    public async ValueTask<Errno> SyncAsync(Credentials by, FileHandle file)
-    {
-        long last = Unsynced?.Last ?? 0;
-        Errno status = !IsDrained && await _delegation!.Queue.SyncAsync()
-            ? Errno.Ok : await SendFsyncAsync(by, file, CallToken.Durable);
+        long last = unsynced?.Last ?? 0;
+        Errno status = !queue.IsEmpty && await queue.SyncAsync()
+            ? Errno.Ok : await SendFsyncAsync(cred, file, CallToken.Durable);
         if (status == Errno.Ok)
         {
-            Unsynced?.MarkSynced(last);
+            unsynced?.MarkSynced(last);
         }
         return status;
     }
 
-    /// <summary>The same without holding up later changes, or another mount that has the delegation.</summary>
-    public async ValueTask SyncInBackgroundAsync(Credentials by)
+    /// <summary>A sync that neither delays later mutations nor recalls another mount's delegation.</summary>
+    public async ValueTask SyncInBackgroundAsync(Credentials cred)
     {
-        long last = Unsynced!.Last;
-        if (!IsDrained)
-        {
-            await _delegation!.Queue.FlushAsync();
-        }
+        long last = unsynced!.Last;
+        await queue.FlushAsync();
         // EIO is the timeout of a soft mount; any other status is a durable reply.
-        if (await SendFsyncAsync(by, FileHandle.Root, CallToken.Barrier) != Errno.EIO)
+        if (await SendFsyncAsync(cred, FileHandle.Root, CallToken.Barrier) != Errno.EIO)
         {
-            Unsynced.MarkSynced(last);
+            unsynced.MarkSynced(last);
         }
     }
 
-    private async ValueTask<Errno> SendFsyncAsync(Credentials by, FileHandle file, CallToken call)
+    private async ValueTask<Errno> SendFsyncAsync(Credentials cred, FileHandle file, CallToken call)
     {
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.Fsync, by, file);
+        OpBuffer buffer = rpc.Rent();
+        WireWriter writer = buffer.Begin(FileOp.Fsync, cred, file);
         InvokeResult result =
-            await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: false, buffer.Body, call);
-        Return(buffer);
+            await rpc.InvokeAsync(buffer.Written(writer).Operation, readOnly: false, buffer.Body, call);
+        rpc.Return(buffer);
         return result.Status;
     }
 
-    public async ValueTask<Outcome<DriveStatistics>> AskForSpaceAsync(Credentials by, FileHandle file, CallToken? call)
+    private void ScheduleSync()
     {
-        // What is limited has figures of its own.
-        bool isKnown = TryGetAttributes(file, out FileAttributes attributes);
-        bool isWhole = HasDelegation && (!_quotas!.AreSet || (isKnown && attributes.Tree == 0));
-        if (isKnown && isWhole && _space!.TryGet(out DriveStatistics known))
+        if (!_isSyncScheduled && !unsynced!.IsEmpty)
         {
-            Hits++;
-            return known;
+            _isSyncScheduled = true;
+            after(SyncDelay, () => _work.Start(RunScheduledSyncAsync()));
         }
-        // Without the changes of the last milliseconds.
-        OpBuffer buffer = Rent();
-        WireWriter writer = buffer.Begin(FileOp.Statfs, by, file);
-        InvokeResult result =
-            await _replicas.InvokeAsync(buffer.Written(writer).Operation, readOnly: true, buffer.Body, call);
-        WireReader body = buffer.Result(result);
-        DriveStatistics figures = new(body.U32(), body.U32(), body.U64(), body.U64(), body.U64(), body.U64(),
-            body.U64());
-        bool isComplete = body.Ok;
-        Return(buffer);
-        if (result.Status != Errno.Ok || !isComplete)
+    }
+
+    private async ValueTask RunScheduledSyncAsync()
+    {
+        if (!unsynced!.IsEmpty)
         {
-            return result.Status != Errno.Ok ? result.Status : Errno.EIO;
+            await SyncInBackgroundAsync(self);
         }
-        if (HasDelegation && isWhole && _unforeseen == 0)
-        {
-            _space!.Store(figures);
-        }
-        return figures;
+        _isSyncScheduled = false;
+        ScheduleSync();
     }
 }

@@ -1,7 +1,12 @@
 using System.Runtime.CompilerServices;
+using BfsClient.Async;
+using BfsClient.Cache;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
+
+/// <param name="SetIdBefore">The file's setuid and setgid bits before the write.</param>
+internal readonly record struct WriteCompletion(OpenInode Inode, uint SetIdBefore);
 
 /// <summary>
 /// Writes are acknowledged when they are queued and sent up to 60 KiB in an operation, several at a time (§6.2 has the
@@ -10,11 +15,8 @@ namespace BfsClient.FileSystem;
 /// </summary>
 /// <param name="leases">Has the changes made, fenced by the locks on their files.</param>
 /// <param name="work">Counts what is under way.</param>
-/// <param name="settled">
-/// Told when an operation has its result, and which set-ID bits the file had before.
-/// </param>
 /// <param name="after">Runs an action when a time has passed.</param>
-internal sealed class WriteBuffer(LockLeases leases, BackgroundWork work, Action<OpenInode, uint> settled,
+internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, BackgroundWork work,
     Action<TimeSpan, Action> after)
 {
     /// <summary>How long data waits for more to join it.</summary>
@@ -39,6 +41,10 @@ internal sealed class WriteBuffer(LockLeases leases, BackgroundWork work, Action
     private readonly HashSet<OpenInode> _dirty = [];
     private int _recentSyncs;
 
+    /// <summary>Posted when a write operation has its result, before flushes that wait for it end.</summary>
+    public EventQueue<WriteCompletion> Completions { get; } = new();
+
+    /// <summary>Bytes that were acknowledged to writers and have no result yet.</summary>
     public long DirtyBytes { get; private set; }
 
     private bool HasCapacity => DirtyBytes <= (_recentSyncs > 0 ? MaxDirtyBytesDuringSyncs : MaxDirtyBytes);
@@ -76,38 +82,38 @@ internal sealed class WriteBuffer(LockLeases leases, BackgroundWork work, Action
         }
     }
 
-    private void AwaitRest(OpenInode node, long piece) => after(s_longCoalesceTime, () =>
+    private void AwaitRest(OpenInode inode, long piece) => after(s_longCoalesceTime, () =>
     {
-        if (node.Writes.Incomplete == piece)
+        if (inode.Writes.Incomplete == piece)
         {
-            node.Writes.Complete();
-            StartFlush(node);
+            inode.Writes.Complete();
+            StartFlush(inode);
         }
     });
 
-    private void Delay(OpenInode node)
+    private void Delay(OpenInode inode)
     {
-        if (node.Writes.IsDelayed && _delayed.Add(node) && _delayed.Count == 1)
+        if (inode.Writes.IsDelayed && _delayed.Add(inode) && _delayed.Count == 1)
         {
             after(s_coalesceTime, FlushDelayed);
         }
     }
 
-    private void DelayLong(OpenInode node)
+    private void DelayLong(OpenInode inode)
     {
-        if (_delayedLong.Add(node) && _delayedLong.Count == 1)
+        if (_delayedLong.Add(inode) && _delayedLong.Count == 1)
         {
             after(s_longCoalesceTime, FlushDelayedLong);
         }
     }
 
     /// <summary>What was written to the node waits for nothing any more.</summary>
-    public void StartFlush(OpenInode node)
+    public void StartFlush(OpenInode inode)
     {
-        if (!node.Writes.IsEmpty)
+        if (!inode.Writes.IsEmpty)
         {
-            node.Writes.MarkDue();
-            Send(node);
+            inode.Writes.MarkDue();
+            Send(inode);
         }
     }
 
@@ -126,15 +132,15 @@ internal sealed class WriteBuffer(LockLeases leases, BackgroundWork work, Action
     }
 
     /// <summary>Waits until everything written to the node so far has its result, sending the rest at once.</summary>
-    public ValueTask FlushAsync(OpenInode node)
+    public ValueTask FlushAsync(OpenInode inode)
     {
-        Signal? signal = node.Writes.WhenDone();
+        Signal? signal = inode.Writes.WhenDone();
         if (signal is null)
         {
             return default;
         }
         ValueTask done = signal.Task;
-        StartFlush(node);
+        StartFlush(inode);
         return done;
     }
 
@@ -144,41 +150,41 @@ internal sealed class WriteBuffer(LockLeases leases, BackgroundWork work, Action
     public async ValueTask<Errno> FlushAllAsync(OpenInode? own)
     {
         (OpenInode Node, int Errors, Task Drained)[] waits =
-            [.. _dirty.ToArray().Select(node => (node, node.Writes.ErrorCount, FlushAsync(node).AsTask()))];
+            [.. _dirty.ToArray().Select(inode => (inode, inode.Writes.ErrorCount, FlushAsync(inode).AsTask()))];
         if (waits.Any(wait => wait.Node != own && !wait.Drained.IsCompleted))
         {
             _recentSyncs++;
             after(s_syncWindow, () => _recentSyncs--);
         }
         Errno error = Errno.Ok;
-        foreach ((OpenInode node, int errors, Task drained) in waits)
+        foreach ((OpenInode inode, int errors, Task drained) in waits)
         {
             await drained;
-            error = node.Writes.ErrorCount == errors ? error : node.Writes.LastError;
+            error = inode.Writes.ErrorCount == errors ? error : inode.Writes.LastError;
         }
         return error;
     }
 
     private void FlushDelayed()
     {
-        OpenInode[] nodes = [.. _delayed];
+        OpenInode[] inodes = [.. _delayed];
         _delayed.Clear();
-        Array.ForEach(nodes, StartFlush);
+        Array.ForEach(inodes, StartFlush);
     }
 
     private void FlushDelayedLong()
     {
-        OpenInode[] nodes = [.. _delayedLong];
+        OpenInode[] inodes = [.. _delayedLong];
         _delayedLong.Clear();
-        Array.ForEach(nodes, StartFlush);
+        Array.ForEach(inodes, StartFlush);
     }
 
-    private void Send(OpenInode node)
+    private void Send(OpenInode inode)
     {
         WriteBundle bundle = RentBundle();
-        while (node.Writes.TryNext(bundle))
+        while (inode.Writes.TryNext(bundle))
         {
-            work.Start(SendAsync(node, bundle));
+            work.Start(SendAsync(inode, bundle));
             bundle = RentBundle();
         }
         _bundles.Push(bundle);
@@ -187,19 +193,23 @@ internal sealed class WriteBuffer(LockLeases leases, BackgroundWork work, Action
     private WriteBundle RentBundle() => _bundles.TryPop(out WriteBundle? bundle) ? bundle : new WriteBundle();
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask SendAsync(OpenInode node, WriteBundle bundle)
+    private async ValueTask SendAsync(OpenInode inode, WriteBundle bundle)
     {
-        uint setId = node.SetId;
-        Errno error = await leases.MutateAsync(node, new WriteMutation(bundle), call: null);
-        node.Writes.Remove(bundle, error);
-        _ = node.Writes.IsEmpty && _dirty.Remove(node);
+        uint setId = inode.SetId;
+        Errno error = await leases.MutateAsync(inode, new WriteMutation(bundle), call: null);
+        inode.Writes.Remove(bundle, error);
+        _ = inode.Writes.IsEmpty && _dirty.Remove(inode);
         DirtyBytes -= bundle.DataBytes;
         bundle.Recycle(_pool);
         _bundles.Push(bundle);
-        Send(node);
-        Delay(node);
-        settled(node, setId);
-        while (node.Writes.TryTakeDue(out Signal due))
+        Send(inode);
+        Delay(inode);
+        if (inode.Writes.IsEmpty)
+        {
+            updater.EndWriting(inode.Cached);
+        }
+        Completions.Post(new WriteCompletion(inode, setId));
+        while (inode.Writes.TryTakeDue(out Signal due))
         {
             due.Set();
         }

@@ -1,8 +1,9 @@
 using System.Buffers;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
 /// What goes to the replicas in one operation: one piece in a Write, or several of a file in a WriteParts.
@@ -66,17 +67,17 @@ internal sealed class WriteBundle
     }
 
     /// <summary>The whole operation, which stays as it is until the bundle is used again.</summary>
-    public ReadOnlyMemory<byte> Encode(Mutation writing)
+    public ReadOnlyMemory<byte> Encode(Mutation mutation)
     {
         if (Pieces.Count == 1)
         {
-            return Pieces[0].Encode(writing);
+            return Pieces[0].Encode(mutation);
         }
         // It is encoded again if its token was refused.
         ReturnBuffer();
-        _buffer = ArrayPool<byte>.Shared.Rent(writing.EncodedBytes);
+        _buffer = ArrayPool<byte>.Shared.Rent(mutation.EncodedBytes);
         WireWriter writer = new(_buffer);
-        writing.Write(ref writer);
+        mutation.Write(ref writer);
         return _buffer.AsMemory(0, writer.Length);
     }
 

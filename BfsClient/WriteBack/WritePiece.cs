@@ -1,8 +1,9 @@
 using System.Buffers;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
 /// A stretch of data on its way to one file. It lies where a Write wants it, behind room for the operation's head, so
@@ -83,12 +84,12 @@ internal sealed class WritePiece
     public ReadOnlySpan<byte> Data => _buffer.AsSpan(HeadBytes, DataBytes);
 
     /// <summary>The Write of this piece: the operation's head is put in front of the data.</summary>
-    public ReadOnlyMemory<byte> Encode(Mutation writing)
+    public ReadOnlyMemory<byte> Encode(Mutation mutation)
     {
-        int headBytes = writing.HeadBytes + sizeof(ulong) + sizeof(byte);
+        int headBytes = mutation.HeadBytes + sizeof(ulong) + sizeof(byte);
         int start = HeadBytes - headBytes;
         WireWriter writer = new(_buffer.AsSpan(start, headBytes));
-        writing.WriteHead(ref writer);
+        mutation.WriteHead(ref writer);
         writer.U64(Offset);
         writer.U8(Flags);
         BfsAssert.That(writer.Remaining == 0);

@@ -1,7 +1,8 @@
+using BfsClient.Async;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.FileSystem;
+namespace BfsClient.WriteBack;
 
 /// <summary>
 /// What was written to one file and is not at the replicas yet, in the order of the writes. It decides what may be sent
@@ -91,8 +92,8 @@ internal sealed class WriteQueue
         {
             return false;
         }
-        bool gathers = (_inFlight > 0 || _pieces[^1].EndsWithPage) && !FillsOperation();
-        while (_inFlight < _pieces.Count && IsDue(_pieces[_inFlight], gathers) && bundle.TryAdd(_pieces[_inFlight]))
+        bool coalesces = (_inFlight > 0 || _pieces[^1].EndsWithPage) && !FillsOperation();
+        while (_inFlight < _pieces.Count && IsDue(_pieces[_inFlight], coalesces) && bundle.TryAdd(_pieces[_inFlight]))
         {
             _pieces[_inFlight].InFlight = true;
             _inFlight++;
@@ -116,8 +117,8 @@ internal sealed class WriteQueue
         return false;
     }
 
-    private bool IsDue(WritePiece next, bool gathers) => next.Number != Incomplete
-        && (next.Number <= _dueNumber || next.IsFull || !(gathers || next.MayWait)) && !ConflictsWithSent(next);
+    private bool IsDue(WritePiece next, bool coalesces) => next.Number != Incomplete
+        && (next.Number <= _dueNumber || next.IsFull || !(coalesces || next.MayWait)) && !ConflictsWithSent(next);
 
     /// <summary>An operation has its result.</summary>
     public void Remove(WriteBundle bundle, Errno error)

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;

@@ -1,7 +1,8 @@
 using System.Runtime.InteropServices;
 using BfsClient;
-using BfsClient.FileSystem;
+using BfsClient.Async;
 using BfsClient.Fuse;
+using BfsClient.Vfs;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.FileProtocol;
@@ -20,7 +21,7 @@ internal sealed class MountNode : SimNode
     private readonly PriorityQueue<Action, (long Micros, long Order)> _timers = new();
     private readonly EventQueue _events;
     private readonly NodePort _port;
-    private readonly MountStack _parts;
+    private readonly MountStack _stack;
     private readonly FuseSession _session;
     private long _timersAdded;
     private long _lastRequestMicros;
@@ -36,10 +37,10 @@ internal sealed class MountNode : SimNode
         _port = new NodePort(network, this, config.N);
         Invoker = new SimInvoker(handler =>
             new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
-        _parts = new MountStack(Invoker, options, new Caller(0, 0), NowMicros, After,
-            Log);
+        // With a queue for rollbacks the mount syncs in the background, as a relay does.
+        FileSystemOptions files = FileSystemOptions.For(options, new Caller(0, 0), Invoker) with { Rollbacks = new() };
+        _stack = new MountStack(Invoker, files, NowMicros, After, Log);
         Invoker.Client.OperationsLost = () => throw new SimulationException($"{Name} reports a rollback");
-        _ = _parts.TrackRollbacks();
         FuseSessionOptions session = new()
         {
             AttributeMicros = options.AttributeMillis * 1000,
@@ -47,7 +48,7 @@ internal sealed class MountNode : SimNode
             Strict = options.Strict,
             ReadaheadBytes = options.ReadaheadKib * 1024,
         };
-        _session = new FuseSession(_parts.Files, kernel, session, kernel.IsKilled,
+        _session = new FuseSession(_stack.Files, kernel, session, kernel.IsKilled,
             action => After(TimeSpan.FromSeconds(1), action))
         {
             InvalidatePages = InvalidatePagesAsync,
@@ -78,7 +79,7 @@ internal sealed class MountNode : SimNode
     public bool AreNamesDrained => IsDrained || _lastNamingMicros < DrainedMicros;
 
     /// <summary>Files and requests that the relay still has.</summary>
-    public int Leftovers => _session.OpenFiles + _session.ActiveRequests + _parts.Files.OpenInodes;
+    public int Leftovers => _session.OpenFiles + _session.ActiveRequests + _stack.OpenInodes;
 
     protected override long NextDeadlineMicros => _isSuspended ? long.MaxValue
         : Math.Min(Invoker.Client.NextDeadlineMicros, _timers.TryPeek(out _, out var due) ? due.Micros : long.MaxValue);
@@ -94,7 +95,7 @@ internal sealed class MountNode : SimNode
     {
         Invoker.Client.Start(Now);
         WakeUpSoon();
-        Errno status = await _parts.Files.StartAsync();
+        Errno status = await _stack.StartAsync();
         SimulationException.Require(status == Errno.Ok, $"{Name} does not start: {status}");
         await Kernel.InitAsync();
     }

@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.FileProtocol;
@@ -11,7 +12,7 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, IResultLease
 {
     private readonly Func<long> _nowMicros;
     private readonly Dictionary<long, FileOp> _submitted = [];
-    private long _toldStamp;
+    private long _postedStamp;
     private bool _hasDelegation;
 
     public SimInvoker(Func<IClientHandler, BftClient> newClient, Func<long> nowMicros, Action<TimeSpan, Action> after)
@@ -29,7 +30,7 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, IResultLease
     /// <summary>From the request for it until it is refused or returned.</summary>
     public bool MayHaveDelegation => _hasDelegation || _submitted.ContainsValue(FileOp.Delegate);
 
-    public Action? Changed { get; set; }
+    public EventQueue<long> Breaks { get; } = new();
 
     public long TakeStamp()
     {
@@ -46,10 +47,10 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, IResultLease
     public void Receive(byte[] message, SourceAddress source)
     {
         Client.Step(message, source);
-        if (_toldStamp != Client.Lease.Stamp)
+        if (_postedStamp != Client.Lease.Stamp)
         {
-            _toldStamp = Client.Lease.Stamp;
-            Changed?.Invoke();
+            _postedStamp = Client.Lease.Stamp;
+            Breaks.Post(_postedStamp);
         }
     }
 

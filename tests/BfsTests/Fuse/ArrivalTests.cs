@@ -1,4 +1,4 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
 
 namespace BfsTests.Fuse;
 

@@ -1,7 +1,8 @@
 using System.Runtime.InteropServices;
 using System.Text;
-using BfsClient.FileSystem;
+using BfsClient.Async;
 using BfsClient.Fuse;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsTests.Snfsd;
@@ -20,9 +21,12 @@ internal sealed class CachingMount : IDisposable
 
     public CachingMount(bool delegates = false)
     {
-        KnownDrive drive = new(Service, Service, maxAgeMicros: 1_000_000, () => 0);
-        Files = new RemoteFileSystem(drive, new FileSystemOptions(1_000_000, Strict: false, FileSystemFixture.Root),
-            () => 0, (_, _) => { });
+        FileSystemOptions options = new(1_000_000, Strict: false, FileSystemFixture.Root)
+        {
+            Lease = Service,
+            HasDelegation = () => delegates,
+        };
+        Stack = new MountStack(Service, options, () => 0, (_, _) => { }, Log.Add);
         Kernel = new TestKernel(Files, () => Service.CompleteInAnyOrder(new SimRandom(1)), later: _later.Add)
         {
             InvalidatePages = (_, leastSize) =>
@@ -31,13 +35,16 @@ internal sealed class CachingMount : IDisposable
                 return Invalidating?.WaitAsync() ?? default;
             },
         };
-        Files.IsAlone = () => delegates;
         Service.Executing = () => Operations++;
     }
 
     public LeasingService Service { get; } = new();
 
-    public RemoteFileSystem Files { get; }
+    public TestLog Log { get; } = new();
+
+    public MountStack Stack { get; }
+
+    public FileOperations Files => Stack.Files;
 
     public TestKernel Kernel { get; }
 

@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;
 

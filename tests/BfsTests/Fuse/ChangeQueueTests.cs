@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;
@@ -24,8 +26,9 @@ public sealed class ChangeQueueTests
     public ChangeQueueTests()
     {
         _timers = new ManualTimers(() => _timeNanos);
-        _queue = new MutationQueue(_replicas, new Credentials(0, 0, []), (change, _, status, _) =>
-            _settled.Add(((int)change.File.Inode, status)), () => _late++, _timers.After);
+        _queue = new MutationQueue(_replicas, new Credentials(0, 0, []), _timers.After);
+        EventPump.Drain(_queue.Mismatches, m => _settled.Add(((int)m.Mutation.File.Inode, m.Status)));
+        EventPump.Drain(_queue.LateBatches, _ => _late++);
     }
 
     /// <summary>The file numbers the changes.</summary>

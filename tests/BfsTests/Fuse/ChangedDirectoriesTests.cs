@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using Attributes = BfsCore.FileProtocol.FileAttributes;
 

@@ -1,4 +1,4 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsTests.Snfsd;
@@ -36,8 +36,8 @@ public sealed class ClientLimitsTests
         FileHandle shared = calls.NewFile(Root, "shared", 0x1b0), program = calls.NewFile(Root, "program", 0x9ff);
         calls.SetAttr(shared, SetAttrMask.Gid, gid: Foreign);
 
-        mount.Drive.Rights = service.Rights = calls.AsLimited().Rights;
-        mount.Drive.ChangeAhead(new Credentials(1000, 1000, []), () => service.TimeNanos / 1000, timers.After);
+        service.Rights = calls.AsLimited().Rights;
+        mount = new DriveInBytes(service, timers: timers, uid: 1000);
         calls.Groups = [Foreign];
         FileHandle home = calls.NewDirectory(Root, "home");
         FileHandle[] own = [.. Enumerable.Range(0, 20).Select(i => calls.NewFile(home, $"{i}"))];

@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
@@ -34,7 +36,7 @@ public sealed class ClockStepTests : IDisposable
             mount.Write(old, 0, "after  the step");
         }
         FileHandle directory = mount.Mkdir("directory");
-        (long foreseen, long mistaken) = (mount.Cache.Predicted, mount.Cache.Mispredicted);
+        (long foreseen, long mistaken) = (mount.Mutator.Predicted, mount.Mutator.Mispredicted);
         OpenFile file = mount.Create("new", directory);
         mount.Write(file, 0, "data");
         Caller root = FileSystemFixture.Root;
@@ -44,7 +46,7 @@ public sealed class ClockStepTests : IDisposable
         _drive.Wait(mount.Files.RenameAsync(root, directory, "link"u8, directory, "moved"u8, RenameFlags.None));
         _drive.Wait(mount.Files.UnlinkAsync(root, directory, "moved"u8));
         Assert.Equal((Errno.Ok, Errno.Ok), (mount.Fsync(file), mount.Fsync(old)));
-        Assert.Equal((foreseen + 6, mistaken), (mount.Cache.Predicted, mount.Cache.Mispredicted));
+        Assert.Equal((foreseen + 6, mistaken), (mount.Mutator.Predicted, mount.Mutator.Mispredicted));
         FileAttributes made = mount.Stat(file.Handle);
         Assert.All([made.AtimeNanos, made.MtimeNanos, made.CtimeDateNanos, made.BtimeNanos], AssertIsNow);
         AssertIsNow(mount.Stat(directory).MtimeNanos);

@@ -1,4 +1,4 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsTests.Snfsd;
@@ -20,8 +20,7 @@ public sealed class CloseToLimitTests : IDisposable
     {
         LeasingService.RunContinuationsHere();
         _timers = new ManualTimers(() => _service.TimeNanos);
-        _invoker = new DriveInBytes(_service);
-        _invoker.ChangeAhead(() => _service.TimeNanos / 1000, _timers.After);
+        _invoker = new DriveInBytes(_service, timers: _timers);
         _service.Execute(TestVolume.Operation(FileOp.SetQuota, (ref WireWriter w) =>
         {
             w.Handle(FileHandle.Root);
@@ -38,7 +37,7 @@ public sealed class CloseToLimitTests : IDisposable
             Assert.Equal(Errno.Ok, Complete(Create(Limited, _limitedHome, i)));
             Assert.Equal(Errno.Ok, Complete(Create(Other, _otherHome, i)));
         }
-        Assert.True(_invoker.Drive.HasDelegation);
+        Assert.True(_invoker.Stack.Mutator.HasDelegation);
     }
 
     public void Dispose() => _service.Dispose();

@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Cache;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsTests.Snfsd;
@@ -225,9 +226,10 @@ public sealed class ContentsAheadTests : IDisposable
     private int WaitsOfWalk(FileHandle directory)
     {
         (Credentials root, DirectoryPage page) = (new Credentials(0, 0, []), new DirectoryPage());
-        bool isKnown = _invoker.Drive.TryList(root, directory, 0, FileLimits.MaxTransferBytes, page);
+        bool isKnown = _invoker.Stack.DirectoryReader.TryList(root, directory, 0, FileLimits.MaxTransferBytes, page);
         Task listed = isKnown ? Task.CompletedTask
-            : _invoker.Drive.AskForListingAsync(root, directory, 0, FileLimits.MaxTransferBytes, page, null).AsTask();
+            : _invoker.Stack.DirectoryReader.ListAsync(root, directory, 0, FileLimits.MaxTransferBytes, page, null)
+                .AsTask();
         _service.CompleteInAnyOrder(new BfsSim.SimRandom(1));
         Assert.True(listed.IsCompletedSuccessfully);
         return (isKnown ? 0 : 1) + page.Entries.ToArray().Where(entry => entry.Name.AsSpan().StartsWith("directory"u8))

@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsTests.Snfsd;
@@ -14,16 +15,15 @@ public sealed class DelegationHolderTests : IDisposable
     private readonly LeasingService _service = new() { StepNanos = 1000, Holds = true };
     private readonly ManualTimers _timers;
     private readonly Delegation _delegation;
-    private int _unforeseen;
+    private readonly MutationQueue _queue;
 
     public DelegationHolderTests()
     {
         _timers = new ManualTimers(() => _service.TimeNanos);
         _service.Pass(TimeSpan.FromHours(1));
-        _delegation = new Delegation(_service, _service, new Credentials(0, 0, []), (_, _, status, isForeseen) =>
-            _unforeseen += status == Errno.Ok && isForeseen ? 0 : 1,
-            () => { }, () => _service.TimeNanos / 1000, _timers.After);
-        _service.Changed = _delegation.ReturnIfRecalled;
+        Credentials root = new(0, 0, []);
+        _queue = new MutationQueue(_service, root, _timers.After);
+        _delegation = new Delegation(_service, _service, root, _queue, () => _service.TimeNanos / 1000, _timers.After);
     }
 
     public void Dispose() => _service.Dispose();
@@ -107,7 +107,7 @@ public sealed class DelegationHolderTests : IDisposable
         LeasingService.RunContinuationsHere();
         if (_delegation.IsHeld && _delegation.TryTakeInode(out FileHandle inode))
         {
-            _delegation.Queue.Add(0, _delegation.NextTime(), default,
+            _queue.Add(0, _delegation.NextTime(), default,
                 new OpaqueMutation(FileOp.ReleaseOrphan, new Credentials(0, 0, []), inode, []));
         }
         _delegation.Use();

@@ -1,4 +1,7 @@
-using BfsClient.FileSystem;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
@@ -12,23 +15,31 @@ namespace BfsTests.Fuse;
 internal sealed class DriveInBytes : IInvoker
 {
     private readonly Dictionary<ulong, int> _writing = [];
+    private readonly LeasingService _service;
 
-    public DriveInBytes(LeasingService service, int mostFiles = 1 << 17)
+    /// <param name="timers">With them the mount requests the delegation, and predicts results.</param>
+    /// <param name="uid">Of the mount itself.</param>
+    public DriveInBytes(LeasingService service, int mostFiles = 1 << 17, ManualTimers? timers = null, uint uid = 0)
     {
-        Drive = new KnownDrive(service, service, maxAgeMicros: 0, () => service.TimeNanos / 1000, mostFiles);
+        _service = service;
+        FileSystemOptions options = new(AttributeMicros: 0, Strict: false, new Caller(uid, uid))
+        {
+            Lease = service,
+            UsesDelegation = timers is not null,
+            Rights = service.Rights,
+            MaxInodes = mostFiles,
+        };
+        Stack = new MountStack(service, options, () => service.TimeNanos / 1000,
+            (time, action) => timers!.After(time, action), new TestLog().Add);
     }
 
-    public KnownDrive Drive { get; }
-    public long Answered => Drive.Hits;
-    public long Foreseen => Drive.Predicted;
-    public long Mistaken => Drive.Mispredicted;
-    public int Outstanding => Drive.Outstanding;
+    public MountStack Stack { get; }
+    public long Answered => Stack.Cache.Hits;
+    public long Foreseen => Stack.Mutator.Predicted;
+    public long Mistaken => Stack.Mutator.Mispredicted;
+    public int Outstanding => _service.Outstanding;
 
-    public void CancelQueued(CallToken call) => Drive.CancelQueued(call);
-
-    /// <summary>From now on changes are answered before the replicas know of them.</summary>
-    public void ChangeAhead(Func<long> nowMicros, Action<TimeSpan, Action> after) =>
-        Drive.ChangeAhead(new Credentials(0, 0, []), nowMicros, after);
+    public void CancelQueued(CallToken call) => _service.CancelQueued(call);
 
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null)
@@ -45,15 +56,16 @@ internal sealed class DriveInBytes : IInvoker
         byte[] rest = reader.ToEnd().ToArray();
         return readOnly ? AskAsync(op, by, file, rest, body) : op switch
         {
-            FileOp.Fsync => StatusAsync(Drive.SyncAsync(by, file)),
-            FileOp.ReclaimOrphans or FileOp.SetLocks => StatusAsync(Drive.TellAsync(Encoded(op, by, file, rest), null)),
+            FileOp.Fsync => StatusAsync(Stack.Syncer.SyncAsync(by, file)),
+            FileOp.ReclaimOrphans or FileOp.SetLocks =>
+                StatusAsync(Stack.Ordered.ControlAsync(Encoded(op, by, file, rest), null)),
             _ => ChangeAsync(ChangeOf(op, by, file, rest), body),
         };
     }
 
     private OpBuffer Encoded(FileOp op, in Credentials by, FileHandle file, byte[] rest)
     {
-        OpBuffer buffer = Drive.Rent();
+        OpBuffer buffer = Stack.Ordered.Rent();
         WireWriter writer = buffer.Begin(op, by, file);
         writer.Bytes(rest);
         return buffer.Written(writer);
@@ -66,10 +78,10 @@ internal sealed class DriveInBytes : IInvoker
         switch (op)
         {
             case FileOp.Lookup:
-                return Encode(await Drive.LookUpAsync(by, file, new WireReader(rest).Name(), null), body);
+                return Encode(await Stack.DirectoryReader.LookUpAsync(by, file, new WireReader(rest).Name(), null), body);
             case FileOp.GetAttr:
-                return Encode(Drive.TryGetAttributes(by, file, out FileAttributes known)
-                    ? known : await Drive.AskForAttributesAsync(by, file, null), body);
+                return Encode(Stack.Cache.TryGetAttributes(by, file, out FileAttributes known)
+                    ? known : await Stack.InodeReader.FetchAttributesAsync(by, file, null), body);
             case FileOp.Open:
                 return await OpenAsync(by, file, new WireReader(rest).U32(), body);
             case FileOp.Read:
@@ -79,12 +91,12 @@ internal sealed class DriveInBytes : IInvoker
                 return await ListAsync(by, file, BitConverter.ToUInt64(rest),
                     (int)BitConverter.ToUInt32(rest, sizeof(ulong)), body);
             case FileOp.Readlink:
-                Outcome<int> target = await Drive.ReadLinkAsync(by, file, body, null);
+                Outcome<int> target = await Stack.InodeReader.ReadLinkAsync(by, file, body, null);
                 return new InvokeResult(target.Error, target.Value);
             case FileOp.Statfs:
-                return Encode(await Drive.AskForSpaceAsync(by, file, null), body);
+                return Encode(await Stack.Statfs.GetAsync(by, file, null), body);
             default:
-                return await Drive.AskAsync(Encoded(op, by, file, rest), body, null);
+                return await Stack.Ordered.ReadAsync(Encoded(op, by, file, rest), body, null);
         }
     }
 
@@ -117,7 +129,7 @@ internal sealed class DriveInBytes : IInvoker
 
     private async ValueTask<InvokeResult> OpenAsync(Credentials by, FileHandle file, uint wanted, Memory<byte> body)
     {
-        Outcome<FileAttributes> opened = await Drive.OpenAsync(by, file, withContent: true, null);
+        Outcome<FileAttributes> opened = await Stack.InodeReader.OpenAsync(by, file, withContent: true, null);
         if (opened.Failed || (opened.Value.Mode & ModeBits.TypeMask) != ModeBits.Regular
             || opened.Value.SizeBytes > wanted)
         {
@@ -130,11 +142,12 @@ internal sealed class DriveInBytes : IInvoker
 
     private async ValueTask<InvokeResult> ReadAsync(Credentials by, FileHandle file, ulong offset, Memory<byte> destination)
     {
-        if (Drive.TryRead(by, Drive.FileOf(file), offset, destination.Span, mayBeOld: false, out int count))
+        CachedInode inode = Stack.Cache.Inodes.GetOrAdd(file);
+        if (Stack.Cache.TryRead(by, inode, offset, destination.Span, acceptsTtl: false, out int count))
         {
             return new InvokeResult(Errno.Ok, count);
         }
-        Outcome<int> read = await Drive.AskForDataAsync(by, file, offset, destination, null);
+        Outcome<int> read = await Stack.InodeReader.FetchDataAsync(by, file, offset, destination, null);
         return new InvokeResult(read.Error, read.Value);
     }
 
@@ -142,8 +155,8 @@ internal sealed class DriveInBytes : IInvoker
         Memory<byte> body)
     {
         var page = new DirectoryPage();
-        Errno status = Drive.TryList(by, directory, cookie, count, page)
-            ? Errno.Ok : await Drive.AskForListingAsync(by, directory, cookie, count, page, null);
+        Errno status = Stack.DirectoryReader.TryList(by, directory, cookie, count, page)
+            ? Errno.Ok : await Stack.DirectoryReader.ListAsync(by, directory, cookie, count, page, null);
         return new InvokeResult(status, Encode(page, body.Span));
     }
 
@@ -165,10 +178,10 @@ internal sealed class DriveInBytes : IInvoker
         {
             Write(writing);
         }
-        Errno status = await Drive.ChangeAsync(change, null);
+        Errno status = await Stack.Mutator.MutateAsync(change, null);
         if (change is WriteMutation && --_writing[change.File.Packed] == 0)
         {
-            Drive.EndWriting(Drive.FileOf(change.File));
+            Stack.Updater.EndWriting(Stack.Cache.Inodes.GetOrAdd(change.File));
         }
         return new InvokeResult(status, status == Errno.Ok ? Encode(change, body.Span) : 0);
     }
@@ -176,16 +189,16 @@ internal sealed class DriveInBytes : IInvoker
     /// <summary>As programs write: but never to one place twice at a time.</summary>
     private void Write(WriteMutation change)
     {
-        CachedInode file = Drive.FileOf(change.File);
+        CachedInode file = Stack.Cache.Inodes.GetOrAdd(change.File);
         int others = _writing.GetValueOrDefault(change.File.Packed);
         _writing[change.File.Packed] = others + 1;
         foreach (WritePiece piece in change.Bundle.Pieces)
         {
-            Drive.Write(file, piece.Offset, piece.Data, piece.Appends, DataCache.MaxFileBytes);
+            Stack.Updater.Write(file, piece.Offset, piece.Data, piece.Appends, DataCache.MaxFileBytes);
         }
         if (others > 0)
         {
-            Drive.ForgetContent(file);
+            Stack.Cache.Data.Invalidate(file);
         }
     }
 
@@ -231,7 +244,7 @@ internal sealed class DriveInBytes : IInvoker
 
     private WriteBundle Bundle(Credentials by, FileHandle file, byte flags, (ulong Offset, byte[] Data)[] parts)
     {
-        OpenFile open = new(new OpenInode(Drive.FileOf(file)), by, OpenMode.Write);
+        OpenFile open = new(new OpenInode(Stack.Cache.Inodes.GetOrAdd(file)), by, OpenMode.Write);
         var bundle = new WriteBundle();
         foreach ((ulong offset, byte[] data) in parts)
         {

@@ -1,4 +1,3 @@
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.CachingMount;
@@ -18,7 +17,7 @@ public sealed class FailedLockTests : IDisposable
 
     public FailedLockTests()
     {
-        _mount.Files.Drive.Failures = new FailureLog(_ => { });
+        _mount.Log.ExpectsInternalErrors = true;
         _mount.MakeElsewhere(Root, "f", "text");
         _file = _mount.LookUp(Root, "f");
         _handle = _mount.Open(_file, ReadWrite);

@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
@@ -16,7 +18,8 @@ public sealed class FencingTests : IDisposable
     private VolatileMount _other = null!;
     private OpenFile _file = null!;
     private OpenFile _there = null!;
-    private int _losses;
+
+    private int LockLosses => _mount.Log.Count("were lost to another machine");
 
     public void Dispose() => _drive.Dispose();
 
@@ -24,13 +27,12 @@ public sealed class FencingTests : IDisposable
     {
         _mount = new VolatileMount(_drive, delegates);
         _other = new VolatileMount(_drive, delegates: false);
-        _mount.Files.LocksLost = _ => _losses++;
         _there = _other.Create("file");
         _other.Write(_there, 0, "before");
         Assert.Equal(Errno.Ok, _other.Fsync(_there));
         _mount.WarmUp();
         _file = _mount.Open(_there.Handle);
-        Assert.Equal((Errno.Ok, delegates), (_mount.Fsync(_file), _mount.Cache.HasDelegation));
+        Assert.Equal((Errno.Ok, delegates), (_mount.Fsync(_file), _mount.Mutator.HasDelegation));
     }
 
     private Errno Set(VolatileMount mount, OpenFile file, FileLock wanted, bool waits = false) =>
@@ -81,7 +83,7 @@ public sealed class FencingTests : IDisposable
         OtherTakesOver(unlocks: isFreeAgain);
         ValueTask<Errno> change = ChangeAsync(how, source);
         _drive.Reconnect(0);
-        Assert.Equal((Errno.EIO, Theirs, 1), (_drive.Wait(change), ReadThere(), _losses));
+        Assert.Equal((Errno.EIO, Theirs, 1), (_drive.Wait(change), ReadThere(), LockLosses));
     }
 
     /// <summary>As with a lock file: nothing but the replicas' record tells of the other holder.</summary>
@@ -94,7 +96,7 @@ public sealed class FencingTests : IDisposable
         OtherTakesOver(writes: false, unlocks: true);
         _drive.Reconnect(0);
         _drive.Idle(0.1);
-        Assert.Equal((1, Errno.Ok), (_losses, _other.Lock(_there)));
+        Assert.Equal((1, Errno.Ok), (LockLosses, _other.Lock(_there)));
     }
 
     [Fact]
@@ -105,7 +107,7 @@ public sealed class FencingTests : IDisposable
         _drive.CutOff(0);
         _drive.Idle(100);
         _drive.Reconnect(0);
-        Assert.Equal((Errno.Ok, Errno.Ok, 0), (_mount.Write(_file, 0, "mine"), _mount.Fsync(_file), _losses));
+        Assert.Equal((Errno.Ok, Errno.Ok, 0), (_mount.Write(_file, 0, "mine"), _mount.Fsync(_file), LockLosses));
         Assert.Equal(Errno.EAGAIN, _other.Lock(_there));
     }
 
@@ -186,7 +188,7 @@ public sealed class FencingTests : IDisposable
         _drive.Reconnect(0);
         _drive.Wait(change);
         _drive.Idle(0.1);
-        Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), _losses));
+        Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), LockLosses));
     }
 
     [Theory]
@@ -208,7 +210,7 @@ public sealed class FencingTests : IDisposable
         _drive.Reconnect(0);
         _drive.Wait(change);
         _drive.Idle(0.1);
-        Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), _losses));
+        Assert.Equal((Errno.EIO, "before", 1), (_mount.Fsync(_file), ReadThere(), LockLosses));
     }
 
     [Fact]
@@ -221,7 +223,7 @@ public sealed class FencingTests : IDisposable
         OtherTakesOver(writes: false, unlocks: true);
         ValueTask<Errno> write = WriteAsync(places: 1);
         _drive.Reconnect(0);
-        Assert.Equal((Errno.EIO, "before", 1), (_drive.Wait(write), ReadThere(), _losses));
+        Assert.Equal((Errno.EIO, "before", 1), (_drive.Wait(write), ReadThere(), LockLosses));
     }
 
     [Fact]
@@ -232,7 +234,7 @@ public sealed class FencingTests : IDisposable
         Assert.True(_mount.Files.BeforeUnlockAsync(_file, s_flock.Owner).AsTask().IsCompleted);
         Assert.Equal(Errno.Ok, _mount.Lock(_file, LockKind.None));
         Latch written = new();
-        _mount.Files.WriteBackPages = _ => written.WaitAsync();
+        EventPump.Serve(_mount.Files.Events.PageWriteBacks, _ => written.WaitAsync());
         OtherTakesOver(writes: false, unlocks: true);
         ValueTask<Errno> again = _mount.Files.SetLockAsync(_file, s_flock, waits: false, call: null);
         _drive.Idle(0.1);
@@ -250,7 +252,7 @@ public sealed class FencingTests : IDisposable
         Assert.True(_mount.Files.BeforeUnlockAsync(_file, s_flock.Owner).AsTask().IsCompleted);
         Assert.Equal(Errno.Ok, _mount.Lock(_file, LockKind.None));
         var written = Signal.Rent();
-        _mount.Files.WriteBackPages = _ => written.Task;
+        EventPump.Serve(_mount.Files.Events.PageWriteBacks, _ => written.Task);
         // The replicas still have the first lock, so this takes half a minute.
         OtherTakesOver(unlocks: true);
         Assert.Equal((Errno.EIO, Theirs), (_drive.Wait(WriteAsync(places: 1)), ReadThere()));
@@ -264,16 +266,15 @@ public sealed class FencingTests : IDisposable
     {
         Start(delegates: true);
         _file = _mount.Create("new");
-        int revocations = 0;
-        _mount.Cache.Revoked = () => revocations++;
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Fsync(_file), _mount.Lock(_file)));
         _drive.CutOff(0);
         _mount.Write(_file, 0, "mine");
         _there = _other.Open(_file.Handle);
         _drive.Reconnect(0);
-        Assert.Equal((Errno.Ok, 0), (_mount.Fsync(_file), _losses));
+        Assert.Equal((Errno.Ok, 0), (_mount.Fsync(_file), LockLosses));
         _drive.Idle(0.1);
-        Assert.Equal(("mine", Errno.EAGAIN, 1), (ReadThere(), _other.Lock(_there), revocations));
+        Assert.Equal(("mine", Errno.EAGAIN, 1), (ReadThere(),
+            _other.Lock(_there), _mount.Log.Count("lost the delegation")));
     }
 
     [Fact]
@@ -304,7 +305,7 @@ public sealed class FencingTests : IDisposable
         ValueTask<Errno> write = WriteAsync(places: 1);
         OtherTakesOver(s_record, writes: false);
         _drive.Reconnect(0);
-        Assert.Equal((Errno.EIO, "before", 1), (_drive.Wait(write), ReadThere(), _losses));
+        Assert.Equal((Errno.EIO, "before", 1), (_drive.Wait(write), ReadThere(), LockLosses));
         Assert.Equal(Errno.Ok, Set(_other, _there, s_record with { Kind = LockKind.Exclusive }));
     }
 
@@ -318,7 +319,7 @@ public sealed class FencingTests : IDisposable
         Assert.Equal(Errno.Ok, _mount.Lock(_file));
         _drive.LosePower();
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Write(_file, 0, "BE"), _mount.Fsync(_file)));
-        Assert.Equal(("BEfore", 0, Errno.EAGAIN), (ReadThere(), _losses, _other.Lock(_there)));
+        Assert.Equal(("BEfore", 0, Errno.EAGAIN), (ReadThere(), LockLosses, _other.Lock(_there)));
     }
 
     [Fact]
@@ -363,7 +364,7 @@ public sealed class FencingTests : IDisposable
         _drive.Version = 8;
         Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(_file), _mount.Write(_file, 0, "B")));
         _drive.Idle(1.1);
-        Assert.Equal((Errno.Ok, Errno.Ok, 0), (_mount.Write(_file, 1, "E"), _mount.Fsync(_file), _losses));
+        Assert.Equal((Errno.Ok, Errno.Ok, 0), (_mount.Write(_file, 1, "E"), _mount.Fsync(_file), LockLosses));
         Assert.Equal(("BEfore", Errno.EAGAIN), (ReadThere(), _other.Lock(_there)));
     }
 }

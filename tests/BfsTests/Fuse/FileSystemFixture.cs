@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
@@ -23,9 +25,14 @@ internal sealed class FileSystemFixture : IDisposable
         SynchronizationContext.SetSynchronizationContext(null);
         Invoker = new TestInvoker(Loop, service ?? Drive.Execute, slots, turns: 2, timeoutMicros);
         clock ??= () => Loop.Now.MonotonicMicros;
-        var known = new KnownDrive(Invoker, lease: null, strict ? 0 : attributeMicros, clock,
-            mostFiles, mostContentBytes);
-        Files = new RemoteFileSystem(known, new FileSystemOptions(attributeMicros, strict, Root), clock,
+        FileSystemOptions options = new(attributeMicros, strict, Root)
+        {
+            MaxInodes = mostFiles,
+            MaxDataBytes = mostContentBytes,
+            RoundTripMicros = () => RoundTripMicros,
+            HasDelegation = () => HasDelegation,
+        };
+        Stack = new MountStack(Invoker, options, clock,
             (time, action) =>
             {
                 TimersAsked.Add(time);
@@ -34,7 +41,7 @@ internal sealed class FileSystemFixture : IDisposable
                 {
                     Loop.AddTimer(time, action);
                 }
-            });
+            }, new TestLog().Add);
     }
 
     public EventLoop Loop { get; } = new();
@@ -47,7 +54,13 @@ internal sealed class FileSystemFixture : IDisposable
 
     public MemoryDrive Drive { get; } = new();
     public TestInvoker Invoker { get; }
-    public RemoteFileSystem Files { get; }
+    public MountStack Stack { get; }
+    public FileOperations Files => Stack.Files;
+
+    public long RoundTripMicros { get; set; }
+
+    /// <summary>Locks and heartbeats behave as under the delegation.</summary>
+    public bool HasDelegation { get; set; }
 
     /// <summary>Runs the loop until the call has its result.</summary>
     public T Wait<T>(ValueTask<T> pending) => Wait(pending.AsTask());

@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;
@@ -41,8 +43,8 @@ public sealed class ForesightRulesTests : IDisposable
             w.U32(0x1ff);
             w.Reserve(32).Clear();
         }), own: true);
-        _invoker = new DriveInBytes(_service) { Drive = { Lost = _lost.Add } };
-        _invoker.ChangeAhead(() => _service.TimeNanos / 1000, _timers.After);
+        _invoker = new DriveInBytes(_service, timers: _timers);
+        EventPump.Drain(_invoker.Stack.Mutator.Mispredictions, _lost.Add);
     }
 
     public void Dispose() => _service.Dispose();

@@ -66,7 +66,7 @@ public sealed class FuseSessionTests : IDisposable
         Assert.Equal(0, Ask(FuseOpcode.Release, entry.NodeId, Bytes(new FuseReleaseIn { FileHandle = handle })).Error);
         Assert.Equal(-9,
             Ask(FuseOpcode.Read, entry.NodeId, Bytes(new FuseReadIn { FileHandle = handle, Size = 100 })).Error);
-        Assert.Equal(0, _fixture.Files.OpenInodes);
+        Assert.Equal(0, _fixture.Stack.OpenInodes);
         // The kernel said nothing of killing setuid, so the bits are kept.
         Assert.Equal([(3ul, 4, (byte)2)], _fixture.Drive.Writes);
     }
@@ -352,7 +352,7 @@ public sealed class FuseSessionTests : IDisposable
         Assert.Equal([100ul, 102ul], _kernel.Sent.Select(m => MemoryMarshal.Read<FuseOutHeader>(m).Unique));
         Assert.Equal(0, _kernel.Session.ActiveRequests);
         // The file that was opened in vain is closed; the one that created it is still open.
-        Assert.Equal(1, _fixture.Files.OpenInodes);
+        Assert.Equal(1, _fixture.Stack.OpenInodes);
     }
 
     [Fact]

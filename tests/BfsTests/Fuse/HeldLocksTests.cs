@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
@@ -81,7 +83,7 @@ public sealed class HeldLocksTests : IDisposable
     {
         _mount.WarmUp();
         OpenFile file = _mount.Create("file");
-        Assert.Equal((Errno.Ok, true), (_mount.Lock(file), _mount.Cache.HasDelegation));
+        Assert.Equal((Errno.Ok, true), (_mount.Lock(file), _mount.Mutator.HasDelegation));
         // Out of order, so that it waits longest.
         _drive.Wait(_mount.Files.WriteAsync(file, 2, "xt"u8, keepSetId: false));
         _drive.Wait(_mount.Files.WriteAsync(file, 0, "te"u8, keepSetId: false));
@@ -126,7 +128,7 @@ public sealed class HeldLocksTests : IDisposable
             _mount.Write(file, 0, "busy");
             _drive.Idle(1);
         }
-        Assert.True(_mount.Cache.HasDelegation);
+        Assert.True(_mount.Mutator.HasDelegation);
         IsUsable(removed);
     }
 

@@ -1,5 +1,7 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;
 
@@ -18,9 +20,9 @@ public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
 
     public InternalErrorTests()
     {
-        MountStack parts = new(this, new BfsClient.MountOptions(), FileSystemFixture.Root, () => 0, (_, _) => { },
-            _log.Add);
-        _session = new FuseSession(parts.Files, this,
+        var options = FileSystemOptions.For(new BfsClient.MountOptions(), FileSystemFixture.Root, lease: null);
+        MountStack stack = new(this, options, () => 0, (_, _) => { }, _log.Add);
+        _session = new FuseSession(stack.Files, this,
             new FuseSessionOptions { AttributeMicros = 0, EntryMicros = 0, Strict = false, ReadaheadBytes = 0 },
             _ => false, _ => { });
     }

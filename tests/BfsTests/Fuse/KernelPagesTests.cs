@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
+using BfsClient.Async;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.CachingMount;
 using static BfsTests.Fuse.TestKernel;
@@ -71,13 +72,13 @@ public sealed class KernelPagesTests : IDisposable
         Lock(mount, file, handle, Exclusive);
         mount.Invalidating = new Latch();
         Lock(mount, file, handle, Unlocked);
-        Task shared = delegates ? mount.Files.ShareLocksAsync().AsTask() : Task.CompletedTask;
+        Task shared = delegates ? mount.Stack.LockRenewer.PrepareDelegationReturnAsync().AsTask() : Task.CompletedTask;
         Assert.Single(mount.Invalidations);
         mount.Write(file, handle, 0, "new");
         Assert.True(delegates ? !shared.IsCompleted : mount.Kernel.Session.ActiveRequests == 1);
         mount.Invalidating.Set();
         Assert.Equal((true, 0, 0L),
-            (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Files.DirtyBytes));
+            (shared.IsCompleted, mount.Kernel.Session.ActiveRequests, mount.Stack.DirtyBytes));
     }
 
     [Theory]
@@ -124,9 +125,9 @@ public sealed class KernelPagesTests : IDisposable
         _mount.MakeElsewhere(Root, "f", new string('o', page.Length));
         ulong file = _mount.LookUp(Root, "f"), handle = _mount.Open(file, WriteOnly);
         _mount.Write(file, handle, 0, page);
-        Assert.Equal(page.Length, _mount.Files.DirtyBytes);
+        Assert.Equal(page.Length, _mount.Stack.DirtyBytes);
         // As a prefetch does.
-        Task fetched = _mount.Files.Drive
+        Task fetched = _mount.Stack.InodeReader
             .OpenAsync(new Credentials(0, 0, []), FileHandle.Unpack(file), withContent: true, null).AsTask();
         Assert.True(fetched.IsCompletedSuccessfully);
         _mount.Close(file, handle);

@@ -1,4 +1,4 @@
-using BfsClient.FileSystem;
+using BfsClient.Cache;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
@@ -6,7 +6,7 @@ namespace BfsTests.Fuse;
 /// <summary>What a mount keeps of files' contents.</summary>
 public sealed class KnownContentsTests
 {
-    private static readonly Validity s_validity = new(lease: null, maxAgeMicros: 1000, () => 0);
+    private static readonly Validity s_validity = new(lease: null, ttlMicros: 1000, () => 0);
 
     private static CachedInode NewFile(int number) => new(new FileHandle((uint)number, 1), 0, s_validity);
 
@@ -14,7 +14,7 @@ public sealed class KnownContentsTests
     public void What_was_not_used_for_longest_makes_room()
     {
         // Memory is taken in powers of two.
-        var contents = new DataCache(mostBytes: 3 * 128);
+        var contents = new DataCache(maxBytes: 3 * 128);
         CachedInode[] files = [.. Enumerable.Range(1, 4).Select(NewFile)];
         foreach (CachedInode file in files[..3])
         {
@@ -37,7 +37,7 @@ public sealed class KnownContentsTests
     public void A_content_is_a_string_of_bytes(int seed)
     {
         var random = new Random(seed);
-        var contents = new DataCache(mostBytes: 4 << 20);
+        var contents = new DataCache(maxBytes: 4 << 20);
         CachedInode file = NewFile(1);
         byte[] model = [];
         contents.Store(file, 0, default, model);

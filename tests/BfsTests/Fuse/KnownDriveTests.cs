@@ -1,4 +1,4 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;

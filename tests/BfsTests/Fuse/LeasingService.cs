@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.State;
@@ -117,13 +118,13 @@ internal sealed class LeasingService : IInvoker, IResultLease, IDisposable
             {
                 _changed[touched >> 1] = (touched & 1) != 0 ? _stamp : _changed[touched >> 1];
             }
-            Changed?.Invoke();
+            Breaks.Post(_stamp);
         }
     }
 
     public long TakeStamp() => _stamp;
 
-    public Action? Changed { get; set; }
+    public EventQueue<long> Breaks { get; } = new();
 
     bool IResultLease.Holds(uint part, long stamp) => IsLeased && stamp >= _changed[part % TouchedParts.Count];
 
@@ -131,7 +132,7 @@ internal sealed class LeasingService : IInvoker, IResultLease, IDisposable
     public void Break()
     {
         Array.Fill(_changed, ++_stamp);
-        Changed?.Invoke();
+        Breaks.Post(_stamp);
     }
 
     public void Pass(TimeSpan time) => TimeNanos += time.Ticks * 100;

@@ -1,5 +1,7 @@
 using System.Text;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 

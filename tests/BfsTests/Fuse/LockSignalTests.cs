@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
@@ -24,7 +24,7 @@ public sealed class LockSignalTests : IDisposable
     {
         _other = new(service: _drive.As(0));
         _fixture = new(service: _drive.As(1), timers: false);
-        Assert.Equal(Errno.Ok, _other.Wait(_other.Files.StartAsync()));
+        Assert.Equal(Errno.Ok, _other.Wait(_other.Stack.StartAsync()));
         _there = _other.Create("f");
         _kernel = new TestKernel(_fixture, later: _later.Add);
         _kernel.Ask(FuseOpcode.Lookup, 1, TestKernel.Name("f"));

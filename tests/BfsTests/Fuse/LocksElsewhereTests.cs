@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
@@ -12,15 +14,13 @@ public sealed class LocksElsewhereTests : IDisposable
     private readonly SnfsdDrive _drive = new();
     private readonly FileSystemFixture _fixture;
     private readonly FileSystemFixture _other;
-    private bool _alone = true;
 
     public LocksElsewhereTests()
     {
         _other = new(service: _drive.As(0));
-        _fixture = new(service: _drive.As(1));
-        _fixture.Files.IsAlone = () => _alone;
+        _fixture = new(service: _drive.As(1)) { HasDelegation = true };
         Assert.Equal((Errno.Ok, Errno.Ok),
-            (_other.Wait(_other.Files.StartAsync()), _fixture.Wait(_fixture.Files.StartAsync())));
+            (_other.Wait(_other.Stack.StartAsync()), _fixture.Wait(_fixture.Stack.StartAsync())));
     }
 
     public void Dispose()
@@ -40,13 +40,13 @@ public sealed class LocksElsewhereTests : IDisposable
 
     private void Share()
     {
-        _alone = false;
+        _fixture.HasDelegation = false;
         _fixture.Wait(ShareLocksAsync());
     }
 
     private async Task<bool> ShareLocksAsync()
     {
-        await _fixture.Files.ShareLocksAsync();
+        await _fixture.Stack.LockRenewer.PrepareDelegationReturnAsync();
         return true;
     }
 
@@ -84,11 +84,11 @@ public sealed class LocksElsewhereTests : IDisposable
         OpenFile first = _fixture.Create("f"), second = Open(_fixture, first.Handle);
         Assert.Equal(Errno.Ok, Lock(_fixture, first));
         Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.FlushAsync(first, lockOwner: 8)));
-        _fixture.Files.EarlierCallsArrived = () =>
+        EventPump.Serve(_fixture.Files.Events.CallBarriers, _ =>
         {
             _fixture.Files.Release(first);
             return default;
-        };
+        });
         Assert.Equal(Errno.Ok, Lock(_fixture, second, s_whole with { Owner = 9 }));
     }
 
@@ -98,7 +98,7 @@ public sealed class LocksElsewhereTests : IDisposable
         OpenFile file = _fixture.Create("f");
         Share();
         Assert.Equal(Errno.Ok, Lock(_other, Open(_other, file.Handle)));
-        _alone = true;
+        _fixture.HasDelegation = true;
         Assert.Equal((Errno.EAGAIN, 1), (Lock(_fixture, file), Told));
     }
 
@@ -121,7 +121,7 @@ public sealed class LocksElsewhereTests : IDisposable
             Assert.Equal(Errno.Ok, Lock(_fixture, file));
             _fixture.Files.Release(file);
             Settle();
-            Assert.Equal(0, _fixture.Files.OpenInodes);
+            Assert.Equal(0, _fixture.Stack.OpenInodes);
         }
         Assert.Equal(madeHere, Told == 0);
     }
@@ -158,13 +158,13 @@ public sealed class LocksElsewhereTests : IDisposable
     [Fact]
     public void Confirming_locks_does_not_take_one_from_a_file_that_was_opened_anew_meanwhile()
     {
-        _alone = false;
+        _fixture.HasDelegation = false;
         OpenFile[] files = [.. Enumerable.Range(0, 20).Select(i => _fixture.Create($"f{i}"))];
         _fixture.Files.Release(Open(_fixture, files[0].Handle));
         Assert.All(files, file => Assert.Equal(Errno.Ok, Lock(_fixture, file)));
         _fixture.Timers.Single(timer => timer.Time == TimeSpan.FromSeconds(10)).Action();
         _fixture.Files.Release(files[^1]);
-        while (_fixture.Files.OpenInodes == files.Length)
+        while (_fixture.Stack.OpenInodes == files.Length)
         {
             _fixture.Loop.RunOnce();
         }
@@ -185,7 +185,7 @@ public sealed class LocksElsewhereTests : IDisposable
     [Fact]
     public void A_program_may_lock_many_parts_of_a_file()
     {
-        _alone = false;
+        _fixture.HasDelegation = false;
         OpenFile file = _fixture.Create("f");
         for (ulong i = 0; i < FileLimits.MaxFileLocks; i++)
         {

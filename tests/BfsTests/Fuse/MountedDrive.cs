@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using BfsClient;
-using BfsClient.FileSystem;
 using BfsCore.Hosting;
 
 namespace BfsTests.Fuse;

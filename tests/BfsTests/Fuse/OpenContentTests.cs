@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using Attributes = BfsCore.FileProtocol.FileAttributes;
 
@@ -187,7 +189,7 @@ public class OpenContentTests
         Assert.All(opened, f => Assert.Equal(100, Read(fixture, f, 0, new byte[200])));
         Assert.Equal(10, fixture.Drive.Log.Count(o => o == FileOp.Read));
         Assert.All(opened, fixture.Files.Release);
-        Assert.Equal(0, fixture.Files.OpenInodes);
+        Assert.Equal(0, fixture.Stack.OpenInodes);
     }
 
     [Fact]
@@ -196,7 +198,7 @@ public class OpenContentTests
         using FileSystemFixture fixture = new();
         Outcome<OpenFile> outcome =
             fixture.Wait(fixture.Files.OpenAsync(FileSystemFixture.Root, new FileHandle(77, 7), OpenMode.WithContent));
-        Assert.Equal((Errno.ESTALE, 0), (outcome.Error, fixture.Files.OpenInodes));
+        Assert.Equal((Errno.ESTALE, 0), (outcome.Error, fixture.Stack.OpenInodes));
     }
 
     private static FileHandle NewFile(FileSystemFixture fixture, int bytes, string name = "a")

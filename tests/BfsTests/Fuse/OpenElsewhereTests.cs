@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
@@ -40,7 +41,7 @@ public sealed class OpenElsewhereTests : IDisposable
         Action[] due = [.. _fixture.Timers.Where(t => t.Time == TimeSpan.FromSeconds(10)).Select(t => t.Action)];
         _fixture.Timers.Clear();
         Array.ForEach(due, a => a());
-        while (_fixture.Files.BackgroundOperations > 0)
+        while (_fixture.Stack.BackgroundOperations > 0)
         {
             _fixture.Loop.RunOnce();
         }
@@ -77,7 +78,7 @@ public sealed class OpenElsewhereTests : IDisposable
     [Fact]
     public void Heartbeats_do_not_pile_up_while_the_replicas_are_away()
     {
-        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.StartAsync()));
+        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Stack.StartAsync()));
         Open(_other.Create("f").Handle);
         _fixture.Invoker.Held = true;
         for (int i = 0; i < 5; i++)
@@ -97,7 +98,7 @@ public sealed class OpenElsewhereTests : IDisposable
         _other.Wait(_other.Files.WriteAsync(created, 0, "text"u8, keepSetId: false));
         _other.Wait(_other.Files.FlushAsync(created));
         _other.Files.Release(created);
-        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.StartAsync()));
+        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Stack.StartAsync()));
         OpenFile open = Open(created.Handle);
         Assert.Equal(Errno.Ok, _other.Wait(_other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, "f"u8)));
         _nowMicros += 2_000_000;
@@ -129,7 +130,7 @@ public sealed class OpenElsewhereTests : IDisposable
             .NodeId;
         int Stat(ulong file) => kernel.Ask(FuseOpcode.GetAttr, file).Error;
         int Open(ulong file) => kernel.Ask(FuseOpcode.Open, file, TestKernel.Bytes(new FuseOpenIn())).Error;
-        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.StartAsync()));
+        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Stack.StartAsync()));
         Replace();
         ulong first = LookUp();
         Replace();
@@ -146,7 +147,7 @@ public sealed class OpenElsewhereTests : IDisposable
     [Fact]
     public void A_file_that_is_removed_while_a_mount_that_was_idle_opens_it_is_gone_or_stays()
     {
-        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.StartAsync()));
+        Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Stack.StartAsync()));
         OpenFile created = _other.Create("f");
         FileHandle file = created.Handle;
         // Of an empty file nobody would have to ask for the content.

@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using Attributes = BfsCore.FileProtocol.FileAttributes;
 
@@ -121,7 +123,7 @@ public class OwnContentTests
         Write(fixture, file, 100, Pattern(50, 0));
         Write(fixture, file, 0, Pattern(50, 1));
         Assert.Equal([], fixture.Drive.Writes);
-        for (int i = 0; i < 1000 && fixture.Files.DirtyBytes > 0; i++)
+        for (int i = 0; i < 1000 && fixture.Stack.DirtyBytes > 0; i++)
         {
             fixture.Loop.RunOnce();
         }
@@ -182,7 +184,7 @@ public class OwnContentTests
             fixture.Loop.RunOnce();
         }
         Assert.All(writes, w => Assert.True(w.IsCompletedSuccessfully));
-        Assert.True(fixture.Files.DirtyBytes <= WriteBuffer.MaxDirtyBytes);
+        Assert.True(fixture.Stack.DirtyBytes <= WriteBuffer.MaxDirtyBytes);
         Assert.NotEmpty(fixture.Drive.Writes);
     }
 

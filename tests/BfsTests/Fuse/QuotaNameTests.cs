@@ -1,5 +1,5 @@
 using System.Text;
-using BfsClient.FileSystem;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim;
 
@@ -18,7 +19,7 @@ public sealed class ReadAheadTests : IDisposable
     public ReadAheadTests()
     {
         _fixture = new FileSystemFixture(clock: () => _nowMicros, timers: false);
-        _fixture.Files.RoundTripMicros = () => WayMicros;
+        _fixture.RoundTripMicros = WayMicros;
         new Random(1).NextBytes(_content);
         OpenFile file = _fixture.Create("a");
         _fixture.Drive.ChangeElsewhere(file.Handle, _content);
@@ -111,7 +112,7 @@ public sealed class ReadAheadTests : IDisposable
         Assert.InRange(asked, 47 * Part / FileLimits.MaxTransferBytes, (47 * 5 / 2) + 3);
         asked = AskedFor(() => ReadInOrder(Open(), parts: 20, pauseMicros: 2 * WayMicros));
         Assert.Equal(20 * 3, asked);
-        _fixture.Files.RoundTripMicros = () => 500;
+        _fixture.RoundTripMicros = 500;
         asked = AskedFor(() => ReadInOrder(Open(), parts: 20));
         Assert.Equal(20 * 3, asked);
     }
@@ -195,7 +196,7 @@ public sealed class ReadAheadTests : IDisposable
         Assert.NotEmpty(_fixture.Invoker.Pending);
         _fixture.Files.Release(file);
         _fixture.Invoker.ExecuteAll();
-        Assert.Equal((0, 0), (_fixture.Invoker.Outstanding, _fixture.Files.BackgroundOperations));
+        Assert.Equal((0, 0), (_fixture.Invoker.Outstanding, _fixture.Stack.BackgroundOperations));
     }
 
     private OpenFile Open()

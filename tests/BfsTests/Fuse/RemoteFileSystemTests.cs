@@ -1,4 +1,7 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using Attributes = BfsCore.FileProtocol.FileAttributes;
 
@@ -48,7 +51,7 @@ public class RemoteFileSystemTests
         fixture.Invoker.ExecuteAll();
         Assert.Equal(Errno.Ok, fixture.Wait(flushed));
         Assert.Equal(Pattern(100), fixture.Drive[file.Handle].Data);
-        Assert.Equal(0, fixture.Files.DirtyBytes);
+        Assert.Equal(0, fixture.Stack.DirtyBytes);
     }
 
     [Theory]
@@ -79,7 +82,7 @@ public class RemoteFileSystemTests
             _ = fixture.Files.WriteAsync(file, 0, Filled(8192, 1), true);
         }
         Assert.Empty(fixture.Drive.Writes);
-        while (fixture.Files.DirtyBytes > 0)
+        while (fixture.Stack.DirtyBytes > 0)
         {
             fixture.Loop.RunOnce();
         }
@@ -163,7 +166,7 @@ public class RemoteFileSystemTests
         fixture.Drive.WriteErrors.Enqueue(Errno.ENOSPC);
         fixture.Drive.WriteErrors.Enqueue(Errno.ENOSPC);
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.WriteAsync(file, 0, Pattern(10), true)));
-        while (fixture.Files.DirtyBytes > 0)
+        while (fixture.Stack.DirtyBytes > 0)
         {
             fixture.Loop.RunOnce();
         }
@@ -232,7 +235,7 @@ public class RemoteFileSystemTests
         _ = fixture.Files.WriteAsync(file, 3 * Piece, Filled(4096, 3), true);
         bool ended = false;
         fixture.Loop.AddTimer(TimeSpan.FromSeconds(20), () => ended = true);
-        while (!ended && fixture.Files.DirtyBytes > 0)
+        while (!ended && fixture.Stack.DirtyBytes > 0)
         {
             fixture.Loop.RunOnce();
         }
@@ -347,7 +350,7 @@ public class RemoteFileSystemTests
         fixture.Invoker.Held = false;
         fixture.Invoker.ExecuteAll();
         fixture.Files.Release(file);
-        Assert.Equal(0, fixture.Files.DirtyBytes);
+        Assert.Equal(0, fixture.Stack.DirtyBytes);
         late();
         if (lookup is not null)
         {
@@ -453,7 +456,7 @@ public class RemoteFileSystemTests
         fixture.Files.Release(second);
         Settle(fixture);
         Assert.Equal([first.Handle], fixture.Drive.Released);
-        Assert.Equal(0, fixture.Files.OpenInodes);
+        Assert.Equal(0, fixture.Stack.OpenInodes);
     }
 
     [Fact]
@@ -601,7 +604,7 @@ public class RemoteFileSystemTests
 
     private static void Settle(FileSystemFixture fixture)
     {
-        while (fixture.Files.BackgroundOperations > 0)
+        while (fixture.Stack.BackgroundOperations > 0)
         {
             fixture.Loop.RunOnce();
         }
@@ -613,11 +616,11 @@ public class RemoteFileSystemTests
     {
         using var fixture = new FileSystemFixture();
         OpenFile file = fixture.Create("f"), other = fixture.Create("g");
-        fixture.Files.LoseChange(file.Handle);
-        fixture.Files.LoseChange(null);
+        fixture.Stack.Losses.NoteMisprediction(file.Handle);
+        fixture.Stack.Losses.NoteMisprediction(null);
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.FlushAsync(other)));
         Assert.Equal(Errno.EIO, fixture.Wait(fixture.Files.FlushAsync(file)));
-        fixture.Files.LoseChange(null);
+        fixture.Stack.Losses.NoteMisprediction(null);
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.FlushAsync(file)));
     }
 
@@ -627,7 +630,7 @@ public class RemoteFileSystemTests
         using var fixture = new FileSystemFixture();
         OpenFile file = fixture.Create("f");
         fixture.Files.Release(file);
-        fixture.Files.LoseChange(file.Handle);
+        fixture.Stack.Losses.NoteMisprediction(file.Handle);
         Errno Sync(OpenMode mode) => fixture.Wait(fixture.Files.FsyncAsync(
             fixture.Wait(fixture.Files.OpenAsync(FileSystemFixture.Root, file.Handle, mode)).Value));
         Assert.Equal([Errno.EIO, Errno.Ok, Errno.Ok],
@@ -647,13 +650,13 @@ public class RemoteFileSystemTests
     {
         using var drive = new SnfsdDrive();
         using var fixture = new FileSystemFixture(service: drive.As(0));
-        Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.StartAsync()));
+        Assert.Equal(Errno.Ok, fixture.Wait(fixture.Stack.StartAsync()));
         FileHandle made = fixture.Create("f").Handle;
         AttributeChange change = new(SetAttrMask.Mode, before, 0, 0, 0, 0, 0);
         Assert.False(fixture.Wait(fixture.Files.SetAttrAsync(FileSystemFixture.Root, made, change)).Failed);
         OpenFile file = fixture.Wait(fixture.Files.OpenAsync(new Caller(1000, group), made, OpenMode.Write)).Value;
         List<FileHandle> outdated = [];
-        fixture.Files.AttributesOutdated = outdated.Add;
+        EventPump.Drain(fixture.Files.Events.StaleAttributes, outdated.Add);
         Assert.Equal(Errno.Ok, fixture.Wait(allocates
             ? fixture.Files.AllocateAsync(file, 0, 1, AllocateChange.Extend, call: null)
             : fixture.Files.WriteAsync(file, 0, "text"u8, keepSetId: false)));
@@ -672,6 +675,6 @@ public class RemoteFileSystemTests
             BitConverter.TryWriteBytes(result, ++times < 3 ? (int)Errno.EAGAIN : 0);
             return sizeof(int);
         });
-        Assert.Equal((Errno.Ok, 3), (fixture.Wait(fixture.Files.StartAsync()), times));
+        Assert.Equal((Errno.Ok, 3), (fixture.Wait(fixture.Stack.StartAsync()), times));
     }
 }

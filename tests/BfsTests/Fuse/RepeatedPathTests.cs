@@ -80,7 +80,7 @@ public sealed class RepeatedPathTests : IDisposable
         Assert.Equal("second", _mount.Read(second, handle));
         _mount.Close(second, handle);
         _mount.PassSeconds(1);
-        Assert.Equal((0, Errno.ESTALE), (_mount.Files.OpenInodes, _mount.TryOpen(second)));
+        Assert.Equal((0, Errno.ESTALE), (_mount.Stack.OpenInodes, _mount.TryOpen(second)));
 
         void ReplaceWith(string name) => Assert.Equal(Errno.Ok, _mount.Status(FuseOpcode.Rename, _project,
             Bytes(new FuseRenameIn { NewDirectory = _project }), Name(name), Name("f")));

@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
@@ -19,7 +20,7 @@ public sealed class RollbackTests : IDisposable
         _mount.WarmUp();
         _file = _mount.Create("file");
         _mount.Write(_file, 0, "one ");
-        Assert.Equal((Errno.Ok, delegates), (_mount.Fsync(_file), _mount.Cache.HasDelegation));
+        Assert.Equal((Errno.Ok, delegates), (_mount.Fsync(_file), _mount.Mutator.HasDelegation));
     }
 
     private void LoseAWrite()
@@ -30,7 +31,7 @@ public sealed class RollbackTests : IDisposable
 
     private void Idle()
     {
-        for (TimeSpan time = default; time < 1.2 * UnsyncedLog.SyncDelay; time += TimeSpan.FromMilliseconds(10))
+        for (TimeSpan time = default; time < 1.2 * Syncer.SyncDelay; time += TimeSpan.FromMilliseconds(10))
         {
             _drive.Pass(TimeSpan.FromMilliseconds(10));
         }
@@ -146,10 +147,10 @@ public sealed class RollbackTests : IDisposable
         Assert.Equal(Errno.Ok, other.Fsync(theirs));
         _drive.Pass(TimeSpan.FromSeconds(3));
         _mount.WarmUp();
-        long foreseen = _mount.Cache.Predicted;
+        long foreseen = _mount.Mutator.Predicted;
         _mount.Stat(_file.Handle);
         _drive.Wait(_mount.Files.WriteAsync(_file, 0, "late"u8, keepSetId: false));
-        Assert.Equal((Errno.Ok, foreseen + 1), (_mount.Flush(_file), _mount.Cache.Predicted));
+        Assert.Equal((Errno.Ok, foreseen + 1), (_mount.Flush(_file), _mount.Mutator.Predicted));
         _drive.LosePower();
         // The other mount's write is then dated before the delegation, and executed before the holder's.
         _drive.MoveClock(TimeSpan.FromSeconds(-3));
@@ -158,7 +159,7 @@ public sealed class RollbackTests : IDisposable
         Idle();
         _mount.WarmUp();
         OpenFile later = _mount.Create("later");
-        Assert.Equal((Errno.Ok, true), (_mount.Fsync(later), _mount.Cache.HasDelegation));
+        Assert.Equal((Errno.Ok, true), (_mount.Fsync(later), _mount.Mutator.HasDelegation));
     }
 
     [Theory]
@@ -212,11 +213,11 @@ public sealed class RollbackTests : IDisposable
     public void The_background_sync_leaves_another_mount_its_delegation()
     {
         VolatileMount other = new(_drive, delegates: false);
-        _drive.Pass(0.8 * UnsyncedLog.SyncDelay);
+        _drive.Pass(0.8 * Syncer.SyncDelay);
         Start(delegates: true);
-        _drive.Pass(0.4 * UnsyncedLog.SyncDelay);
+        _drive.Pass(0.4 * Syncer.SyncDelay);
         _mount.Write(_file, 4, "two ");
-        Assert.False(other.Cache.Unsynced!.Contains(other.Cache.Unsynced.Last));
-        Assert.True(_mount.Cache.HasDelegation);
+        Assert.False(other.Stack.Syncer.Unsynced!.Contains(other.Stack.Syncer.Unsynced.Last));
+        Assert.True(_mount.Mutator.HasDelegation);
     }
 }

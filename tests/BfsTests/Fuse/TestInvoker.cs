@@ -1,4 +1,4 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Messages;
@@ -21,6 +21,9 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
 
     public bool Held { get; set; }
 
+    /// <summary>Submitting this operation throws, as a bug would.</summary>
+    public FileOp? Throws { get; set; }
+
     /// <summary>Operations submitted and not executed, while held.</summary>
     public List<(byte[] Operation, long Tag)> Pending { get; } = [];
 
@@ -33,6 +36,10 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
 
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
     {
+        if ((FileOp)operation[0] == Throws)
+        {
+            throw new InvalidOperationException();
+        }
         if (_busy == slots)
         {
             return false;

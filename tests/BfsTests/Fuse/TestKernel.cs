@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
-using BfsSim.Mounts.Kernel;
+using BfsClient.Vfs;
 using BfsCore.FileProtocol;
+using BfsSim.Mounts.Kernel;
 
 namespace BfsTests.Fuse;
 
@@ -21,7 +21,7 @@ internal sealed class TestKernel : IFuseReplies
     }
 
     /// <param name="settle">Completes the operations that are in flight.</param>
-    public TestKernel(RemoteFileSystem files, Action settle, bool strict = false, Func<uint, bool>? isKilled = null,
+    public TestKernel(FileOperations files, Action settle, bool strict = false, Func<uint, bool>? isKilled = null,
         Action<Action>? later = null)
     {
         _settle = settle;

@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Async;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.State;
@@ -44,26 +46,19 @@ internal sealed class VolatileDrive : IDisposable
 
     /// <summary>Put together as a relay does it.</summary>
     /// <param name="delegates">False: as with <c>-o sync</c>.</param>
-    public (RemoteFileSystem Files, KnownDrive Drive) Mount(bool delegates)
+    public MountStack Mount(bool delegates, TestLog log)
     {
-        long Now() => _elapsedNanos / 1000;
-        Credentials root = new(0, 0, []);
         Connection connection = new(this, new ClientId(Limits.FirstClientId + _connections.Count));
         _connections.Add(connection);
-        KnownDrive drive = new(new RecallingInvoker(connection, root, _timers.After), connection, 1_000_000, Now);
-        RemoteFileSystem files =
-            new(drive, new FileSystemOptions(1_000_000, false, FileSystemFixture.Root), Now, _timers.After);
-        files.TrackUnsynced();
-        connection.OperationsLost = () => files.NoteRollback();
-        if (delegates)
+        FileSystemOptions options = new(1_000_000, Strict: false, FileSystemFixture.Root)
         {
-            drive.ChangeAhead(root, Now, _timers.After);
-            files.IsAlone = () => drive.HasDelegation;
-            drive.BeforeSharing = files.ShareLocksAsync;
-            drive.Lost = lost => files.LoseChange(lost?.File);
-        }
-        Assert.Equal(Errno.Ok, Wait(files.StartAsync()));
-        return (files, drive);
+            Lease = connection,
+            UsesDelegation = delegates,
+            Rollbacks = connection.Rollbacks,
+        };
+        MountStack stack = new(connection, options, () => _elapsedNanos / 1000, _timers.After, log.Add);
+        Assert.Equal(Errno.Ok, Wait(stack.StartAsync()));
+        return stack;
     }
 
     /// <summary>Lets time pass until a call has its result.</summary>
@@ -154,7 +149,7 @@ internal sealed class VolatileDrive : IDisposable
         foreach (Connection other in _connections.Where(c => c != from && (parts.IsAll || parts.AnyChanged)))
         {
             other.Stamp++;
-            _timers.After(TimeSpan.Zero, () => other.Changed?.Invoke());
+            _timers.After(TimeSpan.Zero, () => other.Breaks.Post(other.Stamp));
         }
         return result;
     }
@@ -166,8 +161,8 @@ internal sealed class VolatileDrive : IDisposable
         public bool HasLost { get; set; }
         public Stack<Signal>? Delayed { get; set; }
         public long Stamp { get; set; }
-        public Action? OperationsLost { get; set; }
-        public Action? Changed { get; set; }
+        public EventQueue<Unit> Rollbacks { get; } = new();
+        public EventQueue<long> Breaks { get; } = new();
         public int Outstanding => 0;
 
         public long TakeStamp() => Stamp;
@@ -194,7 +189,7 @@ internal sealed class VolatileDrive : IDisposable
             if (HasLost && (drive.ReportsLossLate ? durable : !readOnly))
             {
                 HasLost = false;
-                OperationsLost!();
+                Rollbacks.Post(default);
             }
             return result;
         }

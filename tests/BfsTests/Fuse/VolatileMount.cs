@@ -1,5 +1,7 @@
 using System.Text;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
@@ -15,11 +17,13 @@ internal sealed class VolatileMount
     public VolatileMount(VolatileDrive drive, bool delegates)
     {
         _drive = drive;
-        (Files, Cache) = drive.Mount(delegates);
+        Stack = drive.Mount(delegates, Log);
     }
 
-    public RemoteFileSystem Files { get; }
-    public KnownDrive Cache { get; }
+    public TestLog Log { get; } = new();
+    public MountStack Stack { get; }
+    public FileOperations Files => Stack.Files;
+    public Mutator Mutator => Stack.Mutator;
 
     public static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
 

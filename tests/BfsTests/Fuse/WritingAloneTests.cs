@@ -1,4 +1,6 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsTests.Snfsd;
@@ -13,22 +15,22 @@ public sealed class WritingAloneTests : IDisposable
     private static readonly Caller s_root = FileSystemFixture.Root;
 
     private readonly LeasingService _service = new() { StepNanos = 1000 };
-    private readonly KnownDrive _drive;
-    private readonly RemoteFileSystem _files;
+    private readonly Mutator _mutator;
+    private readonly FileOperations _files;
     private int _made;
 
     public WritingAloneTests()
     {
         var timers = new ManualTimers(() => _service.TimeNanos);
         long Now() => _service.TimeNanos / 1000;
-        _drive = new KnownDrive(_service, _service, maxAgeMicros: 1_000_000, Now);
-        _drive.ChangeAhead(new Credentials(0, 0, []), Now, timers.After);
-        _files = new RemoteFileSystem(_drive, new FileSystemOptions(1_000_000, false, s_root), Now, timers.After);
+        FileSystemOptions options = new(1_000_000, Strict: false, s_root) { Lease = _service, UsesDelegation = true };
+        MountStack stack = new(_service, options, Now, timers.After, new TestLog().Add);
+        (_mutator, _files) = (stack.Mutator, stack.Files);
         for (int i = 0; i < 10; i++)
         {
             _files.Release(Create());
         }
-        Assert.True(_drive.HasDelegation);
+        Assert.True(_mutator.HasDelegation);
     }
 
     public void Dispose() => _service.Dispose();
@@ -102,6 +104,6 @@ public sealed class WritingAloneTests : IDisposable
     {
         _service.Holds = false;
         _service.CompleteInAnyOrder(new SimRandom(1));
-        Assert.Equal((Errno.Ok, 0), (AtOnce(_files.FsyncAsync(file)), _drive.Mispredicted));
+        Assert.Equal((Errno.Ok, 0), (AtOnce(_files.FsyncAsync(file)), _mutator.Mispredicted));
     }
 }

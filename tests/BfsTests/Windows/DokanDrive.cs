@@ -1,6 +1,8 @@
 using System.Text;
+using BfsClient.Async;
 using BfsClient.Dokan;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsClient.Windows;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
@@ -29,7 +31,7 @@ internal sealed class DokanDrive : IDisposable
     {
         Load();
         _here = new FileSystemFixture(service: _drive.As(0));
-        Assert.Equal(Errno.Ok, _here.Wait(_here.Files.StartAsync()));
+        Assert.Equal(Errno.Ok, _here.Wait(_here.Stack.StartAsync()));
         var owner = new AttributeChange(SetAttrMask.Mode, 0x3FF, 0, 0, 0, 0, 0);
         Assert.Equal(Errno.Ok,
             _here.Wait(_here.Files.SetAttrAsync(FileSystemFixture.Root, FileHandle.Root, owner)).Error);
@@ -90,7 +92,7 @@ internal sealed class DokanDrive : IDisposable
     }
 
     /// <summary>What root does with a name in the root directory, past Windows.</summary>
-    public void AsRoot<T>(string name, Func<RemoteFileSystem, FileHandle, ValueTask<T>> call)
+    public void AsRoot<T>(string name, Func<FileOperations, FileHandle, ValueTask<T>> call)
     {
         Task done = null!;
         OnLoop(() => done = CallAsync());

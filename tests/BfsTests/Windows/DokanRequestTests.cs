@@ -204,10 +204,9 @@ public class DokanRequestTests
     {
         using DokanDrive drive = new();
         Save("\\f", "text");
-        drive.AsRoot("f", (files, _) =>
-            new ValueTask<Action?>(files.Changed = () => throw new InvalidOperationException()));
+        drive.OnLoop(() => drive.Invoker.Throws = FileOp.SetAttr);
         Assert.Equal(NtStatus.IoDeviceError, Use("\\f", Write, Disposition.Open, h => SetBasic(h, 0, Year2001)));
-        drive.AsRoot("f", (files, _) => new ValueTask<Action?>(files.Changed = null));
+        drive.OnLoop(() => drive.Invoker.Throws = null);
         Assert.Contains("internal error", Assert.Single(drive.Warnings), StringComparison.Ordinal);
         Assert.Equal("text", Text("\\f"));
     }

@@ -1,4 +1,5 @@
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsClient.Windows;
 using BfsCore;
 using BfsCore.FileProtocol;

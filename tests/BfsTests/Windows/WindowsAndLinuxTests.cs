@@ -1,5 +1,5 @@
 using System.Text;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
 using BfsClient.Windows;
 using BfsCore.FileProtocol;
 

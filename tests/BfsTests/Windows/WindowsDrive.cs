@@ -1,6 +1,8 @@
 using System.Text;
-using BfsClient.FileSystem;
+using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsClient.Windows;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
 
@@ -21,7 +23,7 @@ internal sealed class WindowsDrive : IDisposable
         _drive = new SnfsdDrive(sizeBytes);
         _here = new FileSystemFixture(service: _drive.As(0));
         _there = new FileSystemFixture(service: _drive.As(1), attributeMicros: 0);
-        Assert.Equal(Errno.Ok, _here.Wait(_here.Files.StartAsync()));
+        Assert.Equal(Errno.Ok, _here.Wait(_here.Stack.StartAsync()));
         // The root belongs to whoever made the cluster.
         var owner = new AttributeChange(SetAttrMask.Uid | SetAttrMask.Gid, 0, User, User, 0, 0, 0);
         Assert.Equal(Errno.Ok,
@@ -121,7 +123,7 @@ internal sealed class WindowsDrive : IDisposable
     }
 
     /// <summary>What a Linux mount does.</summary>
-    public T OnLinux<T>(Func<RemoteFileSystem, Caller, ValueTask<T>> call) =>
+    public T OnLinux<T>(Func<FileOperations, Caller, ValueTask<T>> call) =>
         _there.Wait(call(_there.Files, new Caller(User, User)));
 
     /// <summary>A file that a Linux mount makes in the root.</summary>

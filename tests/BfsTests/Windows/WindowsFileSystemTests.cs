@@ -1,5 +1,4 @@
 using System.Text;
-using BfsClient.FileSystem;
 using BfsClient.Windows;
 using BfsCore.FileProtocol;
 
@@ -52,7 +51,7 @@ public class WindowsFileSystemTests
     {
         using WindowsDrive drive = new();
         OpenedFile file = drive.Open("\\new", FileMode.CreateNew, directory: directory);
-        drive.Client.Files.LoseChange(file.File);
+        drive.Client.Stack.Losses.NoteMisprediction(file.File);
         Assert.Equal((NtStatus.IoDeviceError, NtStatus.Success),
             (drive.Wait(drive.Files.FlushAsync(file)), drive.Wait(drive.Files.FlushAsync(file))));
     }
@@ -150,7 +149,7 @@ public class WindowsFileSystemTests
         drive.MakeOnLinux("log", "");
         OpenedFile[] files = [.. Enumerable.Range(0, 8).Select(_ => drive.Open("\\log"))];
         // Empties the cache: each has to ask for the size.
-        drive.Client.Files.LoseChange(null);
+        drive.Client.Stack.Losses.NoteMisprediction(null);
         drive.Client.Wait(Task.WhenAll(files.Select(async file =>
         {
             for (int i = 0; i < 10; i++)

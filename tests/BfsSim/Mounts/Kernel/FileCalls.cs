@@ -1,5 +1,6 @@
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

@@ -1,5 +1,5 @@
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

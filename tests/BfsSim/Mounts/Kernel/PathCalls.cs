@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Text;
-using BfsClient.FileSystem;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

@@ -1,0 +1,15 @@
+using System.Runtime.InteropServices;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Rpc;
+
+/// <summary>An error or a value.</summary>
+[StructLayout(LayoutKind.Auto)]
+public readonly record struct Outcome<T>(Errno Error, T Value)
+{
+    public bool Failed => Error != Errno.Ok;
+
+    public static implicit operator Outcome<T>(T value) => new(Errno.Ok, value);
+
+    public static implicit operator Outcome<T>(Errno error) => new(error, default!);
+}

@@ -1,0 +1,18 @@
+namespace BfsClient.Rpc;
+
+/// <summary>Sends the file protocol's operations, and pools the buffers that they are encoded in.</summary>
+internal sealed class RpcClient(IInvoker invoker) : IInvoker
+{
+    private readonly Stack<OpBuffer> _buffers = new();
+
+    public int Outstanding => invoker.Outstanding;
+
+    public OpBuffer Rent() => _buffers.TryPop(out OpBuffer? buffer) ? buffer : new OpBuffer();
+
+    public void Return(OpBuffer buffer) => _buffers.Push(buffer);
+
+    public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
+        CallToken? call = null) => invoker.InvokeAsync(operation, readOnly, body, call);
+
+    public void CancelQueued(CallToken call) => invoker.CancelQueued(call);
+}

@@ -1,0 +1,58 @@
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsCore;
+
+namespace BfsClient.Vfs;
+
+/// <summary>How a mount trades freshness for speed, and what it knows of its connection.</summary>
+/// <param name="AttributeMicros">The TTL of unleased attributes, microseconds; 0: they are never served.</param>
+/// <param name="Strict">Single operations are linearizable: no write-back, appends at the real end.</param>
+/// <param name="Self">The user of operations without a caller.</param>
+internal sealed record FileSystemOptions(long AttributeMicros, bool Strict, Caller Self)
+{
+    /// <summary>Written data is durable when its file is closed.</summary>
+    public bool SyncsOnClose { get; init; }
+
+    /// <summary>
+    /// Null if nothing may be cached under a lease. With one, the invoker must never fail an operation that may still
+    /// be executed.
+    /// </summary>
+    public IResultLease? Lease { get; init; }
+
+    /// <summary>Requests the delegation, and predicts results under it. Needs <see cref="Lease"/>.</summary>
+    public bool UsesDelegation { get; init; }
+
+    /// <summary>Reports power failures that have undone operations; null if nothing does.</summary>
+    public EventQueue<Unit>? Rollbacks { get; init; }
+
+    /// <summary>What the replicas let this client do; null if that is everything.</summary>
+    public ClientInfo? Rights { get; init; }
+
+    /// <summary>The median round-trip time to the replicas; 0 if unknown.</summary>
+    public Func<long> RoundTripMicros { get; init; } = () => 0;
+
+    public int MaxInodes { get; init; } = ClientCache.DefaultMaxInodes;
+
+    /// <summary>The capacity of the data cache; null: by the machine's memory.</summary>
+    public long? MaxDataBytes { get; init; }
+
+    /// <summary>Stands in for the delegation, so that locks and heartbeats can be tested without one.</summary>
+    public Func<bool>? HasDelegation { get; init; }
+
+    /// <summary>Prefetched data is served within its TTL, so a mount without a TTL prefetches nothing.</summary>
+    public bool MayPrefetch => !Strict && AttributeMicros > 0;
+
+    /// <param name="lease">The invoker's, if it has one.</param>
+    public static FileSystemOptions For(MountOptions mount, Caller self, IResultLease? lease)
+    {
+        // A soft mount fails operations that may be executed later; a strict one must not rely on clocks.
+        lease = mount.Strict || mount.SoftTimeoutMillis > 0 ? null : lease;
+        return new FileSystemOptions(mount.AttributeMillis * 1000, mount.Strict, self)
+        {
+            SyncsOnClose = mount.Synchronous,
+            Lease = lease,
+            UsesDelegation = lease is not null && !mount.Synchronous,
+        };
+    }
+}

@@ -1,0 +1,24 @@
+using BfsClient.Async;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Vfs;
+
+/// <summary>What the file operations post for a front end, which drains the queues that concern its system.</summary>
+/// <param name="updates">See <see cref="Updates"/>.</param>
+internal sealed class FrontEndEvents(EventQueue<Unit> updates)
+{
+    /// <inheritdoc cref="CacheUpdater.Updates"/>
+    public EventQueue<Unit> Updates => updates;
+
+    /// <summary>The system's attributes of an open file are stale, as when a write has cleared setuid.</summary>
+    public EventQueue<FileHandle> StaleAttributes { get; } = new();
+
+    /// <summary>Write back the pages of a file that programs have changed through memory maps.</summary>
+    public RequestQueue<FileHandle> PageWriteBacks { get; } = new();
+
+    /// <summary>Writes were undone: invalidate these files' pages now, and all others at their next open.</summary>
+    public RequestQueue<FileHandle[]> Invalidations { get; } = new();
+
+    /// <summary>For systems whose calls overtake each other: deliver all calls that programs have made.</summary>
+    public RequestQueue<Unit> CallBarriers { get; } = new();
+}

@@ -1,0 +1,104 @@
+using BfsClient.Async;
+using BfsClient.WriteBack;
+
+namespace BfsClient.Vfs;
+
+/// <summary>
+/// Keeps the replicas' view of this mount's locks current: renews them, and sends those that were granted locally under
+/// the delegation, at the latest before it is returned.
+/// </summary>
+/// <param name="after">Runs an action after a delay.</param>
+internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenInodeTable open, FrontEndEvents frontEnd,
+    BackgroundWork work, Action<TimeSpan, Action> after)
+{
+    /// <summary>Renewals in flight: one by one, thousands would outlast their leases on a slow network.</summary>
+    private const int MaxRenewals = 16;
+
+    /// <summary>
+    /// How long a lock that was granted under the delegation stays unsent. Until then it ends with the delegation,
+    /// which a stalled mount loses far sooner than a lease.
+    /// </summary>
+    private static readonly TimeSpan s_maxUnsentTime = TimeSpan.FromSeconds(1);
+
+    private bool _isSendScheduled;
+    private bool _isRenewing;
+
+    /// <summary>A lock was granted locally.</summary>
+    public void ScheduleSend()
+    {
+        if (!_isSendScheduled)
+        {
+            _isSendScheduled = true;
+            after(s_maxUnsentTime, SendUnsent);
+        }
+    }
+
+    /// <summary>Other mounts are about to use the drive, and may lock what was unlocked under the delegation.</summary>
+    public async ValueTask PrepareDelegationReturnAsync()
+    {
+        leases.NoteDelegationReturn();
+        foreach (OpenInode inode in open.All)
+        {
+            inode.Locked?.IsDelegated = false;
+        }
+        foreach (OpenInode inode in open.All.Where(n => n.Locked is not null).ToArray())
+        {
+            if (inode.NeedsWriteBack)
+            {
+                inode.NeedsWriteBack = false;
+                await frontEnd.PageWriteBacks.PostAsync(inode.Handle);
+            }
+            await writes.FlushAsync(inode);
+        }
+        foreach (OpenInode inode in open.All)
+        {
+            inode.Locked?.DirtyPagesCtimeNanos = 0;
+        }
+        await SendAsync(l => l.IsUnsent);
+    }
+
+    /// <summary>Runs with each heartbeat, unless the last renewals are still in flight.</summary>
+    public async ValueTask RenewAllAsync()
+    {
+        if (!_isRenewing)
+        {
+            _isRenewing = true;
+            await SendAsync(l => l.Locks.Held.Count > 0);
+            _isRenewing = false;
+        }
+    }
+
+    /// <summary>Sends the locks of the files that match.</summary>
+    public async ValueTask SendAsync(Func<LockedFile, bool> which)
+    {
+        Queue<Task> inFlight = new();
+        foreach (OpenInode inode in open.All.Where(n => n.Locked is { } locked && which(locked)).ToArray())
+        {
+            inFlight.Enqueue(SendAsync(inode).AsTask());
+            if (inFlight.Count == MaxRenewals)
+            {
+                await inFlight.Dequeue();
+            }
+        }
+        while (inFlight.TryDequeue(out Task? sending))
+        {
+            await sending;
+        }
+    }
+
+    public async ValueTask SendAsync(OpenInode inode)
+    {
+        await leases.RenewAsync(inode);
+        // It may have been removed from the table meanwhile, and the file opened again.
+        if (open.Find(inode.Handle) == inode)
+        {
+            open.RemoveIfUnused(inode);
+        }
+    }
+
+    private void SendUnsent()
+    {
+        _isSendScheduled = false;
+        work.Start(SendAsync(l => l.IsUnsent && l.Locks.Held.Count > 0));
+    }
+}

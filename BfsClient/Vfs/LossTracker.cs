@@ -1,0 +1,69 @@
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.WriteBack;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Vfs;
+
+/// <summary>
+/// Turns acknowledged mutations that were lost into EIO. Programs that have the file open get it from their next close
+/// and fsync; otherwise the next one that syncs the file or opens it for writing does.
+/// </summary>
+internal sealed class LossTracker
+{
+    private readonly InodeTable _cached;
+    private readonly OpenInodeTable _open;
+    private readonly FrontEndEvents _frontEnd;
+    private readonly LossLog _log;
+
+    // The mutation counter after the last misprediction.
+    private long _invalidatedAt = -1;
+
+    public LossTracker(InodeTable cached, Mutator mutator, OpenInodeTable open, FrontEndEvents frontEnd, LossLog log)
+    {
+        (_cached, _open, _frontEnd, _log) = (cached, open, frontEnd, log);
+        EventPump.Drain(mutator.Mispredictions, OnMisprediction);
+    }
+
+    public UnreportedLosses Unreported { get; } = new();
+
+    /// <summary>Invalidates what is cached here and in the kernel, as it may rest on a wrong result.</summary>
+    /// <param name="lost">The file or directory whose mutation was lost; null if only the result differed.</param>
+    public void NoteMisprediction(FileHandle? lost)
+    {
+        if (lost is { } file)
+        {
+            NoteLoss(file);
+        }
+        if (_invalidatedAt == _cached.LastMutation)
+        {
+            // No mutation since the last misprediction.
+            return;
+        }
+        _cached.InvalidateAll();
+        _invalidatedAt = _cached.LastMutation;
+        foreach (OpenInode inode in _open.All)
+        {
+            _frontEnd.StaleAttributes.Post(inode.Handle);
+        }
+    }
+
+    public void NoteLoss(FileHandle file)
+    {
+        Unreported.Add(file);
+        if (_open.Find(file) is { OpenCount: > 0 } inode)
+        {
+            Unreported.TakeForClose(file);
+            inode.NoteLoss();
+        }
+    }
+
+    private void OnMisprediction(LostMutation? lost)
+    {
+        NoteMisprediction(lost?.File);
+        if (lost is { } mutation)
+        {
+            _log.Note(mutation);
+        }
+    }
+}

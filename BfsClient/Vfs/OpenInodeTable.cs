@@ -1,0 +1,86 @@
+using BfsClient.Async;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Vfs;
+
+/// <summary>The inodes that are open, pinned, locked or dirty here. It releases an orphan with its last use.</summary>
+internal sealed class OpenInodeTable
+{
+    private readonly Dictionary<ulong, OpenInode> _inodes = new(HandleComparer.Instance);
+    private readonly InodeTable _cached;
+    private readonly Mutator _mutator;
+    private readonly FrontEndEvents _frontEnd;
+    private readonly Credentials _self;
+    private readonly BackgroundWork _work;
+
+    /// <param name="self">The credentials of operations without a caller.</param>
+    public OpenInodeTable(InodeTable cached, Mutator mutator, WriteBuffer writes, FrontEndEvents frontEnd,
+        Credentials self, BackgroundWork work)
+    {
+        (_cached, _mutator, _frontEnd, _self, _work) = (cached, mutator, frontEnd, self, work);
+        EventPump.Drain(writes.Completions, OnWriteCompleted);
+    }
+
+    public int Count => _inodes.Count;
+
+    /// <summary>A live view of the packed handles.</summary>
+    public ICollection<ulong> Handles => _inodes.Keys;
+
+    public Dictionary<ulong, OpenInode>.ValueCollection All => _inodes.Values;
+
+    public bool Contains(FileHandle file) => _inodes.ContainsKey(file.Packed);
+
+    public OpenInode? Find(FileHandle file) => _inodes.TryGetValue(file.Packed, out OpenInode? inode) ? inode : null;
+
+    /// <summary>The inode, if it has writes without a result.</summary>
+    public OpenInode? FindDirty(FileHandle file) => Find(file) is { Writes.IsEmpty: false } inode ? inode : null;
+
+    public OpenInode GetOrAdd(FileHandle file)
+    {
+        if (!_inodes.TryGetValue(file.Packed, out OpenInode? inode))
+        {
+            inode = new OpenInode(_cached.GetOrAdd(file));
+            inode.Cached.IsInUse = true;
+            _inodes.Add(file.Packed, inode);
+        }
+        return inode;
+    }
+
+    public void RemoveIfUnused(OpenInode inode) => RemoveIfUnused(inode, _self);
+
+    /// <param name="cred">For the release of an orphan.</param>
+    public void RemoveIfUnused(OpenInode inode, in Credentials cred)
+    {
+        if (!inode.InUse && _inodes.Remove(inode.Handle.Packed))
+        {
+            inode.Cached.IsInUse = false;
+            if (inode.Orphaned)
+            {
+                ReleaseOrphan(inode.Handle, cred);
+            }
+        }
+    }
+
+    public void ReleaseOrphan(FileHandle file, in Credentials cred) => _work.Start(
+        IgnoreStatusAsync(_mutator.MutateAsync(new OpaqueMutation(FileOp.ReleaseOrphan, cred, file, []), call: null)));
+
+    /// <summary>The kernel does not know that a mutation has cleared the file's setuid or setgid bit.</summary>
+    public void ReportSetIdChange(OpenInode inode, uint before)
+    {
+        if (inode.SetId != before && inode.OpenCount > 0)
+        {
+            _frontEnd.StaleAttributes.Post(inode.Handle);
+        }
+    }
+
+    private static async ValueTask IgnoreStatusAsync(ValueTask<Errno> pending) => await pending;
+
+    private void OnWriteCompleted(WriteCompletion write)
+    {
+        ReportSetIdChange(write.Inode, write.SetIdBefore);
+        RemoveIfUnused(write.Inode);
+    }
+}

@@ -1,0 +1,68 @@
+using System.Runtime.CompilerServices;
+using BfsClient.Cache;
+using BfsClient.Rpc;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.WriteBack;
+
+/// <summary>Sends read and control requests after the queued mutations that they depend on.</summary>
+internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable inodes)
+{
+    /// <summary>The replicas have all mutations.</summary>
+    public bool IsFlushed => queue.IsEmpty;
+
+    /// <summary>The replicas have all mutations of this file.</summary>
+    public bool IsFlushedFor(FileHandle file) => queue.IsEmpty || inodes.LastMutationOf(file) < queue.First;
+
+    /// <inheritdoc cref="MutationQueue.FlushAsync"/>
+    public ValueTask FlushAsync() => queue.FlushAsync();
+
+    /// <summary>A buffer for one of the requests below, each of which returns it to the pool.</summary>
+    public OpBuffer Rent() => rpc.Rent();
+
+    /// <summary>For a request that is not sent after all.</summary>
+    public void Return(OpBuffer request) => rpc.Return(request);
+
+    /// <summary>Sends a read request whose reply is not cached.</summary>
+    /// <param name="body">Receives the reply's body.</param>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<InvokeResult> ReadAsync(OpBuffer request, Memory<byte> body, CallToken? call)
+    {
+        if (!(DependsOnOneFile(request.Op) ? IsFlushedFor(request.File) : IsFlushed))
+        {
+            await FlushAsync();
+        }
+        InvokeResult result = await rpc.InvokeAsync(request.Operation, readOnly: true, body, call);
+        rpc.Return(request);
+        return result;
+    }
+
+    /// <summary>Sends a control request: one that is ordered, but changes nothing that is cached.</summary>
+    public async ValueTask<Errno> ControlAsync(OpBuffer request, CallToken? call)
+    {
+        // The heartbeat does not depend on any mutation.
+        if (request.Op != FileOp.KeepOpen && !IsFlushed)
+        {
+            await FlushAsync();
+        }
+        InvokeResult result = await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body, call);
+        rpc.Return(request);
+        return result.Status;
+    }
+
+    /// <summary>Sends all locks that programs here hold on one file.</summary>
+    public async ValueTask<LockReply> SetLocksAsync(OpBuffer request)
+    {
+        if (!IsFlushedFor(request.File))
+        {
+            await FlushAsync();
+        }
+        InvokeResult result = await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body);
+        var reply = LockReply.Read(result.Status, request.Result(result));
+        rpc.Return(request);
+        return reply;
+    }
+
+    private static bool DependsOnOneFile(FileOp op) => op is FileOp.Read or FileOp.Access or FileOp.GetLocks
+        or FileOp.GetExtended or FileOp.ListExtended or FileOp.Seek;
+}

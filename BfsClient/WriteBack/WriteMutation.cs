@@ -1,0 +1,18 @@
+using BfsClient.Rpc;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.WriteBack;
+
+/// <summary>Write, or WriteParts for several ranges of a file.</summary>
+internal sealed class WriteMutation(WriteBundle bundle)
+    : Mutation(bundle.Pieces.Count == 1 ? FileOp.Write : FileOp.WriteParts, bundle.File.Opener, bundle.File.Handle)
+{
+    public WriteBundle Bundle => bundle;
+
+    protected override int ArgumentBytes => bundle.ArgumentBytes;
+
+    /// <summary>A single piece is encoded in place, without another copy of its data.</summary>
+    public override ReadOnlyMemory<byte> Encode(OpBuffer buffer) => bundle.Encode(this);
+
+    protected override void WriteArguments(ref WireWriter writer) => bundle.WriteArguments(ref writer);
+}
