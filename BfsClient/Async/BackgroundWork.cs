@@ -3,22 +3,22 @@ using System.Runtime.CompilerServices;
 namespace BfsClient.Async;
 
 /// <summary>
-/// Work has failed that acknowledged changes, locks or the delegation depend on. Nobody handles this: the relay ends.
+/// Background work that acknowledged mutations, locks or the delegation depend on has failed. The relay exits.
 /// </summary>
 #pragma warning disable CA1032, CA1064 // Never seen outside, and always has a cause.
 internal sealed class UntrustedStateException(Exception cause) : Exception("background work has failed", cause);
 #pragma warning restore CA1032, CA1064
 
-/// <summary>Runs what nobody waits for, and counts it. An exception is a bug of ours.</summary>
+/// <summary>Runs and counts tasks that no caller awaits. An exception from one is a bug.</summary>
 /// <param name="failed">
-/// Takes an exception and the tag of its work, if the mount can go on without that work. Otherwise an
-/// <see cref="UntrustedStateException"/> comes out of whatever completed the work, and so out of the event loop.
+/// Takes an exception and the tag of its task, if the mount can continue without that task. Otherwise an
+/// <see cref="UntrustedStateException"/> is thrown from the event that completed the task, and so from the event loop.
 /// </param>
 internal sealed class BackgroundWork(Action<Exception, ulong>? failed = null)
 {
     private readonly Stack<Watcher> _pool = new();
 
-    /// <summary>How much is under way.</summary>
+    /// <summary>Tasks in flight.</summary>
     public int Count { get; private set; }
 
     public void Start(ValueTask task, ulong tag = 0)

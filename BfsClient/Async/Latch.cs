@@ -1,8 +1,8 @@
 namespace BfsClient.Async;
 
 /// <summary>
-/// Something that several wait for on the loop's thread, where all of them go on. Of those who await one Task only the
-/// first does; the others go on elsewhere.
+/// A one-shot event whose waiters all resume on the loop's thread. A Task resumes only its first awaiter inline, and
+/// the others on the thread pool.
 /// </summary>
 internal sealed class Latch
 {
@@ -10,7 +10,7 @@ internal sealed class Latch
 
     public bool IsSet { get; private set; }
 
-    /// <summary>Completes when it comes, or at once if it has.</summary>
+    /// <summary>Completes when the latch is set, or at once if it is.</summary>
     public ValueTask WaitAsync()
     {
         if (IsSet)

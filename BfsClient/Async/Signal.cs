@@ -2,10 +2,12 @@ using System.Threading.Tasks.Sources;
 
 namespace BfsClient.Async;
 
-/// <summary>Something to wait for on the loop's thread. Pooled; who waits continues inside <see cref="Set"/>.</summary>
+/// <summary>
+/// A pooled one-shot event for one waiter on the loop's thread, which resumes inside <see cref="Set"/>.
+/// </summary>
 internal sealed class Signal : IValueTaskSource
 {
-    /// <summary>A loop's visitors may rent what its own thread gives back.</summary>
+    /// <summary>Bounds a thread's pool: signals may be rented on one thread and returned on another.</summary>
     private const int MaxPooled = 1024;
 
     [ThreadStatic]

@@ -3,30 +3,31 @@ using System.Runtime.InteropServices;
 namespace BfsClient.Cache;
 
 /// <summary>
-/// All that a file held at a change time, with what programs have written here since, whether or not the replicas have
-/// that. Kept by <see cref="DataCache"/>.
+/// A file's whole data at a change time, with all local writes since, whether or not the replicas have them. Owned by
+/// the <see cref="DataCache"/>.
 /// </summary>
-internal sealed unsafe class CachedData(CachedInode file)
+internal sealed unsafe class CachedData(CachedInode inode)
 {
-    /// <summary>Memory grows by so many bytes; that of a short file by a quarter or more.</summary>
+    /// <summary>The buffer grows in steps of this size; that of a small file by at least a quarter.</summary>
     public const int ChunkBytes = 64 << 10;
 
-    // Not the garbage collector's, which would copy all contents from each generation to the next.
+    // Native memory: the garbage collector would copy all data from each generation to the next.
     private byte* _memory;
 
-    public CachedInode Inode => file;
+    public CachedInode Inode => inode;
 
-    /// <summary>Bytes of the file.</summary>
+    /// <summary>The file's size.</summary>
     public int Length { get; private set; }
 
-    /// <summary>Since when it counts.</summary>
+    /// <summary>The stamp of the request that brought or confirmed the data.</summary>
     public CacheStamp Stamp { get; set; }
 
-    /// <summary>Change time in the attributes that belong to it, but for what is on its way.</summary>
+    /// <summary>The change time of this version, apart from writes in flight.</summary>
     public long CtimeNanos { get; set; }
 
     /// <summary>
-    /// False if others may have changed the file between two changes of ours: the change time does not tell that.
+    /// False if another mount may have changed the file between two local mutations, which the change time does not
+    /// show.
     /// </summary>
     public bool IsExact { get; set; } = true;
 
@@ -34,29 +35,27 @@ internal sealed unsafe class CachedData(CachedInode file)
     public bool MayLackWrites { get; set; }
 
     /// <summary>
-    /// Something was appended, and it is not known yet whether others have done so too: then it is not where it is
-    /// here.
+    /// An append has no result yet. If another mount has appended too, it lands at another offset than here.
     /// </summary>
     public bool HasAppended { get; set; }
 
-    /// <summary>The file was empty, and was written through an opening that can read it too.</summary>
+    /// <summary>The file was empty when it was cached or last truncated.</summary>
     public bool IsNew { get; set; }
 
     /// <summary>
-    /// Whether a write to a new file did not begin at its end: more of the kind will follow, and what is written will
-    /// be read.
+    /// A write to a new file did not start at its end. More such writes will follow, and the data will be read back.
     /// </summary>
     public bool IsWrittenOutOfOrder { get; private set; }
 
-    /// <summary>Where <see cref="DataCache"/> has it.</summary>
+    /// <summary>Its node in the LRU list of the <see cref="DataCache"/>.</summary>
     public LinkedListNode<CachedData>? LruNode { get; set; }
 
-    /// <summary>Bytes that there is memory for.</summary>
+    /// <summary>The size of the buffer.</summary>
     public int CapacityBytes { get; private set; }
 
     private Span<byte> Bytes => new(_memory, CapacityBytes);
 
-    /// <summary>Takes memory for so many bytes, which are more than it has.</summary>
+    /// <summary>Grows the buffer to at least this size.</summary>
     public void Reserve(int bytes)
     {
         int capacity = bytes > ChunkBytes ? (bytes + ChunkBytes - 1) / ChunkBytes * ChunkBytes
@@ -65,7 +64,7 @@ internal sealed unsafe class CachedData(CachedInode file)
         CapacityBytes = capacity;
     }
 
-    /// <summary>Gives all memory back.</summary>
+    /// <summary>Frees the buffer.</summary>
     public void Release()
     {
         NativeMemory.Free(_memory);
@@ -73,7 +72,7 @@ internal sealed unsafe class CachedData(CachedInode file)
         Length = CapacityBytes = 0;
     }
 
-    /// <summary>Adds what is written to the file; there is memory for it.</summary>
+    /// <summary>The buffer must be large enough.</summary>
     public void Write(int offset, ReadOnlySpan<byte> data)
     {
         if (data.Length == 0)
@@ -85,7 +84,7 @@ internal sealed unsafe class CachedData(CachedInode file)
         data.CopyTo(Bytes[offset..]);
     }
 
-    /// <summary>Makes the file shorter or longer; there is memory for it.</summary>
+    /// <summary>Truncates or extends the file; the buffer must be large enough.</summary>
     public void Resize(int length)
     {
         Resize(length, zeroUpTo: length);
@@ -95,14 +94,14 @@ internal sealed unsafe class CachedData(CachedInode file)
         }
     }
 
-    /// <summary>What lies between the end and what is written behind it is a hole, which reads as zeros.</summary>
+    /// <summary>The gap between the old end and a write beyond it is a hole, which reads as zeros.</summary>
     private void Resize(int length, int zeroUpTo)
     {
         Bytes[Length..Math.Max(Length, zeroUpTo)].Clear();
         Length = length;
     }
 
-    /// <summary>Copies what there is from an offset on: as many bytes as it returns.</summary>
+    /// <returns>The number of bytes copied.</returns>
     public int Read(ulong offset, Span<byte> destination)
     {
         int start = (int)Math.Min(offset, (ulong)Length);

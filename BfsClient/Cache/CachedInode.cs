@@ -8,11 +8,13 @@ namespace BfsClient.Cache;
 /// <param name="CtimeNanos">The file's change time then; with another one the holes are unknown.</param>
 internal sealed record CachedHoles(long CtimeNanos, BigInteger Blocks);
 
-/// <summary>What is known of an inode, and since when; <see cref="KnownDrive"/> keeps it.</summary>
-/// <param name="lastMutation">Whatever was asked for before this change of ours may be outdated.</param>
+/// <summary>
+/// The cached attributes, dentries and data of an inode, each with its stamp. Owned by the <see cref="InodeTable"/>.
+/// </summary>
+/// <param name="lastMutation">Replies to requests from before this mutation may be stale.</param>
 internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity validity)
 {
-    /// <summary>Callers that are remembered.</summary>
+    /// <summary>How many credentials' permissions are cached.</summary>
     private const int MaxGrants = 4;
 
     private List<(Credentials Credentials, uint Rights)>? _grants;
@@ -22,71 +24,67 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     private DentryCache? _dentries;
     private CacheStamp _dentriesStamp = CacheStamp.Never;
 
-    // Answers to requests up to this one count only under a lease.
+    // Replies to requests up to this one are valid only under a lease.
     private long _revalidatedSerial;
 
-    // While changes of ours are under way; else null, as there are many files, and few of them change.
+    // Null unless mutations are in flight: there are many inodes, and few change.
     private Result? _result;
 
     public FileHandle Handle { get; } = handle;
 
-    /// <summary>Where it was listed last, and its place there; null if that is not known.</summary>
+    /// <summary>The directory that listed it last, and its key there; null if unknown.</summary>
     public CachedInode? Directory { get; set; }
     public ulong Key { get; set; }
 
-    /// <summary>
-    /// Programs have it open here, or the replicas do not have all that they wrote: then it is not forgotten.
-    /// </summary>
+    /// <summary>It is open or dirty here, and so cannot be evicted.</summary>
     public bool IsInUse { get; set; }
 
-    /// <summary>This mount has changed it.</summary>
+    /// <summary>This mount has mutated it.</summary>
     public bool WasMutatedLocally { get; private set; }
 
-    /// <summary>Writes wait in the write-behind queue or for their results: the replicas' content lacks them.</summary>
+    /// <summary>Writes are buffered or in flight: the replicas' data lacks them.</summary>
     public bool HasPendingWrites { get; set; }
 
-    /// <summary>Changes of ours that are under way.</summary>
     public int MutationsInFlight { get; private set; }
 
-    /// <summary>Of these, how many move bytes in other ways than by writing them.</summary>
+    /// <summary>How many of the mutations in flight are <see cref="Mutation.Reshapes"/>.</summary>
     public int ReshapesInFlight { get; set; }
 
-    /// <summary>When the last change of ours began or ended.</summary>
+    /// <summary>The mutation counter when its last local mutation began or ended.</summary>
     public long LastMutation { get; private set; } = lastMutation;
 
-    /// <summary>It may be forgotten.</summary>
     public bool IsEvictable => MutationsInFlight == 0 && !IsInUse;
 
-    /// <summary>Neither attributes nor names are known.</summary>
+    /// <summary>Neither attributes nor dentries are cached.</summary>
     public bool IsEmpty => !(_hasAttributes && _stamp.Mutation >= validity.InvalidatedAt)
         && !(_dentries is not null && _dentriesStamp.Mutation >= validity.InvalidatedAt);
 
-    /// <summary>What it holds, if that is known.</summary>
+    /// <summary>Null unless its data is cached.</summary>
     public CachedData? Data { get; set; }
 
     public CachedHoles? Holes { get; set; }
 
-    /// <summary>Of a symbolic link; null if it is not known.</summary>
+    /// <summary>A symbolic link's target; null unless cached.</summary>
     public byte[]? Target { get; set; }
 
-    /// <summary>The last attributes that were heard, whether or not they count.</summary>
+    /// <summary>The last attributes received, valid or not.</summary>
     public ref readonly FileAttributes Last => ref _attributes;
 
-    /// <summary>Since when they count.</summary>
+    /// <summary>The stamp of the attributes.</summary>
     public CacheStamp Stamp => _stamp;
 
-    /// <summary>As the replicas would answer now.</summary>
+    /// <summary>The attributes as the replicas would return them now.</summary>
     public bool TryGetLeased(out FileAttributes attributes)
     {
         attributes = _attributes;
         return MutationsInFlight == 0 && _hasAttributes && validity.IsLeased(Handle, _stamp);
     }
 
-    /// <summary>The same, or as they would have answered a moment ago.</summary>
+    /// <summary>The attributes, if they are leased or within their TTL.</summary>
     public bool TryGetValid(out FileAttributes attributes) =>
         TryGetLeased(out attributes) || (MutationsInFlight == 0 && _hasAttributes && IsWithinTtl(_stamp));
 
-    /// <summary>Whether an answer is within its timeout, and not from before the last open or lock.</summary>
+    /// <summary>Whether a reply is within its TTL, and not from before the last open or lock.</summary>
     public bool IsWithinTtl(in CacheStamp stamp) => stamp.Serial > _revalidatedSerial && validity.IsWithinTtl(stamp);
 
     public bool IsValid(in CacheStamp stamp) => validity.IsLeased(Handle, stamp) || IsWithinTtl(stamp);
@@ -95,47 +93,50 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     public long LeaseStamp => Math.Max(_stamp.Lease, _dentriesStamp.Lease) is var stamp && validity.Holds(Handle, stamp)
         ? stamp : CacheStamp.NoLease;
 
-    /// <summary>Change times only grow: the newest of what an answer says and what is known.</summary>
+    /// <summary>The newer of a reply's attributes and the cached ones: change times only grow.</summary>
     public FileAttributes Newest(in FileAttributes reply)
     {
-        ref readonly FileAttributes known = ref _attributes;
-        (CacheStamp stamp, bool isKnown) = (_stamp, _hasAttributes);
+        ref readonly FileAttributes cached = ref _attributes;
+        (CacheStamp stamp, bool isStored) = (_stamp, _hasAttributes);
         if (_result is not null)
         {
-            known = ref _result.Newest;
-            (stamp, isKnown) = (_result.Asked, _result.IsKnown);
+            cached = ref _result.Newest;
+            (stamp, isStored) = (_result.Stamp, _result.IsComplete);
         }
-        return isKnown && validity.IsValid(Handle, stamp) && known.CtimeNanos > reply.CtimeNanos ? known : reply;
+        return isStored && validity.IsValid(Handle, stamp) && cached.CtimeNanos > reply.CtimeNanos ? cached : reply;
     }
 
-    /// <summary>Whether nothing shows that it has changed since something was asked for, a moment ago.</summary>
-    /// <param name="ctimeNanos">Its change time then.</param>
-    public bool IsUnchangedSince(in CacheStamp stamp, long ctimeNanos) => MutationsInFlight == 0 && LastMutation <= stamp.Mutation
-        && _attributes.CtimeNanos == ctimeNanos && IsWithinTtl(stamp);
+    /// <summary>Whether a reply is within its TTL, and no change since its request is known.</summary>
+    /// <param name="ctimeNanos">The change time at the request.</param>
+    public bool IsUnchangedSince(in CacheStamp stamp, long ctimeNanos) =>
+        MutationsInFlight == 0 && LastMutation <= stamp.Mutation
+            && _attributes.CtimeNanos == ctimeNanos && IsWithinTtl(stamp);
 
-    /// <summary>Names as they were known last, whether or not they count.</summary>
+    /// <summary>The last dentries cached, valid or not.</summary>
     public DentryCache? LastDentries => _dentries;
 
-    /// <summary>Names that are known of a directory; null when none are.</summary>
-    public DentryCache? Dentries => MutationsInFlight == 0 && _dentries is not null && validity.IsLeased(Handle, _dentriesStamp)
-        ? _dentries : null;
+    /// <summary>A directory's leased dentries; null if there are none.</summary>
+    public DentryCache? Dentries =>
+        MutationsInFlight == 0 && _dentries is not null && validity.IsLeased(Handle, _dentriesStamp)
+            ? _dentries : null;
 
     /// <summary>
-    /// The same at the end of a change of ours, which is to be made there too: nothing if another one is under way,
-    /// whose place in the order is not known.
+    /// The dentries that an ending mutation is to update. They are invalidated if another mutation is in flight, as the
+    /// order of the two is unknown.
     /// </summary>
     public DentryCache? DentriesAfterMutation()
     {
-        _dentries = MutationsInFlight == 1 && _dentries is not null && validity.IsLeased(Handle, _dentriesStamp) ? _dentries : null;
+        _dentries = MutationsInFlight == 1 && _dentries is not null && validity.IsLeased(Handle, _dentriesStamp)
+            ? _dentries : null;
         return _dentries;
     }
 
-    /// <summary>The same, to add to them what was asked for.</summary>
+    /// <summary>The leased dentries, or an empty set with this stamp, to add a reply to.</summary>
     public DentryCache DentriesToFill(in CacheStamp stamp)
     {
-        if (Dentries is { } known)
+        if (Dentries is { } cached)
         {
-            return known;
+            return cached;
         }
         (_dentries, _dentriesStamp) = (new DentryCache(), stamp);
         _grants?.Clear();
@@ -143,8 +144,8 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     }
 
     /// <summary>
-    /// Attributes that were asked for, and since when nothing of ours has changed them. Answers may overtake each
-    /// other: change times only grow.
+    /// Stores attributes that no local mutation has changed since their request. Replies may overtake each other;
+    /// change times only grow.
     /// </summary>
     /// <returns>Whether they are the newest.</returns>
     public bool Store(in FileAttributes attributes, in CacheStamp stamp)
@@ -154,7 +155,7 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
         {
             return false;
         }
-        // Nothing has changed between the two.
+        // Equal change times: the reply only confirms the cached attributes.
         bool isSame = isValid && attributes.CtimeNanos == _attributes.CtimeNanos;
         Set(attributes, isSame ? _stamp.Max(stamp) : stamp);
         return true;
@@ -170,96 +171,97 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
         (_attributes, _stamp, _hasAttributes) = (attributes, stamp, true);
     }
 
-    /// <summary>Whether its access control list may be another than that of the attributes that are known.</summary>
+    /// <summary>Whether the ACL may differ from that of the cached attributes.</summary>
     private bool MayHaveOtherAcl(in FileAttributes attributes) =>
         ((attributes.Flags | _attributes.Flags) & AttributeFlags.HasAccessList) != 0
             && attributes.CtimeNanos != _attributes.CtimeNanos;
 
-    /// <summary>A change of ours in a directory was one of this file too.</summary>
-    /// <returns>Whether it is known how it is now: false if too little was, and of directories, which have parents, and
-    /// of what lost its last name.</returns>
+    /// <summary>Applies an unlink or a rename of this file.</summary>
+    /// <returns>
+    /// False if the inode must be invalidated instead: it is not leased, is a directory, whose parent may change, or
+    /// has lost its last name.
+    /// </returns>
     public bool TryUpdateLinks(long mutation, int links, ChangeTime time)
     {
-        if (!TryGetLeased(out FileAttributes known) || (known.Mode & ModeBits.TypeMask) == ModeBits.Directory
-            || known.Nlink + links == 0)
+        if (!TryGetLeased(out FileAttributes cached) || (cached.Mode & ModeBits.TypeMask) == ModeBits.Directory
+            || cached.Nlink + links == 0)
         {
             return false;
         }
         LastMutation = mutation;
-        if (known.CtimeNanos >= time.Nanos)
+        if (cached.CtimeNanos >= time.Nanos)
         {
-            // They were asked for after the change, whose result took longer.
+            // They were fetched after the mutation, whose result took longer.
             return true;
         }
-        _attributes.Nlink = (uint)(known.Nlink + links);
+        _attributes.Nlink = (uint)(cached.Nlink + links);
         time.SetCtime(ref _attributes);
         UpdateDataVersion();
         return true;
     }
 
-    /// <summary>What is known of it counts no longer.</summary>
-    /// <param name="mutation">The number of the change.</param>
+    /// <summary>Invalidates attributes, dentries and permissions.</summary>
+    /// <param name="mutation">The current mutation counter.</param>
     public void Invalidate(long mutation)
     {
         (_hasAttributes, _dentries, LastMutation) = (false, null, mutation);
         if (_result is not null)
         {
-            _result.IsKnown = false;
+            _result.IsComplete = false;
         }
         _grants?.Clear();
     }
 
     /// <summary>
     /// An open or a lock must show what other mounts did until now. Nothing that was requested earlier is used unless
-    /// it is leased or confirmed, including answers that are still in flight.
+    /// it is leased or confirmed, including replies that are still in flight.
     /// </summary>
     public void Revalidate() => _revalidatedSerial = validity.Serial;
 
-    /// <summary>The kernel's pages will count as this version's: none may be filled from content that is not.</summary>
+    /// <summary>The kernel's pages will count as this version's, so none may be filled from data of another.</summary>
     public void RevalidateIfInexact(in FileAttributes version)
     {
-        if (Data is { } content && (content.MayLackWrites || content.CtimeNanos < version.CtimeNanos))
+        if (Data is { } data && (data.MayLackWrites || data.CtimeNanos < version.CtimeNanos))
         {
             Revalidate();
         }
     }
 
-    /// <summary>It was changed here, though the replicas are not told yet.</summary>
+    /// <summary>Records a local mutation that the replicas do not have yet.</summary>
     public void Touch(long mutation) => (LastMutation, WasMutatedLocally) = (mutation, true);
 
-    /// <summary>A change of ours begins.</summary>
     public void BeginMutation(long mutation, in CacheStamp stamp)
     {
         Touch(mutation);
         if (MutationsInFlight++ == 0)
         {
-            _result = new Result { Asked = stamp, IsKnown = true };
+            _result = new Result { Stamp = stamp, IsComplete = true };
         }
     }
 
     /// <summary>
-    /// A change of ours has its result. When the last has, the newest attributes are the right ones: change times only
+    /// A local mutation has its result. When the last one has, the newest attributes are stored: change times only
     /// grow.
     /// </summary>
-    /// <param name="attributes">As the result has them; null if it does not tell.</param>
-    /// <param name="isLeased">The replicas tell if others change them.</param>
+    /// <param name="attributes">From the result; null if it has none.</param>
+    /// <param name="isLeased">The lease covers them.</param>
     public void EndMutation(long mutation, FileAttributes? attributes, bool isLeased = true)
     {
         LastMutation = mutation;
         Result result = _result!;
-        result.Asked = isLeased ? result.Asked : result.Asked.WithoutLease;
-        if (attributes is not { } known)
+        result.Stamp = isLeased ? result.Stamp : result.Stamp.WithoutLease;
+        if (attributes is not { } cached)
         {
-            result.IsKnown = false;
+            result.IsComplete = false;
         }
-        else if (known.CtimeNanos >= result.Newest.CtimeNanos)
+        else if (cached.CtimeNanos >= result.Newest.CtimeNanos)
         {
-            result.Newest = known;
+            result.Newest = cached;
         }
         EndOne();
     }
 
-    /// <summary>A change of ours was refused before it changed anything.</summary>
+    /// <summary>A local mutation was refused before it changed anything.</summary>
     public void EndUnchanged(long mutation)
     {
         LastMutation = mutation;
@@ -274,30 +276,30 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
         }
         Result result = _result!;
         _result = null;
-        if (!result.IsKnown)
+        if (!result.IsComplete)
         {
             _hasAttributes = false;
             _grants?.Clear();
         }
         else if (result.HasAttributes)
         {
-            Set(result.Newest, result.Asked);
+            Set(result.Newest, result.Stamp);
             UpdateDataVersion();
         }
     }
 
-    /// <summary>If nobody else has changed anything since the content was known, all changes are in it.</summary>
+    /// <summary>Valid data already contains the local mutations, so it takes their change time.</summary>
     private void UpdateDataVersion()
     {
-        if (Data is { } content && IsValid(content.Stamp))
+        if (Data is { } data && IsValid(data.Stamp))
         {
-            content.IsExact &= validity.IsLeased(Handle, content.Stamp);
-            content.MayLackWrites |= !content.IsExact;
-            content.CtimeNanos = _attributes.CtimeNanos;
+            data.IsExact &= validity.IsLeased(Handle, data.Stamp);
+            data.MayLackWrites |= !data.IsExact;
+            data.CtimeNanos = _attributes.CtimeNanos;
         }
     }
 
-    /// <summary>The replicas let this caller read a file, or search (1) or list (4) a directory.</summary>
+    /// <summary>Caches that the replicas have granted these credentials the bits of <see cref="AccessMask"/>.</summary>
     public void Grant(in Credentials cred, uint rights)
     {
         _grants ??= [];
@@ -329,17 +331,16 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
         return -1;
     }
 
-    /// <summary>What changes of ours made of it, which may end in any order.</summary>
+    /// <summary>The combined result of concurrent local mutations, which may end in any order.</summary>
     private sealed class Result
     {
-        /// <summary>The newest attributes that came with one.</summary>
+        /// <summary>The newest attributes among their results.</summary>
         public FileAttributes Newest;
 
-        /// <summary>Since when they count.</summary>
-        public CacheStamp Asked;
+        public CacheStamp Stamp;
 
-        /// <summary>False once a change did not say what it made of the file.</summary>
-        public bool IsKnown;
+        /// <summary>False once a result has lacked the attributes.</summary>
+        public bool IsComplete;
 
         /// <summary>False if all were refused.</summary>
         public bool HasAttributes => Newest.Mode != 0;

@@ -2,90 +2,86 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Cache;
 
-/// <summary>
-/// What files hold, as far as it is known: a bounded number of bytes for the whole mount, those that were used last.
-/// </summary>
-/// <param name="maxBytes">Of all contents.</param>
+/// <summary>The mount's cached file data: whole files, bounded in total size, with LRU eviction.</summary>
+/// <param name="maxBytes">The capacity.</param>
 internal sealed class DataCache(long maxBytes)
 {
-    /// <summary>Longer files are read from the replicas, bytes: an opening does not bring more.</summary>
+    /// <summary>Larger files are not cached: an Open returns no more.</summary>
     public const int MaxFileBytes = FileLimits.MaxTransferBytes;
 
-    /// <summary>
-    /// The same of files that are written and read by the same program, as assemblers and linkers do.
-    /// </summary>
+    /// <summary>The limit for files that one program writes and reads back, as assemblers and linkers do.</summary>
     public const int MaxReadWriteFileBytes = 16 << 20;
 
     private const long MinCapacityBytes = 32 << 20;
     private const long MaxCapacityBytes = 64 << 20;
     private const int MemoryDivisor = 64;
 
-    /// <summary>Whose use is the longest ago comes first.</summary>
+    /// <summary>Least recently used first.</summary>
     private readonly LinkedList<CachedData> _lru = new();
 
     private long _bytes;
 
-    /// <summary>What this machine has room for, bytes.</summary>
+    /// <summary>The capacity for this machine's memory.</summary>
     public static long DefaultCapacityBytes { get; } =
         Math.Clamp(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryDivisor, MinCapacityBytes, MaxCapacityBytes);
 
-    /// <summary>This is what the file holds.</summary>
-    /// <param name="stamp">When that was asked for.</param>
-    public CachedData Store(CachedInode file, long ctimeNanos, in CacheStamp stamp, ReadOnlySpan<byte> data)
+    /// <summary>Replaces the file's cached data.</summary>
+    /// <param name="stamp">Of the request that brought it.</param>
+    public CachedData Store(CachedInode inode, long ctimeNanos, in CacheStamp stamp, ReadOnlySpan<byte> data)
     {
-        Invalidate(file);
-        var content = new CachedData(file) { CtimeNanos = ctimeNanos, Stamp = stamp };
-        content.LruNode = _lru.AddLast(content);
-        file.Data = content;
-        if (Reserve(content, data.Length))
+        Invalidate(inode);
+        var cached = new CachedData(inode) { CtimeNanos = ctimeNanos, Stamp = stamp };
+        cached.LruNode = _lru.AddLast(cached);
+        inode.Data = cached;
+        if (Reserve(cached, data.Length))
         {
-            content.Write(0, data);
+            cached.Write(0, data);
         }
-        return content;
+        return cached;
     }
 
-    /// <summary>Puts data where it belongs, if there is room for it; else the content is not known any more.</summary>
-    /// <param name="maxFileBytes">A file that grows longer is not kept.</param>
-    public void Write(CachedData content, ulong offset, ReadOnlySpan<byte> data, int maxFileBytes)
+    /// <summary>Applies a write, or evicts the file if it no longer fits.</summary>
+    /// <param name="maxFileBytes">A file that grows beyond this is evicted.</param>
+    public void Write(CachedData cached, ulong offset, ReadOnlySpan<byte> data, int maxFileBytes)
     {
         if (offset + (ulong)data.Length > (ulong)maxFileBytes)
         {
-            Invalidate(content.Inode);
+            Invalidate(cached.Inode);
         }
-        else if (data.Length > 0 && Reserve(content, (int)offset + data.Length))
+        else if (data.Length > 0 && Reserve(cached, (int)offset + data.Length))
         {
-            content.Write((int)offset, data);
-        }
-    }
-
-    /// <summary>The file was made shorter or longer.</summary>
-    public void Resize(CachedData content, ulong bytes)
-    {
-        if (bytes > (ulong)Math.Max(content.Length, MaxFileBytes))
-        {
-            Invalidate(content.Inode);
-        }
-        else if (Reserve(content, (int)bytes))
-        {
-            content.Resize((int)bytes);
+            cached.Write((int)offset, data);
         }
     }
 
-    /// <summary>The file's content was read.</summary>
-    public void Touch(CachedData content)
+    /// <summary>Applies a truncation or an extension.</summary>
+    public void Resize(CachedData cached, ulong bytes)
     {
-        _lru.Remove(content.LruNode!);
-        _lru.AddLast(content.LruNode!);
+        if (bytes > (ulong)Math.Max(cached.Length, MaxFileBytes))
+        {
+            Invalidate(cached.Inode);
+        }
+        else if (Reserve(cached, (int)bytes))
+        {
+            cached.Resize((int)bytes);
+        }
     }
 
-    public void Invalidate(CachedInode file)
+    /// <summary>Marks the data as most recently used.</summary>
+    public void Touch(CachedData cached)
     {
-        if (file.Data is { } content)
+        _lru.Remove(cached.LruNode!);
+        _lru.AddLast(cached.LruNode!);
+    }
+
+    public void Invalidate(CachedInode inode)
+    {
+        if (inode.Data is { } cached)
         {
-            _lru.Remove(content.LruNode!);
-            _bytes -= content.CapacityBytes;
-            content.Release();
-            file.Data = null;
+            _lru.Remove(cached.LruNode!);
+            _bytes -= cached.CapacityBytes;
+            cached.Release();
+            inode.Data = null;
         }
     }
 
@@ -97,23 +93,23 @@ internal sealed class DataCache(long maxBytes)
         }
     }
 
-    /// <returns>Whether there is room; if not, the content is not known any more.</returns>
-    private bool Reserve(CachedData content, int bytes)
+    /// <returns>False if it does not fit, and was evicted.</returns>
+    private bool Reserve(CachedData cached, int bytes)
     {
-        int before = content.CapacityBytes;
+        int before = cached.CapacityBytes;
         if (bytes > before)
         {
-            content.Reserve(bytes);
-            _bytes += content.CapacityBytes - before;
+            cached.Reserve(bytes);
+            _bytes += cached.CapacityBytes - before;
         }
-        while (_bytes > maxBytes && _lru.First is { } first && first.Value != content)
+        while (_bytes > maxBytes && _lru.First is { } first && first.Value != cached)
         {
             Invalidate(first.Value.Inode);
         }
         if (_bytes > maxBytes)
         {
-            Invalidate(content.Inode);
+            Invalidate(cached.Inode);
         }
-        return content.Inode.Data == content;
+        return cached.Inode.Data == cached;
     }
 }

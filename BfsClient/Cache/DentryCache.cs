@@ -3,64 +3,64 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Cache;
 
 /// <summary>
-/// Names in a directory, in the order in which replicas list them. They are kept in parts, so that one more takes as
-/// long in a large directory as in a small one.
+/// One directory's dentries, in the order in which the replicas list them. They are stored in chunks, so that an
+/// insertion costs as little in a large directory as in a small one.
 /// </summary>
 internal sealed class DentryCache
 {
-    /// <summary>Beyond so many, all are forgotten: larger directories are not known whole.</summary>
+    /// <summary>Beyond this all are evicted: larger directories are never cached completely.</summary>
     public const int MaxEntries = 1 << 19;
 
-    /// <summary>Larger directories are not listed at once for the sake of a few names.</summary>
+    /// <summary>A lookup miss does not list a larger directory at once.</summary>
     public const int MaxListedAtOnce = 4096;
 
-    /// <summary>Of those a part is asked for with every so many names.</summary>
+    /// <summary>Such a directory is listed by one page for every so many misses.</summary>
     public const int MissesPerPage = 4;
 
-    /// <summary>After so many questions for single names it is worth asking for all.</summary>
+    /// <summary>After this many misses it pays to list the directory.</summary>
     public const int MissesBeforeListing = 1;
 
-    /// <summary>So few are listed as soon as one is looked up: that takes no longer.</summary>
+    /// <summary>A directory of this size is listed at its first miss, which takes no longer than a lookup.</summary>
     public const int SmallDirectory = 64;
 
     private const int MaxPerChunk = 512;
 
-    /// <summary>None is empty.</summary>
+    /// <summary>No chunk is empty.</summary>
     private readonly List<List<Entry>> _chunks = [];
     private ulong _lastOpened;
     private int _openedInOrder;
 
-    /// <summary>Cookie of the name, as in a listing, less one.</summary>
+    /// <summary>The key is the name's cookie in a listing, minus one. A zero handle is a negative dentry.</summary>
     public readonly record struct Entry(ulong Key, byte[] Name, FileHandle Handle);
 
     public int Count { get; private set; }
 
-    /// <summary>All names with keys below this one are here.</summary>
+    /// <summary>All names with keys below this one are cached.</summary>
     public ulong CompleteBelow { get; set; }
 
     public bool IsComplete => CompleteBelow >= FileLimits.EndCookie;
 
-    /// <summary>Questions for single names since some are known.</summary>
+    /// <summary>Lookup misses since the first dentry was cached.</summary>
     public int Misses { get; set; }
 
-    /// <summary>False once the replicas refused.</summary>
+    /// <summary>False once the replicas have refused a listing.</summary>
     public bool MayBeListed { get; set; } = true;
 
-    /// <summary>What <c>..</c> stands for, if that is known.</summary>
+    /// <summary>The handle of <c>..</c>; zero if unknown.</summary>
     public FileHandle Parent { get; set; }
 
-    /// <summary>Directories in this one that were asked for, as programs went there.</summary>
+    /// <summary>How many subdirectories programs have listed.</summary>
     public int Entered { get; set; }
 
-    /// <summary>The same, but before anybody went there; and up to where they were looked for.</summary>
+    /// <summary>How many subdirectories were prefetched, and the key at which the search for more continues.</summary>
     public int Prefetched { get; set; }
     public ulong PrefetchCursor { get; set; }
 
-    /// <summary>They were asked for before anybody went here, and nobody has listed them since.</summary>
+    /// <summary>The dentries were prefetched, and no program has listed them since.</summary>
     public bool WasPrefetched { get; set; }
 
-    /// <summary>A file was opened that has this place.</summary>
-    /// <returns>How many were opened lately in the order of the listing, but for a few between them.</returns>
+    /// <summary>The file with this key was opened.</summary>
+    /// <returns>How many files in a row were opened in listing order, allowing for small gaps.</returns>
     public int NoteOpened(ulong key)
     {
         const int maxSkipped = 8;
@@ -72,8 +72,8 @@ internal sealed class DentryCache
         return _openedInOrder;
     }
 
-    /// <param name="handle">What the name stands for; nothing if there is no such name.</param>
-    /// <returns>Whether that is known.</returns>
+    /// <param name="handle">Zero if the name does not exist.</param>
+    /// <returns>Whether the cache knows.</returns>
     public bool TryFind(ReadOnlySpan<byte> name, out FileHandle handle)
     {
         ulong key = NameHash.KeyOf(name);
@@ -82,15 +82,14 @@ internal sealed class DentryCache
         return found || key < CompleteBelow;
     }
 
-    /// <param name="name">A name in the directory, or one that is not there.</param>
-    /// <param name="handle">What it stands for; nothing if there is no such name.</param>
+    /// <param name="handle">Zero if the name does not exist.</param>
     public void Set(byte[] name, FileHandle handle)
     {
         ulong key = NameHash.KeyOf(name);
         bool found = Find(key, name, out int chunk, out int at);
         if (handle == default && key < CompleteBelow)
         {
-            // Where all names are known, what is not here is not there.
+            // The completely cached range needs no negative dentries.
             if (found)
             {
                 Remove(chunk, at);
@@ -129,7 +128,7 @@ internal sealed class DentryCache
         Count++;
         if (chunk == _chunks.Count)
         {
-            // Behind all others.
+            // After all others.
             if (chunk == 0 || _chunks[^1].Count == MaxPerChunk)
             {
                 _chunks.Add([entry]);
@@ -160,8 +159,7 @@ internal sealed class DentryCache
     }
 
     /// <summary>
-    /// Where a name is, or would be: the first place that has it or something behind it. Names with the same key are in
-    /// the order of their bytes.
+    /// Finds a name's position, or where it would be inserted. Names with the same key are ordered by their bytes.
     /// </summary>
     private bool Find(ulong key, ReadOnlySpan<byte> name, out int chunk, out int at)
     {

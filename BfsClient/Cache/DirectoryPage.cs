@@ -2,7 +2,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Cache;
 
-/// <summary>Entries of a directory that follow each other.</summary>
+/// <summary>Consecutive entries of a directory.</summary>
 internal sealed class DirectoryPage
 {
     private const int HeadBytes = sizeof(ulong) + FileAttributes.WireBytes + sizeof(ushort);
@@ -11,31 +11,31 @@ internal sealed class DirectoryPage
     private int _bytes;
     private int _next;
 
-    /// <param name="Next">The cookie of what comes after it.</param>
+    /// <param name="Next">The cookie of the following entry.</param>
     public readonly record struct Entry(ulong Next, FileAttributes Attributes, byte[] Name);
 
     public IReadOnlyList<Entry> Entries => _entries;
 
-    /// <summary>Where the entry is that comes next.</summary>
+    /// <summary>The cookie of the next entry.</summary>
     public ulong Cookie { get; private set; }
 
-    /// <summary>When it was asked for.</summary>
+    /// <summary>The stamp of its request.</summary>
     public CacheStamp Stamp { get; private set; }
 
-    /// <summary>It is the beginning of the listing, was fetched before that was asked for, and serves once.</summary>
+    /// <summary>It is the first page, was fetched before the program read it, and is served once.</summary>
     public bool IsPrefetched { get; set; }
 
     public bool IsAtEnd => _next == _entries.Count;
 
-    /// <summary>Entries from a cookie on follow.</summary>
+    /// <summary>Starts a page at a cookie.</summary>
     public void Begin(ulong cookie, in CacheStamp stamp)
     {
         _entries.Clear();
         (_bytes, _next, Cookie, Stamp, IsPrefetched) = (0, 0, cookie, stamp, false);
     }
 
-    /// <param name="maxBytes">What replicas may take for the entries.</param>
-    /// <returns>Whether there was room.</returns>
+    /// <param name="maxBytes">The size limit of the entries, as the replicas encode them.</param>
+    /// <returns>Whether the entry fits.</returns>
     public bool TryAdd(in Entry entry, int maxBytes)
     {
         int bytes = HeadBytes + entry.Name.Length;
@@ -48,7 +48,7 @@ internal sealed class DirectoryPage
         return true;
     }
 
-    /// <summary>Nothing comes after the last entry.</summary>
+    /// <summary>Marks the last entry as the end of the directory.</summary>
     public void EndDirectory()
     {
         if (_entries.Count > 0)

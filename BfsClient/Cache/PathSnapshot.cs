@@ -3,10 +3,10 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Cache;
 
-/// <summary>Where this mount saw files last, to tell people of them: it need not be right any more.</summary>
+/// <summary>The paths at which this mount last saw files, for the log. They may be stale.</summary>
 internal sealed class PathSnapshot
 {
-    /// <summary>Deeper ones lose their front.</summary>
+    /// <summary>Deeper paths lose their beginning.</summary>
     private const int MaxDepth = 64;
 
     private readonly Dictionary<ulong, (ulong Parent, byte[] Name)> _parents = new(HandleComparer.Instance);
@@ -23,7 +23,7 @@ internal sealed class PathSnapshot
     }
 
     /// <summary>A path from the root of the drive.</summary>
-    /// <param name="name">Of something in the directory; nothing: the path of <paramref name="file"/> itself.</param>
+    /// <param name="name">An entry of the directory; empty for the path of the file itself.</param>
     public string PathOf(FileHandle file, ReadOnlySpan<byte> name = default)
     {
         List<string> names = name.Length > 0 ? [PrintableName.Of(name)] : [];

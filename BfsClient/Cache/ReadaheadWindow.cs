@@ -5,39 +5,37 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Cache;
 
 /// <summary>
-/// Parts of an open file that were asked for before its reader wants them, as it reads in order and hardly does
-/// anything else: so it waits for the network once, and not for every part. The kernel reads ahead too, but no more
-/// than 128 KiB unless root mounts.
+/// Readahead for an open file that is read sequentially, so that the reader waits for the network once and not for
+/// every part. The kernel reads ahead too, but no more than 128 KiB unless root mounts.
 /// </summary>
-/// <param name="ttlMicros">How long a part is valid after it was asked for.</param>
+/// <param name="ttlMicros">How long a part is valid after its request.</param>
 internal sealed class ReadaheadWindow(long ttlMicros)
 {
-    /// <summary>What is read on the longest way, in the time that a part takes.</summary>
+    /// <summary>The maximum window: the bandwidth-delay product of the longest path.</summary>
     private const int MaxBytes = 4 << 20;
 
     private const long MaxHorizonMicros = 2_000_000;
 
     private readonly Queue<Part> _parts = new();
 
-    /// <summary>Somebody will call <see cref="DropExpired"/>.</summary>
+    /// <summary>A timer will call <see cref="DropExpired"/>.</summary>
     public bool HasExpiryTimer { get; set; }
 
-    // Where the next read begins if it goes on with the last one, how much is wanted beyond, and until where it was
-    // asked for.
+    // The offset of the next sequential read, the window's size beyond it, and the end of what was requested.
     private ulong _next;
     private int _wantedBytes;
     private ulong _end;
 
-    // Reads under way; when the last one ended, and what it took.
+    // Reads in flight; when the last one ended, and how long it took.
     private int _reading;
     private long _endedMicros;
     private long _tookMicros;
 
-    /// <summary>What the reader gets in half a part's lifetime, lately. Parts further ahead would expire.</summary>
+    /// <summary>What the reader has recently consumed in half a TTL. Parts further ahead would expire.</summary>
     private long _timelyBytes;
 
-    /// <summary>What was asked for, from some offset on.</summary>
-    /// <param name="ctimeNanos">The file's change time, as known when it was asked for.</param>
+    /// <summary>One readahead request.</summary>
+    /// <param name="ctimeNanos">The file's cached change time at the request.</param>
     public sealed class Part(ulong offset, int bytes, CacheStamp stamp, long ctimeNanos)
     {
         public ulong Offset => offset;
@@ -48,18 +46,18 @@ internal sealed class ReadaheadWindow(long ttlMicros)
 
         public Latch Arrived { get; } = new();
 
-        /// <summary>How much there is, once it has arrived.</summary>
+        /// <summary>The result, once it has arrived.</summary>
         public Outcome<int> Bytes { get; set; }
 
-        /// <summary>Whether it is still what the file may be said to hold.</summary>
+        /// <summary>Whether the part may still be served.</summary>
         public bool IsValid(CachedInode file) => file.IsUnchangedSince(stamp, ctimeNanos);
     }
 
     /// <summary>
-    /// A read begins. How far ahead parts are wanted grows as long as the reader asks for the next bytes sooner than
-    /// the last ones took to come.
+    /// A read begins. The window grows as long as the reader asks for the next bytes sooner than the last ones took to
+    /// arrive.
     /// </summary>
-    /// <returns>The parts from its beginning on, one after the other, with all that it wants or less.</returns>
+    /// <returns>The consecutive parts that cover the read, or a prefix of it.</returns>
     public List<Part> Begin(CachedInode file, ulong offset, int count, long nowMicros)
     {
         bool keepsUp = _reading++ > 0 || nowMicros - _endedMicros < _tookMicros;
@@ -81,7 +79,7 @@ internal sealed class ReadaheadWindow(long ttlMicros)
         return parts;
     }
 
-    /// <summary>Where the next part begins that is worth asking for now; null if none is.</summary>
+    /// <summary>The offset of the next part to request; null if the window is full.</summary>
     public ulong? NextWanted => Math.Max(_end, _next) is var next && next < _next + (ulong)_wantedBytes ? next : null;
 
     public void Add(Part part)
@@ -90,9 +88,7 @@ internal sealed class ReadaheadWindow(long ttlMicros)
         _end = part.End;
     }
 
-    /// <summary>
-    /// Parts are kept no longer than they count: programs may have many files open and read none of them on.
-    /// </summary>
+    /// <summary>Frees expired parts: programs may have many files open and read none of them further.</summary>
     /// <returns>Whether any are left.</returns>
     public bool DropExpired(CachedInode file)
     {

@@ -10,7 +10,7 @@ namespace BfsClient.Fuse;
 /// <param name="Override">Each of these passes it.</param>
 internal readonly record struct Requirement(FileAttributes File, uint Access, bool PassesOwner, Capabilities Override)
 {
-    /// <summary>The name through which the kernel came to the file, if the request has no node for it.</summary>
+    /// <summary>The dentry through which the kernel reached the file, if the request has no node for it.</summary>
     public (FileHandle Directory, byte[] Name)? Entry { get; init; }
 
     public static Requirement ToOwn(in FileAttributes file) => new(file, 0, PassesOwner: true, Capabilities.Fowner);
@@ -31,7 +31,7 @@ internal readonly record struct Requirement(FileAttributes File, uint Access, bo
     }
 }
 
-/// <summary>Lists the checks of one call by what the replicas say of its files now.</summary>
+/// <summary>Lists the permission checks of one call, from the current attributes of its files.</summary>
 internal sealed class CallRequirements(IFileOperations files, FuseRequest request)
 {
     private const uint Sticky = 0x200;

@@ -5,13 +5,13 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Decides whether a call that the kernel has allowed and the replicas have refused is backed by capabilities. Requests
-/// do not say so. Either the kernel has checked the rights that the files do have, for sure; that is the only evidence
-/// of capabilities that an overlay lends. Or the caller's own capabilities pass each check.
+/// Decides whether a call that the kernel has allowed and the replicas have refused is backed by capabilities, which
+/// requests do not carry. It is if the kernel has certainly checked the files' real permissions, the only evidence of
+/// capabilities that an overlay lends; or if the caller's own capabilities pass each check.
 /// </summary>
-/// <param name="kernelReadsLists">The mount has extended attributes.</param>
+/// <param name="kernelReadsAcls">The mount has extended attributes.</param>
 internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights, KernelDentries names,
-    bool kernelReadsLists, Func<Caller, ProcessCapabilities> capabilitiesOf)
+    bool kernelReadsAcls, Func<Caller, ProcessCapabilities> capabilitiesOf)
 {
     /// <param name="request">Its caller counts as capable already, so that all its files can be examined.</param>
     public async ValueTask<bool> AllowsAsync(FuseRequest request)
@@ -32,7 +32,8 @@ internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights
             bool needsMode = required.Access != 0;
             if (!(needsMode ? rights.HasMode(file) : rights.HasOwner(file))
                 || (required.Entry is { } entry && !names.IsUnambiguous(entry.Directory, entry.Name, file.Handle))
-                || (needsMode && FileRights.Of(file).AclAppliesTo(caller.Uid) && !await KernelHasAclAsync(caller, file)))
+                || (needsMode && FileRights.Of(file).AclAppliesTo(caller.Uid)
+                    && !await KernelHasAclAsync(caller, file)))
             {
                 return false;
             }
@@ -48,7 +49,7 @@ internal sealed class CapabilityCheck(IFileOperations files, KernelRights rights
         }
         byte[] list = new byte[FileLimits.MaxExtendedBytes];
         Outcome<int> length = await files.GetXattrAsync(caller, file.Handle, FuseSession.AclName, list);
-        return kernelReadsLists && !length.Failed && rights.HasAcl(file.Handle.Packed, list.AsSpan(0, length.Value));
+        return kernelReadsAcls && !length.Failed && rights.HasAcl(file.Handle.Packed, list.AsSpan(0, length.Value));
     }
 
     private async ValueTask<bool> PassesAsync(Caller caller, List<Requirement> all)

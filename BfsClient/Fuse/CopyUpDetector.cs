@@ -3,13 +3,13 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// An overlay copies a file up as one without a name, and gives that its size and owner last. On local file systems it
-/// keeps setuid, setgid and capabilities then, while a program's chown takes them. FUSE sends the same request for
-/// both (fuse_do_setattr), but only before a program's does the kernel ask for the capabilities (notify_change).
+/// Detects an overlay's copy-up, which creates a temporary file and sets its size and owner last. On local file systems
+/// that keeps setuid, setgid and capabilities, while a program's chown clears them. FUSE sends the same request for
+/// both (fuse_do_setattr), but the kernel reads the capabilities first only for a program's (notify_change).
 /// </summary>
 internal sealed class CopyUpDetector
 {
-    // Open files that were made without a name: whether the last thing done to them gave them a mode or an attribute.
+    // Open temporary files, and whether the last request on each set its mode or an extended attribute.
     private readonly Dictionary<FileHandle, bool> _tmpFiles = [];
 
     public void NoteTmpFile(FileHandle file) => _tmpFiles[file] = false;
@@ -17,18 +17,18 @@ internal sealed class CopyUpDetector
     public void NoteClosed(FileHandle file) => _tmpFiles.Remove(file);
 
     /// <summary>It gets a mode, or an extended attribute.</summary>
-    public void NoteMetadataSet(FileHandle file) => Note(file, isEndowed: true);
+    public void NoteMetadataSet(FileHandle file) => Note(file, isMetadataSet: true);
 
-    public void NoteCapabilitiesRead(FileHandle file) => Note(file, isEndowed: false);
+    public void NoteCapabilitiesRead(FileHandle file) => Note(file, isMetadataSet: false);
 
-    /// <summary>Whether another owner or size comes from an overlay.</summary>
+    /// <summary>Whether a change of owner or size comes from an overlay.</summary>
     public bool IsCopyUp(FileHandle file) => _tmpFiles.GetValueOrDefault(file);
 
-    private void Note(FileHandle file, bool isEndowed)
+    private void Note(FileHandle file, bool isMetadataSet)
     {
         if (_tmpFiles.ContainsKey(file))
         {
-            _tmpFiles[file] = isEndowed;
+            _tmpFiles[file] = isMetadataSet;
         }
     }
 }

@@ -3,10 +3,10 @@ using BfsCore;
 
 namespace BfsClient.Fuse;
 
-/// <summary>How reading the device went.</summary>
+/// <summary>The outcome of reading the device.</summary>
 internal enum FuseReadResult
 {
-    /// <summary>A message is there.</summary>
+    /// <summary>A message was read.</summary>
     Message,
 
     /// <summary>Nothing more for now.</summary>
@@ -66,8 +66,8 @@ internal sealed unsafe class FuseDevice : IFuseReplies, IDisposable
     }
 
     /// <summary>
-    /// Sends a reply. ENOENT (the caller is gone), ENODEV and ENOTCONN (the drive is gone) are harmless; EINVAL is what
-    /// the kernel says to a reply that it cannot understand, a bug of ours.
+    /// Sends a reply. ENOENT (the caller is gone), ENODEV and ENOTCONN (the drive is gone) are harmless; EINVAL means
+    /// that the reply is malformed, which is a bug.
     /// </summary>
     public void Send(ReadOnlySpan<byte> message)
     {

@@ -10,7 +10,7 @@ namespace BfsClient.Fuse;
 internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, RelayOptions options, Action<string> warn,
     Action<string> inform) : IFrontEnd
 {
-    /// <summary>Most requests taken from the kernel before other descriptors get their turn.</summary>
+    /// <summary>The most requests read from the kernel before other descriptors get their turn.</summary>
     private const int MaxRequestsPerTurn = 32;
 
     private FuseDevice? _device;
@@ -56,7 +56,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, RelayOp
 
     public bool TryUnmount(bool lazy, out string error) => FuseMount.Unmount(options.MountPoint, lazy, out error);
 
-    /// <summary>Gives the device back; calls that the drive still has get ENOTCONN.</summary>
+    /// <summary>Closes the device; pending calls on the drive get ENOTCONN.</summary>
     public void Dispose()
     {
         _syncs?.Dispose();
@@ -94,14 +94,14 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, RelayOp
         loop.MayLinger = () => false;
         EventPump.Serve(files.Events.CallBarriers, _ => _rings!.EarlierCallsArrivedAsync());
         _rings!.Start();
-        // Then the kernel has accepted each of them.
+        // After this the kernel has accepted each ring.
         await _rings.EarlierCallsArrivedAsync();
         loop.Post(() => IsUsable = true);
     }
 
     private void OnRingFailed(string problem)
     {
-        // An unmounting may be the reason.
+        // An unmount may be the cause.
         OnReadable();
         if (IsServing)
         {
@@ -140,7 +140,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, RelayOp
     }
 
     /// <summary>
-    /// The drive was unmounted here, but the kernel has it still: for files that are open, or for nobody.
+    /// The drive was unmounted here, but the kernel still holds it: for open files, or in another namespace.
     /// </summary>
     private void EndWhenUnused()
     {
@@ -169,7 +169,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, RelayOp
                     StopServing("");
                     return;
                 default:
-                    // It says the same of a request that an unmounting has overtaken (fuse_dev_do_read).
+                    // The kernel gives the same error for a request that an unmount has overtaken (fuse_dev_do_read).
                     bool isMounted = MountTable.Find(options.MountPoint) is not null;
                     StopServing(isMounted ? "the kernel aborted the connection to the drive" : "");
                     return;

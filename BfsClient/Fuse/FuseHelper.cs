@@ -6,7 +6,7 @@ using System.Runtime.InteropServices;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// fusermount3, the set-user-ID helper with which people who are not root mount: it hands the open device back over a
+/// fusermount3, the setuid helper with which users other than root mount: it passes the open device back over the
 /// socket whose number is in _FUSE_COMMFD.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
@@ -15,7 +15,7 @@ internal static unsafe class FuseHelper
     private const string Program = "fusermount3";
     private const string SocketVariable = "_FUSE_COMMFD";
 
-    /// <summary>What to say of a mount with allow_other by somebody else than root, if the system forbids it.</summary>
+    /// <summary>The error for allow_other by a user other than root, if the system forbids it.</summary>
     public const string OthersForbidden = "allow_other needs the line 'user_allow_other' in /etc/fuse.conf";
 
     /// <returns>The descriptor, or -1.</returns>
@@ -88,7 +88,7 @@ internal static unsafe class FuseHelper
         }
     }
 
-    /// <summary>Whether others than root may let everybody use what they mount.</summary>
+    /// <summary>Whether users other than root may mount with allow_other.</summary>
     public static bool AllowsOthers()
     {
         try

@@ -5,7 +5,7 @@ namespace BfsClient.Fuse;
 // The kernel's side of the FUSE protocol: operation codes, flags and structures of linux/fuse.h, version 7.39. Every
 // size and offset is frozen by a test.
 
-/// <summary>What the kernel asks for (enum fuse_opcode). Codes that are not here are answered ENOSYS.</summary>
+/// <summary>The kernel's requests (enum fuse_opcode). Other codes get ENOSYS.</summary>
 internal enum FuseOpcode : uint
 {
     Lookup = 1,
@@ -64,11 +64,11 @@ internal enum FuseInitFlags : ulong
     PosixLocks = 1UL << 1,
     AtomicTruncate = 1UL << 3,
 
-    /// <summary>Nodes are found again after they were forgotten, by looking up "." in them.</summary>
+    /// <summary>The kernel finds an evicted node again by looking up "." in it.</summary>
     ExportSupport = 1UL << 4,
     BigWrites = 1UL << 5,
 
-    /// <summary>The umask comes with what is made, and was not applied.</summary>
+    /// <summary>Requests that create carry the umask, which was not applied.</summary>
     DontMask = 1UL << 6,
     FlockLocks = 1UL << 10,
     AutoInvalidateData = 1UL << 12,
@@ -109,7 +109,7 @@ internal enum FuseAttrValid : uint
     MtimeNow = 1 << 8,
 }
 
-/// <summary>Numbers of the protocol that stand alone.</summary>
+/// <summary>Constants of the protocol.</summary>
 internal static class FuseConstants
 {
     public const uint Major = 7;
@@ -123,19 +123,19 @@ internal static class FuseConstants
     public const uint OpenDirectIo = 1 << 0;
     public const uint OpenKeepCache = 1 << 1;
 
-    /// <summary>A page that was changed through a map, or kept: it goes where it was.</summary>
+    /// <summary>Write-back of a cached page: the offset applies even with O_APPEND.</summary>
     public const uint WriteCache = 1 << 0;
     public const uint WriteKillSuidSgid = 1 << 2;
 
     public const uint LockIsFlock = 1 << 0;
 
-    /// <summary>fuse_out_header.error of a message that nobody asked for: drop cached attributes or pages.</summary>
+    /// <summary>fuse_out_header.error of a notification: invalidate cached attributes or pages.</summary>
     public const int NotifyInvalidateInode = 2;
 
-    /// <summary>The same: put this data into the cached pages.</summary>
+    /// <summary>A notification: store this data in the cached pages.</summary>
     public const int NotifyStore = 4;
 
-    /// <summary>Most data in one READ or WRITE, bytes.</summary>
+    /// <summary>The most data in one READ or WRITE, bytes.</summary>
     public const int MaxTransferBytes = 1 << 20;
 
     /// <summary>A page of the kernel, bytes; FUSE_MAX_PAGES counts them.</summary>
@@ -143,7 +143,7 @@ internal static class FuseConstants
 
     public const int MaxPages = MaxTransferBytes / PageBytes;
 
-    /// <summary>What a read of the device must have room for: the largest WRITE with its headers, bytes.</summary>
+    /// <summary>The buffer for a read of the device must fit the largest WRITE with its headers.</summary>
     public const int ReadBufferBytes = MaxTransferBytes + PageBytes;
 
     /// <summary>Records of a directory listing start at multiples of eight.</summary>
@@ -454,7 +454,7 @@ internal struct FuseLseekOut
     public ulong Offset;
 }
 
-/// <summary>Before what the call brings.</summary>
+/// <summary>Precedes the ioctl's input.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct FuseIoctlIn
 {
@@ -466,7 +466,7 @@ internal struct FuseIoctlIn
     public uint OutSize;
 }
 
-/// <summary>Before what the call gets.</summary>
+/// <summary>Precedes the ioctl's output.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct FuseIoctlOut
 {
@@ -506,7 +506,7 @@ internal struct FuseSetXattrIn
 }
 
 /// <summary>
-/// Of FUSE_GETXATTR and FUSE_LISTXATTR: room for the answer. Without room the answer is how much it takes.
+/// For FUSE_GETXATTR and FUSE_LISTXATTR: the buffer's size. If it is zero, the reply is the size needed.
 /// </summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct FuseGetXattr
@@ -515,7 +515,7 @@ internal struct FuseGetXattr
     public uint Padding;
 }
 
-/// <summary>Also what FUSE_GETLK is answered with.</summary>
+/// <summary>Also the reply to FUSE_GETLK.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct FuseFileLock
 {

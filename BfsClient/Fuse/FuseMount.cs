@@ -13,11 +13,9 @@ internal static class FuseMount
     private const string TypeName = "fuse.bfs";
     private const int ProbeMillis = 2000;
 
-    /// <summary>
-    /// Mounts. A stale mount of a relay that died is cleared first. Errors are for people.
-    /// </summary>
-    /// <param name="viaHelper">Use fusermount3 though root asks.</param>
-    /// <returns>The descriptor, or -1.</returns>
+    /// <summary>Mounts, after clearing a stale mount of a relay that died.</summary>
+    /// <param name="viaHelper">Use fusermount3 even for root.</param>
+    /// <returns>The descriptor, or -1 with an error message.</returns>
     public static int Mount(string mountPoint, MountOptions options, bool viaHelper, out string error)
     {
         error = ProblemOf(mountPoint);
@@ -98,8 +96,8 @@ internal static class FuseMount
     }
 
     /// <summary>
-    /// A mount whose relay is gone answers ENOTCONN at once. A live one answers, or does not while its replicas are
-    /// away: then it is not stale either.
+    /// A mount whose relay is gone answers ENOTCONN at once. A live one answers, or blocks while its replicas are
+    /// unreachable.
     /// </summary>
     private static bool IsStale(string mountPoint)
     {

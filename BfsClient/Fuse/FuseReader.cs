@@ -4,7 +4,7 @@ using System.Runtime.InteropServices;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Takes structures and names off a request, whatever its bytes are: what is missing makes <see cref="Ok"/> false.
+/// Parses structures and names from an untrusted request. A short request makes <see cref="Ok"/> false.
 /// </summary>
 internal ref struct FuseReader(ReadOnlySpan<byte> bytes)
 {

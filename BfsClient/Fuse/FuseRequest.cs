@@ -10,7 +10,7 @@ internal sealed class FuseRequest : CallToken
     private byte[] _arguments = [];
     private int _argumentBytes;
 
-    /// <summary>Room for a header and the largest reply that is not data: all attributes.</summary>
+    /// <summary>Fits a header and the largest reply without data, that of STATX.</summary>
     public byte[] Small { get; } = new byte[320];
 
     public ulong Unique { get; private set; }
@@ -24,25 +24,25 @@ internal sealed class FuseRequest : CallToken
     /// <summary>If it is refused, its caller may turn out to have capabilities.</summary>
     public bool MayBeRetried { get; private set; }
 
-    /// <summary>Of one that may be repeated: what follows the header.</summary>
+    /// <summary>The bytes after the header, if the request may be retried.</summary>
     public ReadOnlySpan<byte> Arguments => _arguments.AsSpan(0, _argumentBytes);
 
     /// <summary>Of a SETATTR: the fields that it sets.</summary>
     public SetAttrMask Sets { get; set; }
 
-    /// <summary>The kernel may have failed to say that its caller got a signal.</summary>
+    /// <summary>The kernel may have failed to report a signal for its caller.</summary>
     public bool MayBeSignalled { get; set; }
 
     /// <summary>Its caller was killed and got EINTR: the real reply is not sent.</summary>
     public bool Abandoned { get; set; }
 
-    /// <param name="takesRemoved">See <see cref="CallToken.AcceptsRemoved"/>.</param>
-    public void Begin(in FuseInHeader header, bool takesRemoved)
+    /// <param name="acceptsRemoved">See <see cref="CallToken.AcceptsRemoved"/>.</param>
+    public void Begin(in FuseInHeader header, bool acceptsRemoved)
     {
         (Unique, Opcode) = (header.Unique, header.Opcode);
         Node = FileHandle.Unpack(header.NodeId);
         Caller = new Caller(header.Uid, header.Gid, header.Pid, this);
-        AcceptsRemoved = takesRemoved;
+        AcceptsRemoved = acceptsRemoved;
         Interrupted = Signalled = Abandoned = EndsWithSignal = MayBeRetried = false;
     }
 

@@ -19,18 +19,20 @@ internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountP
 
     public required Action<ReadOnlySpan<byte>> Received { get; init; }
 
-    /// <summary>Told why calls cannot come any more.</summary>
+    /// <summary>Takes the reason why the rings have failed.</summary>
     public required Action<string> Failed { get; init; }
 
     public int Descriptor => device.Descriptor;
 
     public bool AreOpen => _queues.Count > 0;
 
-    /// <summary>How often <see cref="EarlierCallsArrivedAsync"/> was asked; from any thread.</summary>
+    /// <summary>Counts the calls of <see cref="EarlierCallsArrivedAsync"/>; readable from any thread.</summary>
     public long Round => Interlocked.Read(ref _round);
 
-    /// <summary>Before the kernel is told of them: from then on it holds all calls until they are started.</summary>
-    /// <returns>Why there are none; empty if there are.</returns>
+    /// <summary>
+    /// Must precede the reply to INIT, after which the kernel holds all calls until the rings are started.
+    /// </summary>
+    /// <returns>The reason if there are none; empty on success.</returns>
     public string Open()
     {
         try
@@ -58,7 +60,7 @@ internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountP
         _queues.ForEach(queue => queue.Start());
     }
 
-    /// <summary>Waits until each queue has been found empty: those of several processors keep no order.</summary>
+    /// <summary>Waits until each queue has been found empty: there is no order between processors.</summary>
     public ValueTask EarlierCallsArrivedAsync()
     {
         if (!AreOpen)
@@ -86,7 +88,7 @@ internal sealed class FuseRings(EventLoop loop, FuseDevice device, string mountP
         Received(entry.Request());
     }
 
-    /// <summary>A reply goes the way that its request came.</summary>
+    /// <summary>A reply takes the transport of its request.</summary>
     public void Send(ReadOnlySpan<byte> message)
     {
         if (_unanswered.Remove(MemoryMarshal.Read<FuseOutHeader>(message).Unique, out RingEntry? entry))

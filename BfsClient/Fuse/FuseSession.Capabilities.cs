@@ -5,14 +5,14 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
 
-// Callers with capabilities(7): the root of a user namespace, a backup program, an overlay that works for any user.
-// A call that the kernel has allowed and the replicas refuse is made again as a capable caller's, if CapabilityCheck
-// finds that it is one.
+// Callers with capabilities(7): the root of a user namespace, a backup program, an overlay that works for any user. A
+// call that the kernel has allowed and the replicas refuse is retried with capable credentials, if CapabilityCheck
+// confirms them.
 internal sealed partial class FuseSession
 {
     private readonly CapabilityCheck _capabilities;
 
-    /// <summary>Of a thread that waits for a reply.</summary>
+    /// <summary>Reads the capabilities of a thread that waits for a reply.</summary>
     public Func<Caller, ProcessCapabilities> CapabilitiesOf { get; init; } = _ => ProcessCapabilities.None;
 
     /// <summary>The permission bits that an open with these flags needs.</summary>
@@ -20,7 +20,7 @@ internal sealed partial class FuseSession
         : AccessMask.Of(ModeOf(flags)) | ((flags & OpenTruncate) != 0 ? AccessMask.Write : 0);
 
     /// <summary>
-    /// Whether the kernel sends these only for who may (default_permissions). It checks nothing of an ioctl.
+    /// Whether the kernel checks permissions before it sends this request (default_permissions); never for an ioctl.
     /// </summary>
     private static bool IsCheckedByKernel(FuseOpcode opcode) => opcode is FuseOpcode.Lookup or FuseOpcode.SetAttr
         or FuseOpcode.Symlink or FuseOpcode.Mknod or FuseOpcode.Mkdir or FuseOpcode.Unlink or FuseOpcode.Rmdir
@@ -29,8 +29,8 @@ internal sealed partial class FuseSession
         or FuseOpcode.RemoveXattr;
 
     /// <summary>
-    /// The replicas refuse no opening, only what is done through it: that is too late. So they are asked beforehand,
-    /// unless the mode that the kernel knows lets the caller in.
+    /// The replicas check only the operations on an open file, which is too late. So access is checked at the open,
+    /// unless the mode that the kernel has cached grants it.
     /// </summary>
     private bool NeedsAccessCheck(FuseRequest request, uint wanted)
     {
@@ -49,20 +49,22 @@ internal sealed partial class FuseSession
             : await _files.OpenAsync(request.Caller, request.Node, mode.Value);
     }
 
-    /// <summary>Where an overlay means something else for setuid than FUSE says.</summary>
+    /// <summary>
+    /// Corrects the handling of setuid where an overlay means something other than the FUSE request says.
+    /// </summary>
     private SetAttrMask PrivilegesFor(FuseRequest request, SetAttrMask mask, bool isOpen) => mask switch
     {
         SetAttrMask.Size or (SetAttrMask.Uid | SetAttrMask.Gid) when !isOpen && _copyUps.IsCopyUp(request.Node) =>
             SetAttrMask.KeepPrivileges,
-        // A user is about to write through root's overlay. The kernel asks to take setuid, which FUSE leaves out of
-        // the request (fuse_setattr); the write itself will be root's, and keep it.
+        // A user is about to write through root's overlay. The kernel wants setuid cleared, which FUSE omits from the
+        // request (fuse_setattr); the write itself will be root's, and keep the bit.
         SetAttrMask.None when request.Caller.Uid == 0 => SetAttrMask.LosePrivileges,
         _ => SetAttrMask.None,
     };
 
     /// <summary>
-    /// What the replicas would take from the file without an error, though only a capable caller gets so far: what an
-    /// overlay copies up, and setgid for another group than the caller's.
+    /// Whether the replicas would silently clear bits that a capable caller keeps: those of an overlay's copy-up, and
+    /// setgid for a group that the caller is not in.
     /// </summary>
     private bool WouldLosePrivileges(FuseRequest request, in AttributeChange change) => request.MayBeRetried
         && ((change.Mask & SetAttrMask.KeepPrivileges) != 0

@@ -93,12 +93,13 @@ internal sealed partial class FuseSession
         }
         if (plus)
         {
-            // Without a node the kernel takes the name only: for the two dots, and while writes are on their way.
+            // Without a node the kernel takes only the name: for "." and "..", and while the file is dirty.
             bool known = entry.HasValidAttributes && !IsDots(entry.Name);
             FuseEntryOut node = known ? EntryOf(entry.Attributes) : default;
             if (known)
             {
-                NoteDentry(directory.Handle, entry.Name.ToArray(), entry.Attributes.Handle, directory.Page!.Stamp.Lease);
+                NoteDentry(directory.Handle, entry.Name.ToArray(), entry.Attributes.Handle,
+                    directory.Page!.Stamp.Lease);
             }
             MemoryMarshal.Write(room, in node);
         }

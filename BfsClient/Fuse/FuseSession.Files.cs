@@ -39,7 +39,7 @@ internal sealed partial class FuseSession
         {
             return default;
         }
-        // Who reads past the kernel's pages wants each read to ask.
+        // O_DIRECT wants each read to be current.
         OpenMode mode = ModeOf(open.Flags);
         bool hasPages = (mode & OpenMode.Truncate) == 0 && _kernel.MayHavePages(request.Node.Packed);
         mode |= (open.Flags & OpenDirect) == 0 && !hasPages ? OpenMode.WithContent : 0;
@@ -87,7 +87,7 @@ internal sealed partial class FuseSession
         return created;
     }
 
-    /// <summary>Nobody else can change the file, so its content may be kept however it was opened.</summary>
+    /// <summary>No other mount can change the file, so its data may be cached however it was opened.</summary>
     private ValueTask TmpFile(FuseRequest request, ref FuseReader reader)
     {
         FuseCreateIn create = reader.Take<FuseCreateIn>();
@@ -159,7 +159,7 @@ internal sealed partial class FuseSession
         ReplyStruct(request, reply);
     }
 
-    /// <summary>The kernel will never close what it was not told was opened.</summary>
+    /// <summary>The kernel never releases a file whose open it has abandoned.</summary>
     private void Abandon(FuseRequest request, OpenFile file)
     {
         _files.Release(file);
@@ -177,17 +177,18 @@ internal sealed partial class FuseSession
         }
         uint flags = BypassesPages(file) ? FuseConstants.OpenDirectIo : 0;
         flags |= pagesHold && !_options.Strict ? FuseConstants.OpenKeepCache : 0;
-        // Closing is to be told of whatever the file was opened for: a program's locks end with it.
+        // No FOPEN_NOFLUSH, even for readers: a close ends the program's locks.
         return new FuseOpenOut { FileHandle = _handles.Add(file), OpenFlags = flags };
     }
 
     /// <summary>
-    /// An appending writer does not put pages where the kernel believes that the file ends: another mount may have
-    /// appended too.
+    /// An appender must not fill pages at the kernel's end of the file: another mount may have appended too.
     /// </summary>
     private bool BypassesPages(OpenFile file) => _options.Strict || (file.Appends && !_appendsUsePages);
 
-    /// <summary>Changes were undone: these files lose their pages now, and all others at their next open.</summary>
+    /// <summary>
+    /// Writes were undone: these files' pages are invalidated now, and all others at their next open.
+    /// </summary>
     private async ValueTask InvalidateCachesAsync(FileHandle[] files)
     {
         _kernel.InvalidateAll();
@@ -198,9 +199,9 @@ internal sealed partial class FuseSession
     }
 
     /// <summary>
-    /// The kernel's attributes of a file that is open, or being opened, are outdated, and so are those that it has
-    /// asked for and not taken yet. A negative offset leaves the pages alone, so the kernel takes no page lock and
-    /// cannot wait for us; nor for the end of an inode that is in use.
+    /// Invalidates the kernel's attributes of a file that is open or being opened, including replies that it has not
+    /// applied yet. A negative offset leaves the pages alone, so the kernel takes no page lock and cannot wait for the
+    /// relay; nor can it wait for the eviction of an inode that is in use.
     /// </summary>
     private void InvalidateAttributes(FileHandle file)
     {
@@ -266,7 +267,8 @@ internal sealed partial class FuseSession
         }
         _kernel.Written(request.Node.Packed);
         bool keepSetId = (write.WriteFlags & FuseConstants.WriteKillSuidSgid) == 0;
-        // As the descriptor is now: fcntl may have changed it since it was opened. Only the offset shows RWF_NOAPPEND.
+        // The descriptor's current flags: fcntl may have changed them since the open. Only the offset shows
+        // RWF_NOAPPEND.
         bool appends = (write.Flags & OpenAppend) != 0 && (write.WriteFlags & FuseConstants.WriteCache) == 0
             && _kernel.SizeOf(request.Node.Packed).MayBeEnd(write.Offset);
         if (_handles.Find(write.FileHandle) is not { } file)
@@ -302,7 +304,8 @@ internal sealed partial class FuseSession
             : Refuse(request, Errno.EBADF);
     }
 
-    private async ValueTask ReplyCopiedAsync(FuseRequest request, FuseCopyFileRangeIn copy, ValueTask<Outcome<uint>> pending)
+    private async ValueTask ReplyCopiedAsync(FuseRequest request, FuseCopyFileRangeIn copy,
+        ValueTask<Outcome<uint>> pending)
     {
         Outcome<uint> outcome = await pending;
         if (outcome.Failed)
@@ -378,7 +381,7 @@ internal sealed partial class FuseSession
                 clears: (allocate.Mode & zeroRange) != 0));
     }
 
-    /// <param name="clears">Zeros for which there is room are a hole that was filled again.</param>
+    /// <param name="clears">FALLOC_FL_ZERO_RANGE: punches a hole first, then allocates it again.</param>
     private async ValueTask<Errno> FallocateAsync(FuseRequest request, OpenFile file, ulong offset, ulong length,
         AllocateChange change, bool clears)
     {

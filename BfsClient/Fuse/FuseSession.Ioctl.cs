@@ -13,7 +13,7 @@ internal sealed partial class FuseSession
     private const uint ImmutableFlag = 0x10;
     private const uint AppendOnlyFlag = 0x20;
 
-    /// <summary>FS_IOC_FSGETXATTR, by which the kernel asks for flags before it changes them.</summary>
+    /// <summary>FS_IOC_FSGETXATTR, with which the kernel reads the flags before it changes them.</summary>
     private const uint GetFsXattr = 0x801c_581f;
     private const int FsXattrBytes = 28;
     private const uint XflagImmutable = 0x8;
@@ -47,7 +47,7 @@ internal sealed partial class FuseSession
                 | ((flags & AppendOnlyFlag) != 0 ? AttributeFlags.IsAppendOnly : 0)), outBytes: 0);
     }
 
-    /// <param name="outBytes">Of the structure that begins with the flags; 0 if they were not asked for.</param>
+    /// <param name="outBytes">The size of the structure that begins with the flags; 0 if the caller wants none.</param>
     private async ValueTask ReplyFlagsAsync(FuseRequest request, ValueTask<Outcome<FileAttributes>> pending,
         int outBytes)
     {

@@ -73,7 +73,7 @@ internal sealed partial class FuseSession
             ? new FuseFileLock
             {
                 Start = other.First,
-                // The kernel's end of all files.
+                // The kernel's OFFSET_MAX.
                 End = Math.Min(other.Last, long.MaxValue),
                 Type = other.Kind == LockKind.Exclusive ? WriteLock : ReadLock,
                 Pid = other.Pid,

@@ -14,15 +14,14 @@ internal sealed partial class FuseSession
     private const uint PermissionBits = 0xFFF;
 
     /// <summary>
-    /// st_blksize: how much programs should read and write at once. The C library's streams do, so that a small file is
-    /// written by one request. A power of two.
+    /// st_blksize, a power of two. The C library's streams buffer this much, so that a small file is written by one
+    /// request.
     /// </summary>
     private const uint PreferredBytes = 64 * 1024;
 
     /// <summary>
-    /// What is done here of what the kernel can do. Not READDIRPLUS_AUTO: listings bring attributes anyway, and with it
-    /// "ls -l" asked for most files one by one (100 000 files: 5.2 s instead of 1.5 s, while a plain "ls" gained 0.1
-    /// s).
+    /// The kernel features that the relay uses. Not READDIRPLUS_AUTO: listings bring attributes anyway, and with it "ls
+    /// -l" looked up most files one by one (100 000 files: 5.2 s instead of 1.5 s, while a plain "ls" gained 0.1 s).
     /// </summary>
     private const FuseInitFlags Wanted = FuseInitFlags.AsyncRead | FuseInitFlags.AtomicTruncate
         | FuseInitFlags.ExportSupport
@@ -33,7 +32,7 @@ internal sealed partial class FuseSession
         FuseInitFlags.HandleKillPrivV2 | FuseInitFlags.InitExt | FuseInitFlags.HasExpireOnly |
         FuseInitFlags.DirectIoAllowMmap | FuseInitFlags.HasSyncFs;
 
-    /// <summary>The kernel asks for the access control lists of files that are not the caller's.</summary>
+    /// <summary>With these the kernel reads the ACLs of files that the caller does not own.</summary>
     private const FuseInitFlags WantedForAcls = FuseInitFlags.PosixAcl | FuseInitFlags.DontMask;
 
     private ValueTask Init(FuseRequest request, ref FuseReader reader)
@@ -84,20 +83,20 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            // A node that the kernel has forgotten, and that need not be a directory.
+            // Export support: a node that the kernel has evicted, and that need not be a directory.
             : name.SequenceEqual("."u8) ? ReplyEntryAsync(request, _files.GetAttrAsync(request.Caller, request.Node))
             : LookUpAsync(request, name.ToArray());
     }
 
     private ValueTask GetAttr(FuseRequest request, ref FuseReader reader)
     {
-        // Old kernels send no body. Through an open file the kernel asks when it needs the size alone, to read or to
-        // seek; programs ask without.
+        // Old kernels send no body. The kernel passes an open file when it needs only the size, to read or to seek;
+        // stat(2) comes without one.
         FuseGetAttrIn get = reader.Remaining >= Unsafe.SizeOf<FuseGetAttrIn>() ? reader.Take<FuseGetAttrIn>() : default;
         if ((get.Flags & FuseConstants.GetAttrHasHandle) != 0 && _handles.Find(get.FileHandle) is { } file
             && _files.TryGetDirtySize(file, out FileAttributes attributes))
         {
-            // Not valid for any time: who asks for more gets what is at the replicas.
+            // With a TTL of zero, so that a later stat flushes and gets exact attributes.
             _kernel.SizeOffered(request.Node.Packed, attributes.SizeBytes);
             _kernel.Rights.NoteSent(attributes);
             ReplyStruct(request, new FuseAttrOut { Attr = AttrOf(attributes) });
@@ -175,8 +174,8 @@ internal sealed partial class FuseSession
     }
 
     /// <summary>
-    /// Without what the umask withholds, which the replicas are told apart (<see cref="ModeBits.Withheld"/>). That is
-    /// nothing if the kernel has applied it.
+    /// Moves the bits that the umask clears to <see cref="ModeBits.Withheld"/>. There are none if the kernel has
+    /// applied the umask.
     /// </summary>
     private static uint Masked(uint mode, uint umask) =>
         (mode & ~umask) | ((mode & umask) << ModeBits.WithheldShift & ModeBits.Withheld);
@@ -340,17 +339,18 @@ internal sealed partial class FuseSession
     }
 
     /// <summary>
-    /// The kernel takes the attributes in these replies whenever their thread gets to run, even after a later open or
-    /// lock has invalidated them for another mount's change.
+    /// The kernel applies the attributes in these replies whenever their thread runs, even after a later open or lock
+    /// has invalidated them for another mount's change.
     /// </summary>
     private long AttributeMicrosFor(FuseOpcode opcode) =>
         opcode is FuseOpcode.SetAttr or FuseOpcode.Link && !_files.HasDelegation ? 0 : _options.AttributeMicros;
 
-    /// <summary>A name that the kernel gets, with the node behind it.</summary>
+    /// <summary>Builds a dentry for the kernel, and counts the lookup.</summary>
     private FuseEntryOut EntryOf(in FileAttributes attributes, FuseOpcode opcode = FuseOpcode.Lookup)
     {
         _kernel.NoteSent(attributes, lookups: 1);
-        (long entryMicros, long attributeMicros) = (CachesDentries ? _options.EntryMicros : 0, AttributeMicrosFor(opcode));
+        (long entryMicros, long attributeMicros) =
+            (CachesDentries ? _options.EntryMicros : 0, AttributeMicrosFor(opcode));
         return new FuseEntryOut
         {
             NodeId = attributes.Handle.Packed,

@@ -6,11 +6,13 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
 
-// Path resolution. The kernel walks through cached names that another mount may have changed. A call that must not go
-// by such a name gets ESTALE; the kernel then repeats it once, looking up every name. That repetition must succeed.
+// Path resolution. The kernel walks through cached dentries that another mount may have changed. A call that must not
+// use a stale one gets ESTALE; the kernel then retries it once, looking up every name. That retry must succeed.
 internal sealed partial class FuseSession
 {
-    /// <summary>Lookups of a name that is replaced each time before a link is read, or a file pinned.</summary>
+    /// <summary>
+    /// Bounds the lookups of a name that is replaced each time before its link is read, or its file pinned.
+    /// </summary>
     private const int MaxLookups = 64;
 
     private readonly StaleRetries _retries;
@@ -20,11 +22,11 @@ internal sealed partial class FuseSession
     private ulong[] _activeAtTick = [];
 
     /// <summary>
-    /// Not while a call may be repeated: its thread's next call must show by its lookups that it is another one.
+    /// Not while a call may be retried: only its lookups distinguish the thread's next call from the retry.
     /// </summary>
     private bool CachesDentries => _options.EntryMicros > 0 && _retries.IsEmpty;
 
-    /// <summary>ESTALE if the call may have reached its node through a name that is out of date.</summary>
+    /// <summary>ESTALE if the call may have reached its node through a stale dentry.</summary>
     private ValueTask<Errno> CheckPathAsync(FuseRequest request) =>
         _retries.Reached(request.Caller.Pid, request.Node.Packed)
             ? new(Errno.Ok) : _dentries.CheckAsync(request.Caller, request.Node);
@@ -33,20 +35,20 @@ internal sealed partial class FuseSession
     private async ValueTask LookUpAsync(FuseRequest request, byte[] name)
     {
         (Caller caller, FileHandle parent) = (request.Caller, request.Node);
-        bool isRepeated = _retries.LooksUp(caller.Pid, parent.Packed, name);
-        request.AcceptsRemoved &= isRepeated;
+        bool isRetry = _retries.LooksUp(caller.Pid, parent.Packed, name);
+        request.AcceptsRemoved &= isRetry;
         long stamp = _files.Cache.LeaseStampOf(parent);
         Outcome<FileAttributes> found =
-            await (isRepeated ? LookUpForRetryAsync(caller, parent, name) : _files.LookupAsync(caller, parent, name));
+            await (isRetry ? LookUpForRetryAsync(caller, parent, name) : _files.LookupAsync(caller, parent, name));
         if (found.Error == Errno.ESTALE
-            || (found.Error == Errno.ENOENT && !isRepeated && await _dentries.CheckAsync(caller, parent) == Errno.ESTALE))
+            || (found.Error == Errno.ENOENT && !isRetry && await _dentries.CheckAsync(caller, parent) == Errno.ESTALE))
         {
             found = await LookUpInSuccessorAsync(caller, parent, name, found.Error);
         }
         ReplyNamed(request, name, stamp, found);
     }
 
-    /// <summary>A lookup of a repeated call. What it finds must stay usable, as there is no third attempt.</summary>
+    /// <summary>A lookup of a retried call. What it finds must stay usable, as there is no third attempt.</summary>
     private async ValueTask<Outcome<FileAttributes>> LookUpForRetryAsync(Caller caller, FileHandle parent, byte[] name)
     {
         await _files.RetainRemovedFilesAsync();
@@ -61,7 +63,7 @@ internal sealed partial class FuseSession
             byte[]? target = null;
             if ((found.Value.Mode & ModeBits.TypeMask) == ModeBits.Symlink)
             {
-                // The replicas keep only regular files after their removal.
+                // The replicas retain only regular files after their removal.
                 target = new byte[FileLimits.MaxSymlinkBytes];
                 Outcome<int> length = await _files.ReadlinkAsync(caller, found.Value.Handle, target);
                 if (length.Error == Errno.ESTALE && attempt < MaxLookups)
@@ -70,7 +72,7 @@ internal sealed partial class FuseSession
                 }
                 target = length.Failed ? null : target[..length.Value];
             }
-            // Against this mount's own removals, a file is kept only while it is in use here.
+            // A file survives this mount's own removals only while it is in use here.
             OpenInode? pinned = null;
             if ((found.Value.Mode & ModeBits.TypeMask) == ModeBits.Regular
                 && (pinned = await _files.PinAsync(caller, found.Value.Handle, removals)) is null
@@ -84,9 +86,9 @@ internal sealed partial class FuseSession
     }
 
     /// <summary>
-    /// A name is missing in a directory that another mount has removed or moved. The kernel does not repeat a call
-    /// whose ESTALE comes from looking up the name that it is to make, so the answer is ENOENT if the directory that is
-    /// in that place now lacks the name too. What is there is not given out: who has the old directory open would find
+    /// A name is missing in a directory that another mount has removed or moved. The kernel does not retry a call whose
+    /// ESTALE comes from looking up the name that it is to create, so the reply is ENOENT if the directory now at that
+    /// path lacks the name too. An existing entry is not returned: a program that has the old directory open would find
     /// the new one's files in it, and might remove them.
     /// </summary>
     /// <param name="error">ESTALE if the directory was removed, else ENOENT.</param>
@@ -112,7 +114,7 @@ internal sealed partial class FuseSession
         return path != Errno.Ok ? path : await _files.ReadlinkAsync(request.Caller, request.Node, target);
     }
 
-    /// <param name="stamp">Of the directory's lease before the name was made.</param>
+    /// <param name="stamp">The directory's lease stamp before the name was created.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask ReplyCreatedAsync(FuseRequest request, byte[] name, long stamp,
         ValueTask<Outcome<FileAttributes>> pending) => ReplyNamed(request, name, stamp, await pending);
@@ -137,7 +139,7 @@ internal sealed partial class FuseSession
         KeepTicking();
     }
 
-    /// <summary>A repeated call sees a file that has gone since its lookup as that found it.</summary>
+    /// <summary>If the file is gone, a retried call gets the attributes that its lookup found.</summary>
     private Outcome<FileAttributes> OrAsFound(FuseRequest request, in Outcome<FileAttributes> outcome) =>
         outcome.Error == Errno.ESTALE && _retries.Found(request.Caller.Pid, request.Node.Packed) is { } found
             ? found : outcome;

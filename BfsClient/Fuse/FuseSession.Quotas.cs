@@ -6,7 +6,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
 
-// What "bfs quota" asks for.
+// The ioctls of "bfs quota".
 internal sealed partial class FuseSession
 {
     private ValueTask QuotaCall(FuseRequest request, uint command, ref FuseReader reader)
@@ -39,12 +39,12 @@ internal sealed partial class FuseSession
             [.. BitConverter.GetBytes(outcome.Value.Directory.Packed), .. outcome.Value.Name.Span]);
     }
 
-    /// <summary>The call returns how many bytes it got.</summary>
+    /// <summary>The ioctl returns the length of its output.</summary>
     private void ReplyQuotaCall(FuseRequest request, Errno error, ReadOnlySpan<byte> got)
     {
         if (error != Errno.Ok)
         {
-            // The kernel would take the first of these for a mount that knows no such calls at all.
+            // The kernel would take ENOSYS to mean that the mount supports no ioctl at all.
             ReplyError(request, error is Errno.ENOSYS or Errno.EROFS ? Errno.EOPNOTSUPP : error);
             return;
         }

@@ -8,8 +8,8 @@ internal sealed partial class FuseSession
     private bool _isSignalPollArmed;
 
     /// <summary>
-    /// Over io_uring the kernel does not tell of a signal that comes before the request has arrived
-    /// (fuse_uring_prepare_send), and word of a later one may overtake the request.
+    /// Over io_uring the kernel sends no INTERRUPT for a signal that precedes the request's arrival
+    /// (fuse_uring_prepare_send), and a later INTERRUPT may overtake the request.
     /// </summary>
     private bool _missesSignals;
 
@@ -17,10 +17,10 @@ internal sealed partial class FuseSession
     public Func<uint, bool> IsSignalled { get; init; } = _ => false;
 
     /// <summary>
-    /// A signal for somebody who waits. Programs do not expect calls on files to end for a timer or a child's end, so
-    /// only one that is being killed is heeded: then nobody is left to be told the result. The kernel tells of signals
-    /// once only, so these requests are looked at from time to time. A wait for a lock ends by itself at a signal. It
-    /// is abandoned only if it is still there at the next look, as when the replicas do not answer.
+    /// A waiting caller got a signal. Programs do not expect a timer or SIGCHLD to interrupt file calls, so a request
+    /// is abandoned only if its caller is being killed. The kernel reports only the first signal, so these requests are
+    /// polled. A wait for a lock ends by itself at a signal; it is abandoned only if it is still there at the next
+    /// poll, as when the replicas do not answer.
     /// </summary>
     private void Interrupt(ref FuseReader reader)
     {
@@ -46,7 +46,7 @@ internal sealed partial class FuseSession
             }
             request.Abandoned = true;
             SendHeader(request, Errno.EINTR);
-            // What was not sent to the replicas yet ends now.
+            // Cancels operations that were not sent yet.
             _files.Interrupt(request);
         }
         if (waiting)

@@ -3,7 +3,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
 
-// What statx(2) tells and stat(2) does not: when a file was made. The kernel asks only if a program wants that.
+// STATX, which adds the birth time. The kernel sends it only if a program wants that.
 internal sealed partial class FuseSession
 {
     /// <summary>STATX_BASIC_STATS and STATX_BTIME.</summary>
@@ -36,7 +36,7 @@ internal sealed partial class FuseSession
             Btime = TimeOf(file.BtimeNanos),
             Ctime = TimeOf(file.CtimeDateNanos),
             Mtime = TimeOf(file.MtimeNanos),
-            // As the kernel packs both into one number: 12 bits of the major one amid the minor.
+            // The kernel's encoding: 12 bits of the major number amid the minor.
             RdevMajor = (file.Rdev >> 8) & 0xfff,
             RdevMinor = (file.Rdev & 0xff) | ((file.Rdev >> 12) & 0xfff00),
         });

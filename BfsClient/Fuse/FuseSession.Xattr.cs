@@ -20,7 +20,7 @@ internal sealed partial class FuseSession
         NoteChange(request.Node, name);
         return !reader.Ok ? default
             : set.Flags > (uint)ExtendedChange.Replace ? Refuse(request, Errno.EINVAL)
-            // Older kernels pass this on from anybody, unchecked: its sender would be taken for capable.
+            // Older kernels pass this on from any user, unchecked: its sender would be taken for capable.
             : value.IsEmpty && name.SequenceEqual(CapabilitiesName) ? Refuse(request, Errno.EINVAL)
             : value.Length > FileLimits.MaxExtendedBytes ? Refuse(request, Errno.ENOSPC)
             : ReplyStatusAsync(request, _files.SetXattrAsync(request.Caller, request.Node, name,
@@ -64,7 +64,7 @@ internal sealed partial class FuseSession
             : _files.GetXattrAsync(request.Caller, request.Node, name, room));
     }
 
-    /// <summary>The kernel keeps it, and lets callers in by it.</summary>
+    /// <summary>The kernel caches the ACL, and checks permissions by it.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<Outcome<int>> GetAclAsync(FuseRequest request, Memory<byte> room)
     {

@@ -7,19 +7,19 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Fuse;
 
-/// <summary>What the kernel is told when a session starts, and how long it may keep what it learns.</summary>
+/// <summary>The parameters of a session, and the TTLs of the kernel's caches.</summary>
 public sealed record FuseSessionOptions
 {
-    /// <summary>How long the kernel may use attributes without asking, microseconds.</summary>
+    /// <summary>The TTL of the kernel's attributes, microseconds.</summary>
     public required long AttributeMicros { get; init; }
 
-    /// <summary>How long the kernel may use a name without asking, microseconds.</summary>
+    /// <summary>The TTL of the kernel's dentries, microseconds.</summary>
     public required long EntryMicros { get; init; }
 
     /// <summary>No page caching, appends at the real end.</summary>
     public required bool Strict { get; init; }
 
-    /// <summary>Otherwise the kernel is told once that there are none, and does not ask again.</summary>
+    /// <summary>If false, the first request for one gets ENOSYS, and the kernel sends no more.</summary>
     public bool ExtendedAttributes { get; init; }
 
     public required int ReadaheadBytes { get; init; }
@@ -34,8 +34,8 @@ internal interface IFuseReplies
 
 /// <summary>
 /// Translates between the kernel's requests and file operations: parses a request, starts the operation, and replies
-/// when it is done. All in the event loop; many requests are under way at a time. The parts: this file receives and
-/// replies; .Names handles what works on names and attributes; .Files on open files; .Directories on listings.
+/// when it is done. It runs in the event loop, with many requests in flight. This file receives and replies; the other
+/// parts handle one group of requests each.
 /// </summary>
 internal sealed partial class FuseSession
 {
@@ -62,7 +62,7 @@ internal sealed partial class FuseSession
         Action<Action> later)
     {
         (_files, _replies, _options, _isKilled, _later) = (files, replies, options, isKilled, later);
-        _pages = new KernelPages(_kernel, (file, leastSize) => InvalidatePages(file, leastSize));
+        _pages = new KernelPages(_kernel, (file, minSize) => InvalidatePages(file, minSize));
         _dentries = new KernelDentries(files, options.EntryMicros);
         EventPump.Drain(files.Events.StaleAttributes, InvalidateAttributes);
         EventPump.Serve(files.Events.PageWriteBacks, _pages.DropAsync);
@@ -82,10 +82,10 @@ internal sealed partial class FuseSession
     /// <summary>Called when the kernel's INIT was answered: the drive is usable.</summary>
     public Action? Started { get; set; }
 
-    /// <summary>Asked when the kernel offers to send its requests over io_uring.</summary>
+    /// <summary>Called when the kernel offers to send its requests over io_uring.</summary>
     public Func<bool> AcceptsRings { get; init; } = () => false;
 
-    /// <summary>Whether the kernel has offered to tell of sync(2).</summary>
+    /// <summary>Whether the kernel has offered to send SYNCFS.</summary>
     public bool ReceivesSyncFs { get; private set; }
 
     /// <summary>Files and directories that programs have open.</summary>
@@ -95,7 +95,7 @@ internal sealed partial class FuseSession
     public int ActiveRequests => _active.Count;
 
     /// <summary>
-    /// Whether a program may be about to call: none waits, or one has got its reply since this was last asked.
+    /// Whether a program may be about to call: none waits, or one has got its reply since the last check.
     /// </summary>
     public bool ExpectsCall()
     {

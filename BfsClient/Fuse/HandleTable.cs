@@ -2,7 +2,7 @@ using BfsClient.WriteBack;
 
 namespace BfsClient.Fuse;
 
-/// <summary>Open files by the number that the kernel holds for them.</summary>
+/// <summary>Maps the kernel's file handles (fh) to open files.</summary>
 internal sealed class HandleTable
 {
     private readonly List<OpenFile?> _files = [null];

@@ -43,7 +43,7 @@ internal sealed unsafe class HiddenFileSystem : IDisposable
 
     public void Dispose()
     {
-        // First, or the kernel would wait for answers from this very thread.
+        // First, or the kernel would wait for replies from this very thread.
         Device.Dispose();
         _keeper?.Dispose();
     }
@@ -52,8 +52,8 @@ internal sealed unsafe class HiddenFileSystem : IDisposable
         Native.Check(Native.ConfigureFileSystem(context.Number(), command, key, value), $"fsconfig {key}".TrimEnd());
 
     /// <summary>
-    /// Sends a descriptor to a socket that nobody reads. When a process is killed, the kernel releases its descriptors
-    /// in an order of its own, but what lies in a socket after all of them: so the device is closed first then too.
+    /// Sends a descriptor to a socket that is never read. When a process is killed, the kernel releases its descriptors
+    /// in an arbitrary order, but those in a socket last: so the device is closed first then too.
     /// </summary>
     private static SafeHandle Keep(SafeHandle kept)
     {

@@ -10,7 +10,7 @@ namespace BfsClient.Fuse;
 [SupportedOSPlatform("linux")]
 internal sealed unsafe class IoRing : IDisposable
 {
-    /// <summary>So many submissions wait for <see cref="Enter"/> at most.</summary>
+    /// <summary>The most submissions that can wait for <see cref="Enter"/>.</summary>
     public const int Depth = 32;
 
     // The numbers are those of include/uapi/linux/io_uring.h.
@@ -40,17 +40,17 @@ internal sealed unsafe class IoRing : IDisposable
         _submissions = MappedMemory.Of(_descriptor, SubmissionsOffset, Depth * sizeof(Submission));
     }
 
-    /// <summary>For how many more submissions.</summary>
-    public int Room => Depth - (int)(Word(_layout.SubmittedTail) - Word(_layout.SubmittedHead));
+    /// <summary>Free slots in the submission queue.</summary>
+    public int FreeSlots => Depth - (int)(Word(_layout.SubmittedTail) - Word(_layout.SubmittedHead));
 
-    /// <summary>From now on it is the calling thread's.</summary>
+    /// <summary>Enables the ring for the calling thread.</summary>
     public void Take() =>
         Native.Check((int)Native.Call(RegisterCall, _descriptor.Number(), EnableRings), "io_uring_register");
 
     /// <summary>The next <see cref="Enter"/> hands it to the kernel.</summary>
     public void Add(in Submission submission)
     {
-        while (Room == 0)
+        while (FreeSlots == 0)
         {
             Enter(TimeSpan.Zero);
         }
@@ -58,17 +58,17 @@ internal sealed unsafe class IoRing : IDisposable
     }
 
     /// <summary>Submits, and waits for a completion.</summary>
-    /// <param name="patience">Zero: takes all that has come; null: waits for as long as it takes.</param>
-    public void Enter(TimeSpan? patience)
+    /// <param name="timeout">Zero: only collects completions; null: no timeout.</param>
+    public void Enter(TimeSpan? timeout)
     {
-        // Otherwise a processor counts as waiting for a disk whenever the drive is idle.
+        // Otherwise a processor counts as in iowait whenever the drive is idle.
         uint flags = GetEvents | HasTimeout | ((_layout.Features & CanDoWithoutIoWait) != 0 ? NoIoWait : 0);
-        (long seconds, long ticks) = Math.DivRem(patience.GetValueOrDefault().Ticks, TimeSpan.TicksPerSecond);
-        long* timeout = stackalloc long[] { seconds, ticks * TimeSpan.NanosecondsPerTick };
-        long* waiting = stackalloc long[] { 0, 0, patience is null ? 0 : (long)timeout };
-        // A request takes the kernel several steps, and it goes on only while more is wanted (__io_run_local_work).
-        uint wanted = patience == TimeSpan.Zero ? _layout.CompletionCount : 1;
-        int result = (int)Native.Call(EnterCall, _descriptor.Number(), Depth - Room, (nint)wanted, (nint)flags,
+        (long seconds, long ticks) = Math.DivRem(timeout.GetValueOrDefault().Ticks, TimeSpan.TicksPerSecond);
+        long* timespec = stackalloc long[] { seconds, ticks * TimeSpan.NanosecondsPerTick };
+        long* waiting = stackalloc long[] { 0, 0, timeout is null ? 0 : (long)timespec };
+        // A request takes the kernel several steps, and it continues only while more is wanted (__io_run_local_work).
+        uint wanted = timeout == TimeSpan.Zero ? _layout.CompletionCount : 1;
+        int result = (int)Native.Call(EnterCall, _descriptor.Number(), Depth - FreeSlots, (nint)wanted, (nint)flags,
             (nint)waiting, 3 * sizeof(long));
         if (result < 0
             && Marshal.GetLastPInvokeError() is not (Native.EINTR or Native.ETIME or Native.EAGAIN or Native.EBUSY))

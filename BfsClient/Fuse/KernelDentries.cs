@@ -7,26 +7,28 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// The names that the kernel may have in its dentry cache, to check those that lead to a node. A name is right while
-/// the lease on its directory holds; otherwise it is looked up again. Names stay here until they expire, also after
-/// the kernel was given others in their place: a thread may have passed one before that.
+/// Tracks the dentries that the kernel may have cached, to check those that lead to a node. A dentry is valid while the
+/// lease on its directory holds; otherwise it is looked up again. Entries stay until they expire, even after the kernel
+/// got replacements: a thread may have passed one before that.
 /// </summary>
-/// <param name="entryMicros">How long the kernel caches a name.</param>
+/// <param name="entryMicros">The TTL of the kernel's dentries.</param>
 internal sealed class KernelDentries(FileOperations files, long entryMicros)
 {
     /// <summary>At some 200 bytes each. With more, no path is trusted until these have expired.</summary>
     public const int MaxEntries = 1 << 19;
 
-    /// <summary>Seconds for a thread to get from a cached name to its request.</summary>
+    /// <summary>Seconds for a thread to get from a cached dentry to its request.</summary>
     private const int SlackTicks = 3;
 
-    /// <summary>With more names above a node, or more to look up, it is cheaper to let the kernel walk again.</summary>
+    /// <summary>
+    /// With more dentries above a node, or more to look up, it is cheaper to let the kernel walk again.
+    /// </summary>
     private const int MaxVisited = 256;
     private const int MaxUnverified = 32;
 
     private readonly long _lifeTicks = SlackTicks + ((entryMicros + 999_999) / 1_000_000);
 
-    // The newest name of each node; it links the others.
+    // The newest dentry of each node, which links the others.
     private readonly Dictionary<ulong, Entry> _byNode = new(HandleComparer.Instance);
 
     // The newest entry of each place, by a hash of directory and name.
@@ -38,7 +40,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
     private long _incompleteUntil;
 
     /// <summary>A name in a directory.</summary>
-    /// <param name="Stamp">Of the directory's lease before the name was read or made.</param>
+    /// <param name="Stamp">The directory's lease stamp before the name was read or created.</param>
     public readonly record struct Place(FileHandle Parent, byte[] Name, long Stamp)
     {
         public ulong Key => NameHash.KeyOf(Name) + Parent.Packed;
@@ -46,8 +48,8 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
 
     public bool IsEmpty => _count == 0 && _now >= _incompleteUntil;
 
-    /// <summary>The kernel is given a name.</summary>
-    /// <param name="isCached">If not, the name only links the node to the cached names above it.</param>
+    /// <summary>The kernel is sent a dentry.</summary>
+    /// <param name="isCached">If not, the entry only links the node to the cached dentries above it.</param>
     public void NoteSent(Place place, FileHandle node, bool isCached)
     {
         long stamp = files.Cache.LeaseHolds(place.Parent, place.Stamp)
@@ -65,7 +67,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
         At(new Place(parent, name, Stamp: 0)) is var entry && IsLive(entry) && entry.Node == node
             && _now >= Math.Max(entry.AmbiguousUntil, _incompleteUntil);
 
-    /// <summary>The kernel moves its cached name along with a rename, also if that name was out of date.</summary>
+    /// <summary>The kernel moves its dentry along with a rename, even a stale one.</summary>
     public void Renamed(Place from, Place to, bool exchanges)
     {
         (Entry? moved, Entry? other) = (Take(from), exchanges ? Take(to) : null);
@@ -82,7 +84,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
         }
     }
 
-    /// <summary>The kernel has dropped the node, and so all its names.</summary>
+    /// <summary>FORGET: the kernel has evicted the node, and so all its dentries.</summary>
     public void Forget(ulong node)
     {
         while (_byNode.TryGetValue(node, out Entry? entry))
@@ -112,14 +114,14 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
         expired.ForEach(Remove);
     }
 
-    /// <summary>ESTALE if a cached name of the node, or of a directory above it, is out of date.</summary>
+    /// <summary>ESTALE if a cached dentry of the node, or of an ancestor, is stale.</summary>
     public ValueTask<Errno> CheckAsync(in Caller caller, FileHandle node)
     {
         if (entryMicros == 0 || _now < _incompleteUntil)
         {
             return new(entryMicros == 0 ? Errno.Ok : Errno.ESTALE);
         }
-        List<Entry>? doubtful = null;
+        List<Entry>? unverified = null;
         int visited = 0;
         _visit++;
         _toVisit.Clear();
@@ -132,15 +134,15 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
                 _toVisit.Push(entry.Place.Parent.Packed);
                 if (_now < entry.CachedUntil && !IsLeased(entry))
                 {
-                    (doubtful ??= []).Add(entry);
+                    (unverified ??= []).Add(entry);
                 }
-                if (++visited > MaxVisited || doubtful?.Count > MaxUnverified)
+                if (++visited > MaxVisited || unverified?.Count > MaxUnverified)
                 {
                     return new(Errno.ESTALE);
                 }
             }
         }
-        return doubtful is null ? new(Errno.Ok) : CheckAllAsync(caller, doubtful);
+        return unverified is null ? new(Errno.Ok) : CheckAllAsync(caller, unverified);
     }
 
     /// <summary>
@@ -210,7 +212,7 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
 
     private Entry? Newest(ulong node) => _byNode.GetValueOrDefault(node);
 
-    /// <summary>A node's names are in the order of their expiry.</summary>
+    /// <summary>A node's dentries are in the order of their expiry.</summary>
     private bool IsLive([NotNullWhen(true)] Entry? entry) => _now < entry?.Expires;
 
     private bool IsLeased(Entry entry) => files.Cache.LeaseHolds(entry.Place.Parent, entry.Place.Stamp);
@@ -287,10 +289,10 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
         /// <summary>Until this tick a thread may have passed the name when it led to another node.</summary>
         public long AmbiguousUntil { get; set; }
 
-        /// <summary>The last check that came here; outdated names may form a cycle.</summary>
+        /// <summary>The last check that visited it; stale dentries may form a cycle.</summary>
         public long Visit { get; set; }
 
-        /// <summary>Other names of the node.</summary>
+        /// <summary>Other dentries of the node.</summary>
         public Entry? Newer { get; set; }
         public Entry? Older { get; set; }
 

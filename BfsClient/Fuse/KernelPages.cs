@@ -12,16 +12,16 @@ namespace BfsClient.Fuse;
 /// <param name="invalidate">See <see cref="FuseSession.InvalidatePages"/>.</param>
 internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, ValueTask> invalidate)
 {
-    /// <summary>Readers that keep coming delay an invalidation by so many reads.</summary>
+    /// <summary>A stream of readers delays an invalidation by at most this many reads.</summary>
     private const int MaxReadsAwaited = 8;
 
-    // By node. Invalidations of a file take turns, so that calls which need the same one share it.
+    // By node. Invalidations of a file are serialized, so that calls which need the same one share it.
     private readonly Dictionary<ulong, Latch> _turns = new(HandleComparer.Instance);
     private readonly Dictionary<ulong, int> _reads = new(HandleComparer.Instance);
     private readonly Dictionary<ulong, Signal> _awaitingRead = new(HandleComparer.Instance);
 
     /// <summary>A lock was granted.</summary>
-    /// <param name="current">The file's attributes since then. Without them the pages are dropped in any case.</param>
+    /// <param name="current">The file's attributes since then. Without them the pages are always invalidated.</param>
     public async ValueTask RefreshAsync(OpenFile file, Outcome<FileAttributes> current)
     {
         if (!current.Failed && !_turns.ContainsKey(file.Handle.Packed) && view.IsCurrent(current.Value))
@@ -35,7 +35,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
             file.Inode.Cached.RevalidateIfInexact(newest);
             if (current.Failed)
             {
-                await InvalidateAsync(file.Handle, leastSize: 0);
+                await InvalidateAsync(file.Handle, minSize: 0);
             }
             else if (!view.IsCurrent(newest))
             {
@@ -50,7 +50,8 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
     }
 
     /// <summary>
-    /// A file is being opened. The kernel drops its pages by itself then, but keeps the size, where reads would end.
+    /// A file is being opened. The kernel invalidates its pages by itself then, but keeps the size, at which reads
+    /// would end.
     /// </summary>
     public ValueTask ExtendAsync(OpenFile file)
     {
@@ -64,7 +65,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         await TakeTurnAsync(file);
         try
         {
-            await InvalidateAsync(file, leastSize: 0);
+            await InvalidateAsync(file, minSize: 0);
         }
         finally
         {
@@ -108,10 +109,10 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         }
     }
 
-    private async ValueTask InvalidateAsync(FileHandle file, ulong leastSize)
+    private async ValueTask InvalidateAsync(FileHandle file, ulong minSize)
     {
-        view.SizeRaised(file.Packed, leastSize);
-        await invalidate(file, leastSize);
+        view.SizeRaised(file.Packed, minSize);
+        await invalidate(file, minSize);
     }
 
     /// <summary>

@@ -13,7 +13,7 @@ internal sealed class KernelRights
 {
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
 
-    /// <summary>What the kernel was given different values of.</summary>
+    /// <summary>The fields of which the kernel was sent different values.</summary>
     [Flags]
     private enum Ambiguous : byte
     {
@@ -25,7 +25,7 @@ internal sealed class KernelRights
     }
 
     /// <summary>The kernel is sent these attributes.</summary>
-    /// <param name="lookups">How many more times it has to forget the node.</param>
+    /// <param name="lookups">The increase of its lookup count.</param>
     public void NoteSent(in FileAttributes attributes, ulong lookups = 0)
     {
         FileRights rights = FileRights.Of(attributes);
@@ -71,7 +71,7 @@ internal sealed class KernelRights
         }
     }
 
-    /// <param name="lookups">With the last of them the kernel has nothing of the node.</param>
+    /// <param name="lookups">The decrease of the lookup count; at zero the kernel has evicted the node.</param>
     public void Forget(ulong node, ulong lookups)
     {
         if (_entries.Remove(node, out Entry entry) && entry.Lookups > lookups)
@@ -83,10 +83,10 @@ internal sealed class KernelRights
     /// <summary>Those that the kernel was sent last; null if none.</summary>
     public FileRights? LastOf(ulong node) => _entries.TryGetValue(node, out Entry entry) ? entry.Last : null;
 
-    /// <summary>Whether the kernel has this owner and group for sure.</summary>
+    /// <summary>Whether the kernel certainly has this owner and group.</summary>
     public bool HasOwner(in FileAttributes file) => Has(file, Ambiguous.Uid | Ambiguous.Gid);
 
-    /// <summary>Whether it has owner, group and mode for sure.</summary>
+    /// <summary>Whether it certainly has this owner, group and mode.</summary>
     public bool HasMode(in FileAttributes file) => Has(file, Ambiguous.Uid | Ambiguous.Gid | Ambiguous.Mode);
 
     /// <summary>Whether it has this ACL or none cached, in which case no check of its has needed one.</summary>

@@ -9,8 +9,8 @@ namespace BfsClient.Fuse;
 /// <param name="Max"><see cref="ulong.MaxValue"/> if the file's history is not known.</param>
 internal readonly record struct KernelSize(ulong Min, ulong MinAtWrite, ulong Max)
 {
-    /// <param name="isSure">The kernel has no inode for the file yet.</param>
-    public static KernelSize First(ulong size, bool isSure) => new(size, size, isSure ? size : ulong.MaxValue);
+    /// <param name="isExact">The kernel has no inode for the file yet.</param>
+    public static KernelSize First(ulong size, bool isExact) => new(size, size, isExact ? size : ulong.MaxValue);
 
     /// <summary>The kernel may take this size, or keep its own.</summary>
     public KernelSize Offered(ulong size) =>

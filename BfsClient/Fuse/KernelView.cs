@@ -4,29 +4,29 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// What the kernel has of each inode, for close-to-open: an open file must not be served from attributes or pages that
-/// the replicas have since outdated. A reply that was sent shows nothing: the thread that it is for may be suspended
-/// before it acts on it, while another opens the file; and the kernel ignores attributes that it asked for before it
-/// took others. So this says what is sure. Bounded; what is forgotten counts as outdated.
+/// Tracks what the kernel has cached of each inode, for close-to-open: an open file must not be served from stale
+/// attributes or pages. Sending a reply proves nothing: its thread may be suspended before it applies it, while another
+/// opens the file, and the kernel ignores attributes that it requested before it applied others. So this records only
+/// what is certain. It is bounded; an evicted entry counts as stale.
 /// </summary>
 internal sealed class KernelView
 {
-    /// <summary>Beyond so many nodes, at some 100 bytes each, the older half is forgotten.</summary>
+    /// <summary>Beyond this many nodes, of some 100 bytes each, the older half is evicted.</summary>
     public const int MaxNodes = 1 << 18;
 
     private readonly Dictionary<ulong, Entry> _entries = new(HandleComparer.Instance);
 
-    // Whether the kernel has nothing of the nodes that are not here.
+    // Whether the kernel has no nodes but those in the table.
     private bool _isComplete = true;
 
-    // Grows with all that the kernel is told.
+    // A logical clock for eviction.
     private long _now;
 
-    /// <summary>By which owners, modes and ACLs it checks calls.</summary>
+    /// <summary>The owners, modes and ACLs by which the kernel checks calls.</summary>
     public KernelRights Rights { get; } = new();
 
-    /// <summary>The kernel gets these attributes.</summary>
-    /// <param name="lookups">How many more times it has to forget the node.</param>
+    /// <summary>The kernel is sent these attributes.</summary>
+    /// <param name="lookups">The increase of its lookup count.</param>
     public void NoteSent(in FileAttributes attributes, ulong lookups = 0)
     {
         ulong node = attributes.Handle.Packed;
@@ -34,10 +34,10 @@ internal sealed class KernelView
         if (!_entries.TryGetValue(node, out Entry entry))
         {
             entry.Attributes = _isComplete ? ctime : 0;
-            entry.Size = KernelSize.First(attributes.SizeBytes, isSure: _isComplete);
+            entry.Size = KernelSize.First(attributes.SizeBytes, isExact: _isComplete);
         }
         Rights.NoteSent(attributes, lookups);
-        // Older ones that are on their way as well may be the ones that it takes.
+        // The kernel may apply an older reply that is also in flight.
         Store(node, entry with
         {
             Sent = ctime,
@@ -48,10 +48,11 @@ internal sealed class KernelView
         });
     }
 
-    /// <summary>A file is opened and these are its attributes now.</summary>
-    /// <param name="attributesHold">Whether the kernel's attributes, if it still has any, are these. If not, it is to
-    /// drop them at once.</param>
-    /// <returns>Whether pages that the kernel has cached are the file's content.</returns>
+    /// <summary>A file is opened with these current attributes.</summary>
+    /// <param name="attributesHold">
+    /// Whether the kernel's attributes, if it has any, are these. If not, they must be invalidated at once.
+    /// </param>
+    /// <returns>Whether the kernel's cached pages are current.</returns>
     public bool Opened(in FileAttributes attributes, out bool attributesHold)
     {
         ulong node = attributes.Handle.Packed;
@@ -72,7 +73,7 @@ internal sealed class KernelView
         _entries.TryGetValue(attributes.Handle.Packed, out Entry entry) && entry.Sent == attributes.CtimeNanos
             && entry.Attributes == entry.Sent && entry.Pages == entry.Sent;
 
-    /// <summary>The kernel has dropped attributes and pages of the file since it became this version.</summary>
+    /// <summary>The kernel has invalidated the file's attributes and pages since it became this version.</summary>
     public void Invalidated(in FileAttributes attributes)
     {
         (ulong node, long ctime) = (attributes.Handle.Packed, attributes.CtimeNanos);
@@ -96,10 +97,10 @@ internal sealed class KernelView
     public void SizeRaised(ulong node, ulong size) => SetSize(node, SizeOf(node).Raised(size));
 
     /// <summary>
-    /// A file whose opening said that pages do not hold is read: so its opening has returned, and before that the
-    /// kernel dropped the pages.
+    /// A file whose open had no FOPEN_KEEP_CACHE is read: so the open has returned, and the kernel has invalidated the
+    /// pages.
     /// </summary>
-    /// <param name="attributes">Those of the opening.</param>
+    /// <param name="attributes">Those of the open.</param>
     public void PagesDropped(in FileAttributes attributes)
     {
         if (_entries.TryGetValue(attributes.Handle.Packed, out Entry entry))
@@ -109,8 +110,8 @@ internal sealed class KernelView
     }
 
     /// <summary>
-    /// Whether the kernel may have pages of the file: it read it, and nothing was heard of a change since. They may be
-    /// outdated all the same.
+    /// Whether the kernel may have pages of the file: it has read it, and no change is known since. They may still be
+    /// stale.
     /// </summary>
     public bool MayHavePages(ulong node) =>
         _entries.TryGetValue(node, out Entry entry) && entry.Pages != 0 && entry.Pages == entry.Sent;
@@ -133,9 +134,8 @@ internal sealed class KernelView
         }
     }
 
-    /// <param name="lookups">How many of those that it was told are forgotten; with the last, the kernel has nothing of
-    /// the node.</param>
-    /// <returns>Whether that is sure to have been the last.</returns>
+    /// <param name="lookups">The decrease of the lookup count; at zero the kernel has evicted the node.</param>
+    /// <returns>Whether it has certainly reached zero.</returns>
     public bool Forget(ulong node, ulong lookups)
     {
         Rights.Forget(node, lookups);
@@ -153,13 +153,13 @@ internal sealed class KernelView
     }
 
     private Entry EntryOf(ulong node) => _entries.TryGetValue(node, out Entry entry)
-        ? entry : new Entry { Size = KernelSize.First(0, isSure: false) };
+        ? entry : new Entry { Size = KernelSize.First(0, isExact: false) };
 
     private void Store(ulong node, Entry entry)
     {
         if (_entries.Count >= MaxNodes && !_entries.ContainsKey(node))
         {
-            // Calls that are under way are about the others.
+            // Calls in flight concern the newer half.
             foreach ((ulong old, Entry known) in _entries)
             {
                 if (known.LastUsed < _now - (MaxNodes / 2))
@@ -172,12 +172,13 @@ internal sealed class KernelView
         _entries[node] = entry with { LastUsed = _now++ };
     }
 
-    /// <param name="Sent">Change time in the attributes last given to the kernel.</param>
-    /// <param name="Attributes">The kernel's attributes, if it has any that count, are of this change time or a later
-    /// one; 0: not known.</param>
-    /// <param name="Pages">The same of the pages that it has cached.</param>
-    /// <param name="Size">Bounds of the size that it has cached.</param>
-    /// <param name="Lookups">How many times it has to forget the node.</param>
-    /// <param name="LastUsed"><see cref="_now"/> when it was last told of the node.</param>
+    /// <param name="Sent">The change time in the attributes last sent to the kernel.</param>
+    /// <param name="Attributes">
+    /// The kernel's valid attributes, if any, have at least this change time; 0 if unknown.
+    /// </param>
+    /// <param name="Pages">The same for its cached pages.</param>
+    /// <param name="Size">Bounds of its cached size.</param>
+    /// <param name="Lookups">Its lookup count.</param>
+    /// <param name="LastUsed"><see cref="_now"/> at the last update.</param>
     private record struct Entry(long Sent, long Attributes, long Pages, KernelSize Size, ulong Lookups, long LastUsed);
 }

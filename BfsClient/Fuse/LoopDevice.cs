@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace BfsClient.Fuse;
 
-/// <summary>A block device without blocks (loop(4)), which is gone when nobody has it open any more.</summary>
+/// <summary>An empty block device (loop(4)), which is removed at its last close.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed unsafe class LoopDevice(string path, int descriptor) : IDisposable
 {
@@ -11,7 +11,7 @@ internal sealed unsafe class LoopDevice(string path, int descriptor) : IDisposab
     private const nuint Configure = 0x4C0A;
     private const uint AutoClear = 4;
 
-    /// <summary>Others may take the device that was found free.</summary>
+    /// <summary>Another process may take the device that was found free.</summary>
     private const int MaxTries = 16;
 
     public string Path => path;

@@ -3,7 +3,7 @@ using System.Runtime.Versioning;
 
 namespace BfsClient.Fuse;
 
-/// <summary>Memory of mmap(2), to read and write.</summary>
+/// <summary>A readable and writable mapping of mmap(2).</summary>
 [SupportedOSPlatform("linux")]
 internal sealed unsafe class MappedMemory : SafeHandle
 {
@@ -38,7 +38,7 @@ internal sealed unsafe class MappedMemory : SafeHandle
         return memory;
     }
 
-    /// <summary>Makes sparse memory what it was at first.</summary>
+    /// <summary>Frees the pages of sparse memory, which read as zeros again.</summary>
     public void Discard() => _ = Native.Advise(handle, _bytes, DontNeed);
 
     protected override bool ReleaseHandle() => Native.Unmap(handle, _bytes) == 0;

@@ -9,8 +9,7 @@ internal sealed record MountEntry(string Device, string MountPoint, string Flags
     string Source);
 
 /// <summary>
-/// What is mounted, as the kernel lists it. Asking this way touches no mounted file system: a relay must never wait for
-/// its own drive.
+/// Reads the kernel's mount table. That touches no mounted file system: a relay must never wait for its own drive.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class MountTable

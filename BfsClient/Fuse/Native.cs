@@ -5,8 +5,7 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// The system calls of the client, and their numbers on Linux: all of this assembly, so that the analyzer for platforms
-/// sees who makes one.
+/// All system calls of this assembly, and their constants on Linux, so that the platform analyzer sees each caller.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static unsafe partial class Native
@@ -65,7 +64,7 @@ internal static unsafe partial class Native
     [LibraryImport("libc", EntryPoint = "poll", SetLastError = true)]
     private static partial int Poll(Waiting* descriptors, nint count, int timeoutMillis);
 
-    /// <summary>Waits for what is not ordinary data: of the mount table, that it has changed.</summary>
+    /// <summary>Waits for POLLPRI, by which the mount table reports a change.</summary>
     public static void WaitForUrgentData(int descriptor)
     {
         const short urgent = 2;
@@ -115,7 +114,7 @@ internal static unsafe partial class Native
     [LibraryImport("libc", EntryPoint = "umount2", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Unmount(string target, int flags);
 
-    /// <param name="result">Room for a struct statfs, which has 120 bytes on 64-bit Linux.</param>
+    /// <param name="result">A buffer for a struct statfs, which has 120 bytes on 64-bit Linux.</param>
     [LibraryImport("libc", EntryPoint = "statfs", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int StatFileSystem(string path, byte* result);
 
@@ -176,7 +175,7 @@ internal static unsafe partial class Native
     public static int Check(int result, string what) =>
         result >= 0 ? result : throw new IOException($"{what}: {ErrorText(Marshal.GetLastPInvokeError())}");
 
-    /// <summary>The same of a descriptor, which is closed with the handle.</summary>
+    /// <summary>Checks a descriptor, and wraps it in a handle that closes it.</summary>
     public static SafeHandle Own(int descriptor, string what) =>
         new SafeFileHandle(Check(descriptor, what), ownsHandle: true);
 
@@ -191,7 +190,7 @@ internal static unsafe partial class Native
         public short Returned;
     }
 
-    /// <summary>What struct passwd begins with.</summary>
+    /// <summary>The beginning of struct passwd.</summary>
     [StructLayout(LayoutKind.Sequential)]
     public struct User
     {

@@ -6,14 +6,14 @@ using BfsCore.Hosting;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Has the kernel drop the pages and attributes of a file that may be in use. It locks each page for that and writes
-/// dirty ones back, and both may wait for the event loop: so another thread sends the messages.
+/// Invalidates the kernel's pages and attributes of a file that may be in use. The kernel locks each page and writes
+/// dirty ones back, and both may wait for the event loop, so another thread sends the notifications.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class PageInvalidation
 {
     /// <inheritdoc cref="FuseSession.InvalidatePages"/>
-    public static ValueTask RunAsync(EventLoop loop, FuseDevice device, FileHandle file, ulong leastSize)
+    public static ValueTask RunAsync(EventLoop loop, FuseDevice device, FileHandle file, ulong minSize)
     {
         // The device may be closed before the thread is done.
         int descriptor = Native.Fcntl(device.Descriptor, Native.DuplicateCloseOnExec, 0);
@@ -22,10 +22,10 @@ internal static class PageInvalidation
         ThreadPool.UnsafeQueueUserWorkItem(state =>
         {
             Invalidate(descriptor, file);
-            // In this order, or readers would find zeros behind the old end in what was the last page.
-            if (leastSize > 0)
+            // In this order, or readers would find zeros beyond the old end in what was the last page.
+            if (minSize > 0)
             {
-                Extend(descriptor, file, leastSize);
+                Extend(descriptor, file, minSize);
             }
             _ = Native.Close(descriptor);
             loop.Post(signal.Set);
@@ -33,7 +33,7 @@ internal static class PageInvalidation
         return done;
     }
 
-    /// <summary>Fails if the kernel has nothing of the file, or the drive is gone.</summary>
+    /// <summary>Fails harmlessly if the kernel has not cached the file, or the drive is gone.</summary>
     private static unsafe void Invalidate(int descriptor, FileHandle file)
     {
         FuseInvalidation message = new(file.Packed, offset: 0);

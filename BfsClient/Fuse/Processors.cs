@@ -11,10 +11,10 @@ internal static unsafe class Processors
     /// <summary>A bit for each of the 8,192 that Linux can have.</summary>
     private const int SetWords = 128;
 
-    /// <summary>With those that may be plugged in later.</summary>
+    /// <summary>Includes those that may be hot-plugged later.</summary>
     public static int Possible => Count(File.ReadAllText("/sys/devices/system/cpu/possible"));
 
-    /// <summary>Whether this thread may run on all that are there.</summary>
+    /// <summary>Whether this thread may run on all online processors.</summary>
     public static bool AllAreAllowed
     {
         get
@@ -26,7 +26,7 @@ internal static unsafe class Processors
         }
     }
 
-    /// <summary>This thread runs there from now on, if that processor is there.</summary>
+    /// <summary>Pins this thread to a processor, if that is online.</summary>
     public static void BindTo(int processor)
     {
         ulong* set = stackalloc ulong[SetWords];

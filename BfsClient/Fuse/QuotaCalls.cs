@@ -4,19 +4,19 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Numbers of ioctl(2) by which <c>bfs quota</c> reaches the drive through its mount: so the kernel says who asks, and
-/// mounts need no extended attributes. The size of what is brought and got is part of each.
+/// The ioctl(2) commands by which <c>bfs quota</c> reaches the drive through its mount: the kernel supplies the
+/// credentials, and mounts need no extended attributes. Each command encodes the size of its argument.
 /// </summary>
 internal static class QuotaCalls
 {
-    /// <summary>Sets a limit: <see cref="QuotaChange"/>.</summary>
+    /// <summary>Sets a quota: <see cref="QuotaChange"/>.</summary>
     public const uint Set = 0x4000_4201 | (QuotaChange.SizeBytes << 16);
 
-    /// <summary>Brings a subject, and gets the body of a GetQuotas from there on.</summary>
+    /// <summary>Takes a subject, and returns the body of a GetQuotas from there on.</summary>
     public const uint List = 0xc000_4202 | (ListBytes << 16);
     public const int ListBytes = 8192;
 
-    /// <summary>Brings a directory's handle, and gets that of its parent and its name there.</summary>
+    /// <summary>Takes a directory's handle, and returns its parent's handle and its name.</summary>
     public const uint Name = 0xc000_4203 | (NameBytes << 16);
     public const int NameBytes = 512;
 }

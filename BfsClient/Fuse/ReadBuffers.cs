@@ -4,8 +4,8 @@ using System.Runtime.CompilerServices;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Buffers for replies with data. The largest ones are kept here: the shared pool would round a megabyte and a header
-/// up to two, and give them back to the garbage collector.
+/// Buffers for replies with data. The largest are pooled here: the shared pool would round a megabyte and a header up
+/// to two, and release them to the garbage collector.
 /// </summary>
 internal sealed class ReadBuffers
 {
@@ -17,7 +17,7 @@ internal sealed class ReadBuffers
 
     private readonly Stack<byte[]> _large = new();
 
-    /// <param name="count">Bytes of data; room for the reply's header comes on top.</param>
+    /// <param name="count">Bytes of data; the reply's header is added.</param>
     public byte[] Rent(int count)
     {
         int needed = count + Unsafe.SizeOf<FuseOutHeader>();

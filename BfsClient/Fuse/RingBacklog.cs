@@ -4,9 +4,9 @@ using System.Diagnostics;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// The calls that found all entries of a <see cref="RingQueue"/> held. The kernel gives them no new entry, only one
-/// whose request was just answered (fuse_uring_do_register, fuse_uring_commit_fetch). Where no replies come by
-/// themselves, because all wait for locks, calls are made that get one.
+/// The calls that found all entries of a <see cref="RingQueue"/> busy. The kernel gives them no new entry, only one
+/// whose request was just answered (fuse_uring_do_register, fuse_uring_commit_fetch). If no replies come because all
+/// requests wait for locks, this class makes calls that get one.
 /// </summary>
 internal sealed class RingBacklog(string mountPoint) : IDisposable
 {
@@ -33,7 +33,7 @@ internal sealed class RingBacklog(string mountPoint) : IDisposable
             return;
         }
         DueMillis = nowMillis + IntervalMillis;
-        // The one before may have joined the backlog itself.
+        // The previous process may have joined the backlog itself.
         Dispose();
         try
         {
@@ -44,7 +44,7 @@ internal sealed class RingBacklog(string mountPoint) : IDisposable
         }
         catch (Win32Exception)
         {
-            // Tried again; meanwhile any call of a program does the same.
+            // Retried later; meanwhile any call of a program has the same effect.
         }
     }
 

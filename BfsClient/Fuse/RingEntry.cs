@@ -4,8 +4,8 @@ using System.Runtime.Versioning;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// The place of one request in a <see cref="RingQueue"/>, and then of its reply: a page that begins with a struct
-/// fuse_uring_req_header, and behind it room for the largest payload.
+/// The buffer of one request in a <see cref="RingQueue"/>, and then of its reply: a page that begins with a struct
+/// fuse_uring_req_header, followed by space for the largest payload.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposable
@@ -51,7 +51,7 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
         PayloadBytes = message.Length - sizeof(FuseOutHeader);
     }
 
-    /// <summary>What tells the kernel of it, and asks for a first request.</summary>
+    /// <summary>The submission that registers the entry and fetches its first request.</summary>
     public IoRing.Submission Registration(int device)
     {
         var parts = (Native.IoVector*)(_memory.Start + HeadersBytes);
@@ -60,10 +60,10 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
         return Command(device, Register) with { Address = parts, Length = 2 };
     }
 
-    /// <summary>What hands over the reply, and asks for the next request.</summary>
+    /// <summary>The submission that commits the reply and fetches the next request.</summary>
     public IoRing.Submission Commit(int device) => Command(device, CommitAndFetch) with { Unique = Unique };
 
-    /// <summary>Gives back the memory that data has taken; not while it is held.</summary>
+    /// <summary>Frees the memory that payloads have touched; not while the entry is held.</summary>
     public void Trim() => _memory.Discard();
 
     public void Dispose() => _memory.Dispose();

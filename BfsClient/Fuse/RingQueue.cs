@@ -6,9 +6,9 @@ using BfsCore.Hosting;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// The kernel's queue of the calls that are made on one processor, and a thread that serves it there: a call that is
-/// answered at once wakes no other processor. The thread visits the event loop with what has come. A request holds an
-/// entry until its reply, and there are as many entries as that takes.
+/// The kernel's queue of the calls that are made on one processor, and a thread that serves it there, so that a call
+/// that is answered at once wakes no other processor. The thread enters the event loop with the requests. A request
+/// holds an entry until its reply, and entries are added as needed.
 /// </summary>
 [SupportedOSPlatform("linux")]
 internal sealed unsafe class RingQueue : IDisposable
@@ -16,7 +16,7 @@ internal sealed unsafe class RingQueue : IDisposable
     private const int FirstEntries = 8;
     private const long WakeTag = -1;
 
-    /// <summary>Entries that have had more than this give their memory back after a while.</summary>
+    /// <summary>Entries that have held a larger payload free their memory after a while.</summary>
     private const int SmallPayloadBytes = 64 * 1024;
 
     private const long TrimMillis = 30_000;
@@ -48,7 +48,7 @@ internal sealed unsafe class RingQueue : IDisposable
 
     public int Processor { get; }
 
-    /// <summary>The last of <see cref="FuseRings.Round"/> before which no call is still on its way here.</summary>
+    /// <summary>The last <see cref="FuseRings.Round"/> for which all earlier calls have arrived here.</summary>
     public long Round { get; private set; }
 
     public void Start() => _thread.Start();
@@ -142,7 +142,7 @@ internal sealed unsafe class RingQueue : IDisposable
     private int CommitReplies()
     {
         int count = 0;
-        for (; _ring.Room > 0 && _answered.TryDequeue(out RingEntry? entry); count++)
+        for (; _ring.FreeSlots > 0 && _answered.TryDequeue(out RingEntry? entry); count++)
         {
             Hold(entry, false);
             _ring.Add(entry.Commit(_rings.Descriptor));
@@ -157,7 +157,7 @@ internal sealed unsafe class RingQueue : IDisposable
         {
             if (-completion.Result is Native.ENOTCONN or Native.ECONNABORTED)
             {
-                // The device tells why.
+                // The device reports the reason.
                 _hasEnded = true;
             }
             else if (completion.Result < 0)
@@ -213,7 +213,7 @@ internal sealed unsafe class RingQueue : IDisposable
         long now = Environment.TickCount64;
         _backlog.PullIfDue(now);
         // Not while the kernel has yet to take something from the entries.
-        if (now >= _trimAtMillis && _ring.Room == IoRing.Depth)
+        if (now >= _trimAtMillis && _ring.FreeSlots == IoRing.Depth)
         {
             _trimAtMillis = long.MaxValue;
             _entries.FindAll(entry => !entry.IsHeld).ForEach(entry => entry.Trim());

@@ -4,14 +4,14 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Recognizes system calls that the kernel repeats after ESTALE, which it does once only. Requests do not say so, nor
-/// when a call ends: the repetition is the thread's next chain of lookups, each in the directory that the last found
-/// or, as the kernel follows ".." without a lookup, in one above it.
+/// Recognizes system calls that the kernel retries after ESTALE, which it does only once. Requests mark neither a retry
+/// nor the end of a call: the retry is the thread's next chain of lookups, each in the directory that the last one
+/// found or, as the kernel follows ".." without a lookup, in an ancestor.
 /// </summary>
-/// <param name="unpin">Takes each pinned file when its call is forgotten.</param>
+/// <param name="unpin">Takes each pinned file when its call's entry ends.</param>
 internal sealed class StaleRetries(Action<OpenInode> unpin)
 {
-    /// <summary>A thread is forgotten so many seconds after the last lookup of its repetition.</summary>
+    /// <summary>A thread's entry expires this many seconds after the last lookup of its retry.</summary>
     private const int TtlTicks = 3;
 
     /// <summary>Of a longer path only the end is remembered.</summary>
@@ -42,7 +42,7 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     /// <summary>Whether the thread got ESTALE a moment ago, in this call or an earlier one.</summary>
     public bool HasFailed(uint thread) => _calls.ContainsKey(thread);
 
-    /// <returns>Whether the lookup belongs to a repetition.</returns>
+    /// <returns>Whether the lookup belongs to a retry.</returns>
     public bool LooksUp(uint thread, ulong parent, ReadOnlySpan<byte> name)
     {
         if (RetryOf(thread) is not { } call)
@@ -82,7 +82,7 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
     }
 
     /// <summary>The thread reads a symbolic link.</summary>
-    /// <returns>The target, if a repetition has found the link.</returns>
+    /// <returns>The target, if a retry has found the link.</returns>
     public byte[]? Follows(uint thread, ulong link)
     {
         if (RetryOf(thread) is not { } call || call.IndexOf(link) is not (>= 0 and int at))
@@ -93,13 +93,13 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         return call.Found[at].Target;
     }
 
-    /// <summary>The node's attributes when the thread's repetition looked it up; null if it did not.</summary>
+    /// <summary>The node's attributes when the thread's retry looked it up; null if it did not.</summary>
     public FileAttributes? Found(uint thread, ulong node) =>
         RetryOf(thread) is { } call && call.IndexOf(node) is >= 0 and int at ? call.Found[at].File : null;
 
     public bool HasFound(uint thread, ulong node) => RetryOf(thread)?.IndexOf(node) >= 0;
 
-    /// <summary>Whether a repetition has found the node, or starts from it: no cached name has led there.</summary>
+    /// <summary>Whether a retry has found the node, or starts from it: no cached dentry has led there.</summary>
     public bool Reached(uint thread, ulong node) => RetryOf(thread) is { } call
         && (call.Node == node || call.IndexOf(node) >= 0 || (call.Directory != 0 && call.Searched.Contains(node)));
 
@@ -153,16 +153,16 @@ internal sealed class StaleRetries(Action<OpenInode> unpin)
         /// <summary>The call is an open, whose end shows. Others may end at any directory without a request.</summary>
         public bool Opens { get; set; }
 
-        /// <summary>That of the last lookup, or before any of the request that failed.</summary>
+        /// <summary>The directory of the last lookup; before the first, the node of the request that failed.</summary>
         public ulong Node { get; set; }
 
         /// <summary>The last one: its directory, and the hash of the name.</summary>
         public (ulong, ulong) Lookup { get; set; }
 
-        /// <summary>How often it has come again.</summary>
+        /// <summary>How often it was repeated in a row.</summary>
         public int SameLookups { get; set; }
 
-        /// <summary>What the last lookup found, if the path can go on there; else 0.</summary>
+        /// <summary>What the last lookup found, if the path can continue there; else 0.</summary>
         public ulong Directory { get; set; }
 
         /// <summary>At the start, and after a symbolic link.</summary>

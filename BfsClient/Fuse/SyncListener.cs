@@ -8,20 +8,19 @@ using BfsCore.Hosting;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Has sync(2) wait for the replicas' disks where the kernel does not tell the drive of it. Since Linux 6.18 it tells
-/// every file system of type fuseblk, so there is a <see cref="HiddenFileSystem"/> that only listens. All who sync on
-/// this machine wait for that one, suspending too: so it is there only while the disks may lack a change.
+/// Makes sync(2) wait for durability on kernels that send the drive no SYNCFS. Since Linux 6.18 every file system of
+/// type fuseblk gets it, so a <see cref="HiddenFileSystem"/> listens for it. Every sync on this machine waits for that
+/// one, and so does a suspend, so it exists only while a mutation may not be durable.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed class SyncListener : IDisposable
 {
     /// <summary>
-    /// After this the kernel gives up, within 15 s more. A relay that was frozen before the machine is suspended never
-    /// answers.
+    /// After this the kernel gives up, within 15 s more. A relay that was frozen for a suspend never answers.
     /// </summary>
     private const ushort TimeoutSeconds = 60;
 
-    /// <summary>When nothing has changed for so long, all is brought to the disks.</summary>
+    /// <summary>After this long without a mutation the drive is synced.</summary>
     private static readonly TimeSpan s_quietTime = TimeSpan.FromSeconds(2);
 
     private readonly EventLoop _loop;
@@ -44,7 +43,8 @@ internal sealed class SyncListener : IDisposable
 
     public static bool IsPossible => Native.EffectiveUser() == 0 && Environment.OSVersion.Version >= new Version(6, 18);
 
-    public static string Unavailable(IOException why) => $"sync without a file does not wait for this drive: {why.Message}";
+    public static string Unavailable(IOException why) =>
+        $"sync without a file does not wait for this drive: {why.Message}";
 
     public void Dispose()
     {
@@ -138,7 +138,7 @@ internal sealed class SyncListener : IDisposable
     {
         if (_hidden == ended)
         {
-            _warn($"sync has returned after {TimeoutSeconds} s, though the replicas' disks may lack the last changes");
+            _warn($"sync has returned after {TimeoutSeconds} s, though the last changes may not be durable");
             StopListening();
             Listen();
         }
@@ -146,7 +146,7 @@ internal sealed class SyncListener : IDisposable
 
     private void Receive(HiddenFileSystem hidden, in FuseInHeader request)
     {
-        // No name leads here, so nothing else is asked.
+        // It is mounted nowhere, so no other request comes.
         if (request.Opcode == FuseOpcode.SyncFs)
         {
             _work.Start(SyncAsync(hidden, request.Unique));

@@ -3,13 +3,13 @@ using System.Globalization;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// Notices that a drive was unmounted here though the kernel goes on with it: a container, or a service in a sandbox,
-/// has a copy of the mount table from before, and the kernel tells the relay only when that is gone too.
+/// Detects that a drive was unmounted here although the kernel retains it: a container or a sandboxed service has a
+/// copy of the earlier mount table, and the kernel disconnects the relay only when that is gone too.
 /// </summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class UnmountWatch
 {
-    /// <summary>So long the kernel has to say it itself.</summary>
+    /// <summary>The time that the kernel gets to disconnect by itself.</summary>
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(1);
 
     /// <param name="mountPoint">Where the drive is mounted now.</param>

@@ -8,7 +8,7 @@ using BfsCore.Hosting;
 
 namespace BfsClient;
 
-/// <summary>How mounting or serving went; the error is for people, and empty on success.</summary>
+/// <summary>The outcome of mounting or serving: an error message, or empty on success.</summary>
 public readonly record struct MountResult(string Error)
 {
     public bool Succeeded => Error.Length == 0;
@@ -21,7 +21,9 @@ public readonly record struct MountResult(string Error)
 /// </summary>
 public sealed class Relay : IDisposable
 {
-    /// <summary>A drive can be unmounted while the replicas are away, if they have all its changes.</summary>
+    /// <summary>
+    /// Bounds the final sync, so that a flushed drive can be unmounted while the replicas are unreachable.
+    /// </summary>
     private static readonly TimeSpan s_syncTimeout = TimeSpan.FromSeconds(5);
 
     private readonly EventLoop _loop;
@@ -38,7 +40,7 @@ public sealed class Relay : IDisposable
             : new Caller(options.Mount.Uid ?? 0, options.Mount.Gid ?? 0);
         if (options.Users.Count > 0 && !options.Users.Contains(self.Uid))
         {
-            // As when root mounts the drive for somebody.
+            // For example, root mounts the drive for a user.
             self = new Caller(options.Users[0], self.Gid);
         }
         ClusterInvoker? cluster = _cluster = invoker as ClusterInvoker;
@@ -53,18 +55,18 @@ public sealed class Relay : IDisposable
         cluster?.Superseded += _ => Warn?.Invoke($"calls on {options.MountPoint} fail with EIO: {cluster.Failure}");
     }
 
-    /// <summary>Told what no program hears of, in lines for people who look after the mount.</summary>
+    /// <summary>Takes log lines about failures that no program is told of.</summary>
     public Action<string>? Warn { get; init; }
 
     /// <summary>Takes log lines that need no action.</summary>
     public Action<string>? Inform { get; init; }
 
     /// <summary>
-    /// Asks the replicas for a first sign of life, mounts, and returns when the drive is usable, or with what is wrong.
+    /// Waits for the replicas' first reply and mounts. Returns when the drive is usable, or with an error.
     /// </summary>
     public MountResult Mount()
     {
-        // What awaits an operation goes on inside the event that completes it, on this thread.
+        // Awaiters must resume on this thread, inside the event that completes their operation.
         SynchronizationContext.SetSynchronizationContext(null);
         string error = Connect();
         if (error.Length > 0)
@@ -120,7 +122,7 @@ public sealed class Relay : IDisposable
     {
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.DrainMillis), () => late = true);
-        // Data may still wait for more to join it.
+        // Dirty data may still be delayed to coalesce.
         while ((_stack.BackgroundOperations > 0 || _stack.DirtyBytes > 0) && !late)
         {
             _loop.RunOnce();
@@ -139,7 +141,7 @@ public sealed class Relay : IDisposable
     }
 
     /// <summary>
-    /// Unmounts from any thread, without waiting; <see cref="Run"/> returns when the kernel has let go.
+    /// Unmounts from any thread, without waiting; <see cref="Run"/> returns when the kernel has disconnected.
     /// </summary>
     /// <param name="done">Called on another thread with the outcome.</param>
     public void RequestUnmount(bool lazy, Action<MountResult>? done = null)
@@ -156,14 +158,14 @@ public sealed class Relay : IDisposable
         thread.Start();
     }
 
-    /// <summary>Gives the device back; calls that the drive still has get ENOTCONN.</summary>
+    /// <summary>Closes the device; pending calls on the drive get ENOTCONN.</summary>
     public void Dispose()
     {
         _front?.Dispose();
         _front = null;
     }
 
-    /// <summary>Who has unmounted a drive may switch the machines off.</summary>
+    /// <summary>After an unmount the machines may be switched off.</summary>
     private void AwaitSync()
     {
         bool late = false;
@@ -175,13 +177,12 @@ public sealed class Relay : IDisposable
         }
         if (!syncing.IsCompleted || syncing.Result != Errno.Ok)
         {
-            Warn?.Invoke("the replicas did not confirm that the last changes are on their disks");
+            Warn?.Invoke("the replicas did not confirm that the last changes are durable");
         }
     }
 
     /// <summary>
-    /// Whom the users of a Windows machine are on the drive: those whom the options name, or the one whom the drive
-    /// belongs to.
+    /// The drive's user for everybody on a Windows machine: the one that the options name, or the drive's owner.
     /// </summary>
     private Outcome<Caller> FindUser()
     {

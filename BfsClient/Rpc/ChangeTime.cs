@@ -2,9 +2,9 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Rpc;
 
-/// <summary>When a change happens.</summary>
-/// <param name="Nanos">Its change time, which increases whatever the clocks do; 0: not known.</param>
-/// <param name="ShiftNanos">By how much that is ahead of its date.</param>
+/// <summary>The time of a mutation.</summary>
+/// <param name="Nanos">Its change time, which increases whatever the clocks do; 0 if unknown.</param>
+/// <param name="ShiftNanos">How far that is ahead of its wall-clock date.</param>
 internal readonly record struct ChangeTime(long Nanos, long ShiftNanos)
 {
     public long DateNanos => Nanos - ShiftNanos;

@@ -19,14 +19,14 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     private readonly UdpTransport _transport;
     private readonly EventQueue<long> _leaseBreaks = new();
 
-    // Of the lease, when somebody was told of changes last: it also ends while nothing comes in.
+    // The lease's stamp when a break was last posted. The lease also expires while nothing is received.
     private long _postedStamp;
 
-    // The client is in the midst of a reply: operations queue until it is done.
+    // The client is processing a reply: operations queue until it is done.
     private bool _isReportingRollback;
 
-    /// <param name="transport">Of a client; used, not owned.</param>
-    /// <param name="timeoutMicros">After this an operation ends with EIO; 0: it waits for ever.</param>
+    /// <param name="transport">A client's transport; not owned.</param>
+    /// <param name="timeoutMicros">After this an operation fails with EIO; 0: no timeout.</param>
     public ClusterInvoker(EventLoop loop, ClusterConfig config, ClientId id, UdpTransport transport,
         IKeyExchange exchange,
         long timeoutMicros)
@@ -42,13 +42,13 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         new KeyWatch(loop, _client, OnSuperseded).Start();
     }
 
-    /// <summary>See <see cref="KeyWatch"/>. From then on operations end with EIO.</summary>
+    /// <summary>See <see cref="KeyWatch"/>. From then on operations fail with EIO.</summary>
     internal event Action<ulong>? Superseded;
 
-    /// <summary>Why the replicas ignore this client, for people; null while they do not.</summary>
+    /// <summary>A message that says why the replicas ignore this client; null while they do not.</summary>
     internal string? Failure { get; private set; }
 
-    /// <summary>A replica was replaced: to be kept for the next mount.</summary>
+    /// <summary>A replica was replaced, which must be saved for the next mount.</summary>
     public Action<MemberChange>? MembersChanged
     {
         get => _client.MembersChanged;
@@ -58,11 +58,11 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     /// <inheritdoc cref="BftClient.OperationsLost"/>
     internal EventQueue<Unit> Rollbacks { get; } = new();
 
-    /// <summary>The view that the replicas are in, as far as replies tell.</summary>
+    /// <summary>The replicas' view, according to their replies.</summary>
     public View View => _client.View;
 
     /// <summary>
-    /// How long a packet and its answer take with most replicas, however busy these are; 0 if that is not known.
+    /// The median of the replicas' minimum round-trip times, which excludes their load; 0 if unknown.
     /// </summary>
     public long RoundTripMicros
     {
@@ -123,12 +123,12 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
 
     public void Flush()
     {
-        // The client frees a slot only after it has told of the result.
+        // The client frees a slot only after it has delivered the result.
         SendQueued();
         _transport.Flush();
     }
 
-    /// <summary>Leaves the loop; what is under way stays without a result.</summary>
+    /// <summary>Leaves the loop; operations in flight never complete.</summary>
     public void Detach()
     {
         _loop.RemoveClient(this);
@@ -138,7 +138,9 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
         !_isReportingRollback && Failure is null && _client.TryInvoke(operation, kind, tag);
 
-    /// <summary>The client falls silent: new keys would take the session from the other machine, and so on.</summary>
+    /// <summary>
+    /// The client stops sending: new keys would take the session back from the other machine, endlessly.
+    /// </summary>
     private void OnSuperseded(ulong counter)
     {
         Failure = KeyWatch.Explain(_client.Id);

@@ -2,14 +2,14 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Rpc;
 
-/// <summary>Who asks, as every operation says it.</summary>
+/// <summary>The user and groups that an operation runs as.</summary>
 /// <param name="Groups">Supplementary groups.</param>
 internal readonly record struct Credentials(uint Uid, uint Gid, uint[] Groups)
 {
-    /// <summary>What an operation of who has no supplementary groups begins with.</summary>
+    /// <summary>The header of an operation without supplementary groups.</summary>
     private const int HeadBytes = (2 * sizeof(ushort)) + (2 * sizeof(uint));
 
-    /// <summary>What it takes in an operation, which begins with it.</summary>
+    /// <summary>The size of an operation's header.</summary>
     public int EncodedBytes => HeadBytes + (Groups.Length * sizeof(uint));
 
     public void Write(ref WireWriter writer, FileOp op)
@@ -24,7 +24,7 @@ internal readonly record struct Credentials(uint Uid, uint Gid, uint[] Groups)
         }
     }
 
-    /// <summary>An operation that names nothing.</summary>
+    /// <summary>Encodes an operation without arguments.</summary>
     public byte[] Encode(FileOp op)
     {
         byte[] operation = new byte[EncodedBytes];
@@ -36,8 +36,7 @@ internal readonly record struct Credentials(uint Uid, uint Gid, uint[] Groups)
     public bool IsInGroup(uint group) => group == Gid || Groups.AsSpan().Contains(group);
 
     /// <summary>
-    /// Whether a file's mode grants read (4), write (2) and execute or search (1), as asked. False where the mode does
-    /// not say all.
+    /// Whether a file's mode grants the wanted bits of <see cref="AccessMask"/>. False if an ACL decides.
     /// </summary>
     public bool IsGranted(in FileAttributes file, uint wanted) =>
         (Uid == 0 || Uid == file.Uid || (file.Flags & AttributeFlags.HasAccessList) == 0)

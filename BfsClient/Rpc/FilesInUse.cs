@@ -3,15 +3,15 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Rpc;
 
 /// <summary>
-/// The files that are open on this mount, as operations name them which may take a file's last name: it stays until it
-/// is released.
+/// The list of this mount's open files in an operation that may remove a file's last name. A listed file becomes an
+/// orphan, and stays until it is released.
 /// </summary>
 internal static class FilesInUse
 {
-    /// <summary>"Keep whatever it is", in place of the files.</summary>
+    /// <summary>In place of the list: retain any file.</summary>
     private const ushort Any = 0xFFFF;
 
-    /// <summary>What they take in an operation at most.</summary>
+    /// <summary>The maximum size of the encoded list.</summary>
     public const int MaxBytes = sizeof(ushort) + (FileLimits.MaxHeldHandles * FileHandle.SizeBytes);
 
     public static void Write(ref WireWriter writer, ICollection<ulong> files)
@@ -28,7 +28,7 @@ internal static class FilesInUse
         }
     }
 
-    /// <summary>Whether a file is kept if it loses its last name.</summary>
-    public static bool Keep(ICollection<ulong> files, FileHandle file) =>
+    /// <summary>Whether a file is retained if it loses its last name.</summary>
+    public static bool Retains(ICollection<ulong> files, FileHandle file) =>
         files.Count > FileLimits.MaxHeldHandles || files.Contains(file.Packed);
 }

@@ -1,14 +1,14 @@
 namespace BfsClient.Rpc;
 
 /// <summary>
-/// Hashes packed file handles. Number and generation of files that are made one after the other both grow by one: as
-/// .NET hashes numbers of 64 bits, by an exclusive or of their halves, thousands of them would be in one place.
+/// Hashes packed file handles. Inode number and generation of consecutively created files both grow by one, so .NET's
+/// hash of a 64-bit number, the XOR of its halves, would put thousands of them in one bucket.
 /// </summary>
 internal sealed class HandleComparer : IEqualityComparer<ulong>
 {
     public static readonly HandleComparer Instance = new();
 
-    /// <summary>2^64 over the golden ratio, which spreads what is close together.</summary>
+    /// <summary>2^64 over the golden ratio: Fibonacci hashing.</summary>
     private const ulong Factor = 0x9E3779B97F4A7C15;
 
     public bool Equals(ulong x, ulong y) => x == y;

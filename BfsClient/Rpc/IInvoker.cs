@@ -2,29 +2,28 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Rpc;
 
-/// <summary>What came back for an operation of the file protocol.</summary>
-/// <param name="Status">The agreed status, or EIO after the soft timeout, or EINTR when cancelled before it was
-/// sent.</param>
-/// <param name="BodyBytes">How much of the caller's buffer the result's body fills.</param>
-/// <param name="IsLeased">It counts until the lease tells of a change.</param>
+/// <summary>The reply to an operation of the file protocol.</summary>
+/// <param name="Status">The agreed status; EIO after the soft timeout; EINTR if cancelled before it was sent.</param>
+/// <param name="BodyBytes">How much of the caller's buffer the body fills.</param>
+/// <param name="IsLeased">The reply may be cached until the lease reports a change.</param>
 public readonly record struct InvokeResult(Errno Status, int BodyBytes, bool IsLeased = false);
 
 /// <summary>
-/// One call of a front end, by which its operations are found again when the caller is interrupted. A call may have
-/// many operations under way.
+/// Identifies one call of a front end, so that its operations can be cancelled when the caller is interrupted. A call
+/// may have many operations in flight.
 /// </summary>
 public class CallToken
 {
-    /// <summary>Nobody waits for the operation: the relay need not stay awake for its result.</summary>
+    /// <summary>No caller waits for the operation, so the relay need not spin for its result.</summary>
     public static readonly CallToken Background = new();
 
-    /// <summary>The result comes when no power failure can take the change any more, nor anything before it.</summary>
+    /// <summary>The result comes when the operation and all before it are durable.</summary>
     public static readonly CallToken Durable = new();
 
-    /// <summary>Durable, and sent only for that: it recalls no delegation, as any result will do.</summary>
+    /// <summary>Durable, and sent only for that: any result will do, so it recalls no delegation.</summary>
     internal static readonly CallToken Barrier = new();
 
-    /// <summary>Whether the caller gave up: operations that were not sent yet end with EINTR.</summary>
+    /// <summary>The caller has given up: operations that were not sent yet fail with EINTR.</summary>
     public bool Interrupted { get; set; }
 
     /// <summary>Its caller got a signal.</summary>
@@ -33,32 +32,32 @@ public class CallToken
     /// <summary>Any signal may end it, not only one that kills its caller.</summary>
     internal bool EndsWithSignal { get; set; }
 
-    /// <summary>Whether it is about a file that the caller gets even if another mount has removed it since.</summary>
+    /// <summary>The call succeeds on its file even if another mount has removed it since the lookup.</summary>
     public bool AcceptsRemoved { get; set; }
 }
 
 /// <summary>
-/// The way from the relay to the replicated service. Used by the loop's thread only; awaiting code continues on that
-/// thread, inside the event that completed the operation.
+/// Carries operations from the relay to the replicated service. Used by the loop's thread only; awaiting code resumes
+/// on that thread, inside the event that completed the operation.
 /// </summary>
 public interface IInvoker
 {
-    /// <summary>Operations under way or waiting for a slot.</summary>
+    /// <summary>Operations in flight or waiting for a slot.</summary>
     int Outstanding { get; }
 
     /// <summary>
-    /// Has an operation executed. Operations that are under way at the same time are ordered as the replicas please:
-    /// who needs an order waits in between.
+    /// Invokes an operation. The replicas order concurrent operations arbitrarily: a caller that needs an order awaits
+    /// each.
     /// </summary>
-    /// <param name="operation">Encoded as docs/file-protocol.md says; stays unchanged until the result is
-    /// there.</param>
-    /// <param name="readOnly">The operation does not change the state, so the read-only path may be tried
-    /// (§5.1.3).</param>
-    /// <param name="body">Receives the result's body; a longer body ends with EIO.</param>
-    /// <param name="call">What it is done for; null if nobody can interrupt it.</param>
+    /// <param name="operation">Encoded as in docs/file-protocol.md; must not change until the result arrives.</param>
+    /// <param name="readOnly">
+    /// The operation does not change the state, so the read-only path may be tried (§5.1.3).
+    /// </param>
+    /// <param name="body">Receives the result's body; a longer body gives EIO.</param>
+    /// <param name="call">The call that it belongs to; null if it cannot be interrupted.</param>
     ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null);
 
-    /// <summary>Ends the operations of an interrupted call that still wait for a slot, with EINTR.</summary>
+    /// <summary>Fails an interrupted call's operations that still wait for a slot, with EINTR.</summary>
     void CancelQueued(CallToken call);
 }

@@ -7,14 +7,13 @@ public readonly record struct AttributeChange(SetAttrMask Mask, uint Mode, uint 
     long AtimeNanos, long MtimeNanos);
 
 /// <summary>
-/// A change of the drive that a program asks for. It is encoded once, where it leaves from (docs/file-protocol.md).
+/// An operation that changes the drive (docs/file-protocol.md). It is encoded once, into the buffer that it is sent
+/// from.
 /// </summary>
-/// <param name="op">What it is for the replicas.</param>
-/// <param name="cred">Who asks for it.</param>
-/// <param name="file">The file that it names first, or the directory.</param>
+/// <param name="file">The file or directory that it names first.</param>
 internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
 {
-    /// <summary>What a <see cref="Fence"/> adds: itself and the operation's number.</summary>
+    /// <summary>What a <see cref="Fence"/> adds: the token and the inner operation's code.</summary>
     public const int FenceBytes = LockFence.WireBytes + sizeof(ushort);
 
     public FileOp Op => op;
@@ -24,19 +23,19 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
     /// <summary>The directory that it names second; zero if there is none.</summary>
     public virtual FileHandle SecondDirectory => default;
 
-    /// <summary>Bytes move in the file, or appear and disappear, in other ways than by being written.</summary>
+    /// <summary>It changes the file's data other than by writing: truncation, fallocate or a copy.</summary>
     public virtual bool Reshapes => false;
 
-    /// <summary>What became of it, once it was made or is foreseen.</summary>
+    /// <summary>The real or predicted result, once the mutation has succeeded.</summary>
     public MutationResult Result { get; set; }
 
-    /// <summary>The locks that it relies on; zero if none.</summary>
+    /// <summary>The fencing token of the locks that it relies on; zero if none.</summary>
     public LockFence Fence { get; set; }
 
-    /// <summary>No more than this.</summary>
+    /// <summary>An upper bound.</summary>
     public int EncodedBytes => HeadBytes + ArgumentBytes;
 
-    /// <summary>What comes before the arguments.</summary>
+    /// <summary>The size of the header and the first handle.</summary>
     public int HeadBytes => Credentials.EncodedBytes + (Fence == default ? 0 : FenceBytes) + FileHandle.SizeBytes;
 
     protected abstract int ArgumentBytes { get; }
@@ -60,7 +59,7 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
         writer.Handle(File);
     }
 
-    /// <summary>The operation, which stays as it is until the buffer is used again.</summary>
+    /// <summary>The encoded operation, valid until the buffer is reused.</summary>
     public virtual ReadOnlyMemory<byte> Encode(OpBuffer buffer)
     {
         WireWriter writer = new(buffer.Request);
@@ -68,21 +67,21 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
         return buffer.Written(writer).Operation;
     }
 
-    /// <summary>What a name takes.</summary>
+    /// <summary>The size of an encoded name.</summary>
     protected static int BytesOf(byte[] name) => sizeof(ushort) + name.Length;
 }
 
 /// <summary>Create, Mkdir, Mknod or Symlink.</summary>
-/// <param name="mode">With the type where the operation has one.</param>
+/// <param name="mode">Includes the type where the operation has one.</param>
 /// <param name="target">Of a symbolic link.</param>
-/// <param name="mayExist">Whoever finds a file there opens that.</param>
-internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle directory, byte[] name, uint mode, uint rdev = 0,
-    byte[]? target = null, bool mayExist = false) : Mutation(op, cred, directory)
+/// <param name="mayExist">An existing file is opened instead.</param>
+internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle directory, byte[] name, uint mode,
+    uint rdev = 0, byte[]? target = null, bool mayExist = false) : Mutation(op, cred, directory)
 {
     public byte[] Name => name;
     public byte[] Target { get; } = target ?? [];
 
-    /// <summary>Type and permissions of what is made; a type of 0 is that of files.</summary>
+    /// <summary>Type and permissions of the new inode; type 0 means a regular file.</summary>
     public uint Mode => Op switch
     {
         FileOp.Create => ModeBits.Regular | (mode & ModeBits.Permissions),
@@ -114,9 +113,9 @@ internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle dir
 }
 
 /// <summary>Unlink or Rmdir.</summary>
-/// <param name="inUse">What is open here stays until it is released.</param>
-internal sealed class RemoveMutation(FileOp op, Credentials cred, FileHandle directory, byte[] name, ICollection<ulong> inUse)
-    : Mutation(op, cred, directory)
+/// <param name="inUse">The files that are open here; see <see cref="FilesInUse"/>.</param>
+internal sealed class RemoveMutation(FileOp op, Credentials cred, FileHandle directory, byte[] name,
+    ICollection<ulong> inUse) : Mutation(op, cred, directory)
 {
     public byte[] Name => name;
     public ICollection<ulong> InUse => inUse;
@@ -132,8 +131,8 @@ internal sealed class RemoveMutation(FileOp op, Credentials cred, FileHandle dir
 
 /// <summary>Rename.</summary>
 /// <param name="inUse">As for <see cref="RemoveMutation"/>.</param>
-internal sealed class RenameMutation(Credentials cred, FileHandle directory, byte[] name, FileHandle newDirectory, byte[] newName,
-    RenameFlags flags, ICollection<ulong> inUse) : Mutation(FileOp.Rename, cred, directory)
+internal sealed class RenameMutation(Credentials cred, FileHandle directory, byte[] name, FileHandle newDirectory,
+    byte[] newName, RenameFlags flags, ICollection<ulong> inUse) : Mutation(FileOp.Rename, cred, directory)
 {
     public byte[] Name => name;
     public override FileHandle SecondDirectory => newDirectory;
@@ -192,11 +191,12 @@ internal sealed class SetAttrMutation(Credentials cred, FileHandle file, Attribu
 }
 
 /// <summary>
-/// Changes of which it is never foreseen what the replicas say: CreateUnnamed, Allocate, Copy, Protect, SetExtended and
-/// SetQuota; and ReleaseOrphan.
+/// A mutation whose arguments the mount does not inspect: CreateUnnamed, Allocate, Copy, Protect, SetExtended, SetQuota
+/// and ReleaseOrphan. Only the last is ever predicted.
 /// </summary>
-/// <param name="arguments">What follows the file, as it is encoded.</param>
-internal sealed class OpaqueMutation(FileOp op, Credentials cred, FileHandle file, byte[] arguments) : Mutation(op, cred, file)
+/// <param name="arguments">The encoded arguments after the file.</param>
+internal sealed class OpaqueMutation(FileOp op, Credentials cred, FileHandle file, byte[] arguments)
+    : Mutation(op, cred, file)
 {
     public override bool Reshapes => Op is FileOp.Allocate or FileOp.Copy;
 

@@ -3,16 +3,16 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Rpc;
 
-/// <summary>What the result of a successful change tells of inodes.</summary>
-/// <param name="Created">What was made, or found in its place.</param>
-/// <param name="Unlinked">What lost a name.</param>
-/// <param name="IsOrphaned">It lost its last name, and stays for this mount until it is released.</param>
-/// <param name="First">Of the file or directory that the change names first; of what it is made in.</param>
-/// <param name="Second">Of the directory that it names second.</param>
+/// <summary>The inodes in the result of a successful mutation.</summary>
+/// <param name="Created">The new inode, or the one that existed under its name.</param>
+/// <param name="Unlinked">The inode that lost a name.</param>
+/// <param name="IsOrphaned">That was its last name, and it stays until this mount releases it.</param>
+/// <param name="First">The file or directory that the mutation names first.</param>
+/// <param name="Second">The directory that it names second.</param>
 internal readonly record struct MutationResult(FileAttributes Created, FileHandle Unlinked, bool IsOrphaned,
     FileAttributes First, FileAttributes Second)
 {
-    /// <summary>What was to be made was there before.</summary>
+    /// <summary>A Create found an existing file.</summary>
     public bool Existed { get; init; }
 
     /// <summary>Bytes that a Copy has copied.</summary>
@@ -43,13 +43,11 @@ internal readonly record struct MutationResult(FileAttributes Created, FileHandl
         }
     }
 
-    /// <summary>
-    /// The attributes of a file or directory that the operation named; null if the result does not have them.
-    /// </summary>
+    /// <summary>The attributes of a file or directory that the mutation named; null if the result lacks them.</summary>
     public FileAttributes? Of(FileHandle handle) =>
         handle == default ? null : First.Handle == handle ? First : Second.Handle == handle ? Second : null;
 
-    /// <summary>Whether two say the same of everything.</summary>
+    /// <summary>Compares all fields.</summary>
     public bool IsSameAs(in MutationResult other) =>
         (Unlinked, IsOrphaned, Existed, Copied) == (other.Unlinked, other.IsOrphaned, other.Existed, other.Copied)
             && IsSame(Created, other.Created) && IsSame(First, other.First) && IsSame(Second, other.Second);

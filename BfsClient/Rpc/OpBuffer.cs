@@ -6,30 +6,30 @@ namespace BfsClient.Rpc;
 internal sealed class OpBuffer
 {
     /// <summary>
-    /// Caller with groups, three handles, two names, a symbolic link and the files in use; or 1024 locks; bytes.
+    /// Fits credentials, three handles, two names, a link target and the files in use; or 1024 locks.
     /// </summary>
     private const int OperationBytes = 20 * 1024;
 
-    /// <summary>The longest small result is a symbolic link, bytes.</summary>
+    /// <summary>The longest small result is a link target.</summary>
     private const int BodyBytes = FileLimits.MaxSymlinkBytes + 1;
 
     private readonly byte[] _data = GC.AllocateUninitializedArray<byte>(OperationBytes + BodyBytes);
     private int _operationBytes;
 
-    /// <summary>The file that the operation is about.</summary>
+    /// <summary>The file that the operation names.</summary>
     public FileHandle File { get; private set; }
 
     public FileOp Op { get; private set; }
 
-    /// <summary>Where the operation is written.</summary>
+    /// <summary>Where the operation is encoded.</summary>
     public Span<byte> Request => _data.AsSpan(0, OperationBytes);
 
     public ReadOnlyMemory<byte> Operation => _data.AsMemory(0, _operationBytes);
 
-    /// <summary>Where the result's body goes.</summary>
+    /// <summary>Receives the result's body.</summary>
     public Memory<byte> Body => _data.AsMemory(OperationBytes);
 
-    /// <summary>What every operation begins with; its arguments follow.</summary>
+    /// <summary>Writes the operation's header; the caller adds the arguments.</summary>
     public WireWriter Begin(FileOp op, in Credentials cred)
     {
         (Op, File) = (op, default);
@@ -38,7 +38,7 @@ internal sealed class OpBuffer
         return writer;
     }
 
-    /// <summary>The same of an operation that is about a file.</summary>
+    /// <summary>Writes the header and the handle of an operation on a file.</summary>
     public WireWriter Begin(FileOp op, in Credentials cred, FileHandle file)
     {
         WireWriter writer = Begin(op, cred);
@@ -47,7 +47,7 @@ internal sealed class OpBuffer
         return writer;
     }
 
-    /// <summary>The operation is complete.</summary>
+    /// <summary>Ends the encoding.</summary>
     public OpBuffer Written(in WireWriter writer)
     {
         _operationBytes = writer.Length;

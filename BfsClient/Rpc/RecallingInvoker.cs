@@ -5,12 +5,11 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Rpc;
 
 /// <summary>
-/// Waits where another mount has the delegation (docs/client-cache.md, "Delegation"): asks for its return,
-/// and has the operation executed when that is done.
+/// Retries operations that are refused because another mount has the delegation, after recalling it
+/// (docs/client-cache.md, "Delegation").
 /// </summary>
-/// <param name="inner">Asks the replicas.</param>
-/// <param name="self">Who asks for the return.</param>
-/// <param name="after">Runs an action when a time has passed.</param>
+/// <param name="self">The credentials of the recall.</param>
+/// <param name="after">Runs an action after a delay.</param>
 internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Action<TimeSpan, Action> after) : IInvoker
 {
     private static readonly TimeSpan s_minBackoff = TimeSpan.FromMilliseconds(1);
@@ -40,7 +39,7 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Action<
         return result;
     }
 
-    /// <summary>One asks for all who wait.</summary>
+    /// <summary>Concurrent callers share one recall.</summary>
     private async ValueTask<Errno> WhenRecalledAsync(CallToken? call)
     {
         var signal = Signal.Rent();
@@ -52,7 +51,7 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Action<
             return call is { Interrupted: true } ? Errno.EINTR : Errno.Ok;
         }
         Errno status = await RecallAsync();
-        // Who goes on may have to wait once more, for the next one who asks.
+        // A waiter that resumes may be refused again, and then joins the next recall.
         Signal[] waiting = [.. _waiting];
         _waiting.Clear();
         Array.ForEach(waiting, w => w.Set());

@@ -8,9 +8,9 @@ using BfsCore.Messages;
 namespace BfsClient.Rpc;
 
 /// <summary>
-/// Queue, slots and timeouts in front of a client that takes a bounded number of operations: what cannot be sent now
-/// waits, first come first served. With a soft timeout an operation that has no result in time ends with EIO, and its
-/// late result is ignored; the slot stays taken until then, since the client itself never gives up.
+/// Queue, slots and timeouts in front of a client that takes a bounded number of operations; the rest wait in FIFO
+/// order. With a soft timeout, an operation without a timely result fails with EIO and its late result is ignored. Its
+/// slot stays busy until then, since the client itself never gives up.
 /// </summary>
 public abstract class SlotInvoker : IInvoker
 {
@@ -26,7 +26,7 @@ public abstract class SlotInvoker : IInvoker
     private bool _sendingQueued;
     private int _notUrgent;
 
-    /// <param name="timeoutMicros">After this an operation ends with EIO; 0: it waits for ever.</param>
+    /// <param name="timeoutMicros">After this an operation fails with EIO; 0: no timeout.</param>
     protected SlotInvoker(EventLoop loop, long timeoutMicros)
         : this(() => loop.Now.MonotonicMicros, loop.AddTimer, timeoutMicros)
     {
@@ -39,7 +39,7 @@ public abstract class SlotInvoker : IInvoker
 
     public int Outstanding { get; private set; }
 
-    /// <summary>Somebody waits for a result that is due in moments: the disks take longer.</summary>
+    /// <summary>A caller waits for a result that is due soon; durable operations take longer.</summary>
     protected bool IsAwaited => Outstanding > _notUrgent;
 
     /// <summary>Sends an operation, or returns false if all slots are busy.</summary>
@@ -98,8 +98,8 @@ public abstract class SlotInvoker : IInvoker
     }
 
     /// <summary>
-    /// No result will ever come: operations end with EIO, now and later. They do so from a timer, so that a caller that
-    /// retries cannot keep the loop to itself.
+    /// No result will ever come: operations fail with EIO, now and later. They do so from a timer, so that a caller
+    /// that retries cannot starve the loop.
     /// </summary>
     private protected void GiveUp()
     {
@@ -152,7 +152,7 @@ public abstract class SlotInvoker : IInvoker
         return false;
     }
 
-    /// <summary>Sends what waits, as far as there are slots; also after every completion.</summary>
+    /// <summary>Sends queued operations while there are free slots; also runs after every completion.</summary>
     protected void SendQueued()
     {
         if (_sendingQueued)
@@ -203,7 +203,7 @@ public abstract class SlotInvoker : IInvoker
         SetTimer();
     }
 
-    /// <summary>A place that the client's tag names; busy without an invocation after a timeout.</summary>
+    /// <summary>Indexed by the client's tag; busy without an invocation after a timeout.</summary>
     private readonly record struct Slot(Invocation? Invocation)
     {
         public bool Abandoned { get; init; }
@@ -211,7 +211,7 @@ public abstract class SlotInvoker : IInvoker
         public bool Busy => Invocation is not null || Abandoned;
     }
 
-    /// <summary>An invocation as it was in one of its lives: they are pooled.</summary>
+    /// <summary>Refers to one use of a pooled invocation.</summary>
     private readonly record struct Ticket(Invocation Invocation, long Generation, long DeadlineMicros)
     {
         public bool IsCurrent => Invocation.Generation == Generation && !Invocation.Ended;

@@ -5,7 +5,9 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Vfs;
 
-/// <summary>Lookup, getattr, setattr and access. The attributes that it returns cover every acknowledged write.</summary>
+/// <summary>
+/// Lookup, getattr, setattr and access. The attributes that it returns cover every acknowledged write.
+/// </summary>
 internal sealed class AttributeOperations(FileSystemOptions options, OrderedRpc rpc, ClientCache cache, Mutator mutator,
     LockLeases leases, WriteBuffer writes, InodeReader inodeReader, DirectoryReader directories, OpenInodeTable open,
     ListingOperations listings, UnreportedLosses losses)
@@ -30,7 +32,8 @@ internal sealed class AttributeOperations(FileSystemOptions options, OrderedRpc 
             return UnlessRemovedAsync(cred, cached, call);
         }
         // The C library's opendir calls fstat on the directory that it is about to list.
-        return options.MayPrefetch && inode?.JustOpened is { IsListed: false } directory && directory.Opener.Equals(cred)
+        return inode?.JustOpened is { IsListed: false } directory && options.MayPrefetch
+            && directory.Opener.Equals(cred)
             ? listings.GetAttrWithListingAsync(directory, call)
             : UnlessRemovedAsync(cred, inodeReader.FetchAttributesAsync(cred, file, call), call);
     }
@@ -52,7 +55,9 @@ internal sealed class AttributeOperations(FileSystemOptions options, OrderedRpc 
         return ReadStatusAsync(buffer.Written(writer), call);
     }
 
-    /// <summary>Mutates one file and returns its new attributes. A mutation of its data is fenced by its locks.</summary>
+    /// <summary>
+    /// Mutates one file and returns its new attributes. A mutation of its data is fenced by its locks.
+    /// </summary>
     public ValueTask<Outcome<FileAttributes>> MutateAsync(Mutation mutation, CallToken? call)
     {
         OpenInode? reshaped = mutation.Reshapes ? open.Find(mutation.File) : null;

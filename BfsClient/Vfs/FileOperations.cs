@@ -114,11 +114,13 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
 
     public ValueTask<Outcome<OpenFile>> CreateAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         uint mode, OpenMode openMode) => opens.CreateAsync(caller, new CreateMutation(FileOp.Create,
-        credentials.Of(caller), parent, name.ToArray(), mode, mayExist: (openMode & OpenMode.Exclusive) == 0), openMode);
+            credentials.Of(caller), parent, name.ToArray(), mode, mayExist: (openMode & OpenMode.Exclusive) == 0),
+            openMode);
 
     public ValueTask<Outcome<OpenFile>> CreateTmpFileAsync(in Caller caller, FileHandle parent, uint mode,
         OpenMode openMode) => opens.CreateAsync(caller,
-        new OpaqueMutation(FileOp.CreateUnnamed, credentials.Of(caller), parent, BitConverter.GetBytes(mode)), openMode);
+            new OpaqueMutation(FileOp.CreateUnnamed, credentials.Of(caller), parent, BitConverter.GetBytes(mode)),
+            openMode);
 
     /// <inheritdoc cref="OpenOperations.RevalidateAsync"/>
     public ValueTask<Outcome<FileAttributes>> RevalidateAsync(OpenFile file, CallToken? call) =>

@@ -1,7 +1,7 @@
 namespace BfsClient;
 
 /// <summary>
-/// How the drive gets into the operating system: FUSE on Linux, Dokan on Windows. Runs in the relay's event loop; only
+/// Connects the drive to the operating system: FUSE on Linux, Dokan on Windows. Runs in the relay's event loop; only
 /// <see cref="TryUnmount"/> is called elsewhere.
 /// </summary>
 internal interface IFrontEnd : IDisposable
@@ -15,8 +15,8 @@ internal interface IFrontEnd : IDisposable
     /// <summary>Why it is no longer served; empty when it was unmounted.</summary>
     string Failure { get; }
 
-    /// <summary>Begins to mount, which goes on in the event loop.</summary>
-    /// <returns>What is wrong, for people; empty if nothing is.</returns>
+    /// <summary>Starts to mount, which continues in the event loop.</summary>
+    /// <returns>An error message; empty on success.</returns>
     string Start();
 
     /// <summary>Unmounts. Waits for the event loop, so another thread has to call it.</summary>

@@ -3,7 +3,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Vfs;
 
-/// <summary>Tells people of changes that were lost: once for each path, and at last that there are more.</summary>
+/// <summary>Logs lost mutations and locks. It names each path once, up to a limit.</summary>
 /// <param name="log">Takes a line.</param>
 internal sealed class LossLog(Action<string> log)
 {
@@ -11,10 +11,10 @@ internal sealed class LossLog(Action<string> log)
 
     private readonly HashSet<string> _paths = [];
 
-    /// <param name="paths">Of what was changed since the last sync.</param>
+    /// <param name="paths">The files that were mutated since the last sync.</param>
     public void NoteRollback(IEnumerable<string> paths)
     {
-        log("the replicas lost power before their disks had the last operations of this mount, and have undone them");
+        log("rollback: the replicas lost power before the last operations of this mount were durable, and undid them");
         foreach ((int index, string path) in paths.Take(MaxPaths + 1).Index())
         {
             log(index == MaxPaths ? "more files may have lost changes, which are not listed here"
@@ -37,7 +37,7 @@ internal sealed class LossLog(Action<string> log)
             log(lost.ToString());
             if (_paths.Count == MaxPaths)
             {
-                log("more was lost, which is not listed here");
+                log("more changes were lost, which are not listed here");
             }
         }
     }

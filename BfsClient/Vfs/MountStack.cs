@@ -32,7 +32,8 @@ internal sealed class MountStack
 
         MutationQueue queue = new(rpc, self, after);
         OrderedRpc ordered = Ordered = new(rpc, queue, cache.Inodes);
-        Delegation? delegation = options.UsesDelegation ? new(rpc, options.Lease!, self, queue, nowMicros, after) : null;
+        Delegation? delegation =
+            options.UsesDelegation ? new(rpc, options.Lease!, self, queue, nowMicros, after) : null;
         QuotaBudget budget = new(ordered, self, nowMicros);
         Syncer = new Syncer(rpc, queue, self, options.Rollbacks is null ? null : new UnsyncedLog(), after);
         Mutator mutator = Mutator = new(rpc, cache, Updater, queue, budget, Syncer, delegation, options.Rights);

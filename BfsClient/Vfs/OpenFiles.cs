@@ -6,7 +6,9 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Vfs;
 
-/// <summary>Makes <see cref="OpenFile"/> objects, counts them on their inodes, and ends their locks with them.</summary>
+/// <summary>
+/// Makes <see cref="OpenFile"/> objects, counts them on their inodes, and ends their locks with them.
+/// </summary>
 internal sealed class OpenFiles(WriteBuffer writes, OpenInodeTable inodes, UnreportedLosses losses, LockManager locks,
     LockRenewer renewer, BackgroundWork work)
 {

@@ -128,7 +128,8 @@ internal sealed class OpenOperations(FileSystemOptions options, ClientCache cach
             AttributeChange truncation = new(SetAttrMask.Size, 0, 0, 0, 0, 0, 0);
             return FinishOpenAsync(open, attributes.SetAsync(open.Opener, open.Handle, truncation, call));
         }
-        return FinishOpenAsync(open, open.Inode.Writes.IsEmpty ? FetchAsync(open, call) : FlushThenFetchAsync(open, call));
+        return FinishOpenAsync(open,
+            open.Inode.Writes.IsEmpty ? FetchAsync(open, call) : FlushThenFetchAsync(open, call));
     }
 
     private ValueTask<Outcome<FileAttributes>> FetchAsync(OpenFile open, CallToken? call)

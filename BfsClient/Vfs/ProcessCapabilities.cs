@@ -18,8 +18,8 @@ internal enum Capabilities : ulong
 }
 
 /// <summary>
-/// A thread's effective capabilities, and the users and groups of its user namespace: they count only for files of
-/// these (capable_wrt_inode_uidgid). /proc does not show those that an overlay lends for a call.
+/// A thread's effective capabilities, and the users and groups of its user namespace: capabilities apply only to their
+/// files (capable_wrt_inode_uidgid). /proc does not show those that an overlay lends for a call.
 /// </summary>
 internal sealed class ProcessCapabilities(Capabilities effective, IdRange[] users, IdRange[] groups)
 {
@@ -29,7 +29,7 @@ internal sealed class ProcessCapabilities(Capabilities effective, IdRange[] user
     public bool HasAny(Capabilities wanted, in FileAttributes file) =>
         (effective & wanted) != 0 && Maps(users, file.Uid) && Maps(groups, file.Gid);
 
-    /// <summary>Of a thread that waits for the reply to its call; none if it cannot be seen.</summary>
+    /// <summary>Reads those of a thread that waits for the reply to its call; none if it is not visible.</summary>
     public static ProcessCapabilities Of(Caller caller)
     {
         Capabilities effective = ProcessStatus.CapabilitiesOf(caller.Pid, caller.Uid);

@@ -4,7 +4,7 @@ using System.Text;
 namespace BfsClient.Vfs;
 
 /// <summary>
-/// What /proc/PID/status says of a thread that makes a call. Nothing is known of threads that cannot be seen.
+/// Reads /proc/PID/status of a calling thread. A thread that is not visible has no groups, signals or capabilities.
 /// </summary>
 internal static class ProcessStatus
 {
@@ -21,13 +21,13 @@ internal static class ProcessStatus
     public static bool IsKilled(uint pid) => pid != 0 && ParseKilled(Read(pid));
 
     /// <summary>
-    /// Whether a thread that waits for the reply to a FUSE request has got a signal: after the first one it waits on
-    /// as for a disk (request_wait_answer).
+    /// Whether a thread that waits for the reply to a FUSE request has got a signal: after the first one it sleeps
+    /// uninterruptibly (request_wait_answer).
     /// </summary>
     public static bool IsSignalled(uint pid) => pid != 0 && Field(Read(pid), "State:").StartsWith('D');
 
     /// <summary>Effective capabilities, in the thread's own user namespace.</summary>
-    /// <param name="uid">Of its call.</param>
+    /// <param name="uid">The user of its call.</param>
     public static Capabilities CapabilitiesOf(uint pid, uint uid) => ParseCapabilities(Read(pid), uid);
 
     /// <summary>None if the call runs under other credentials than the thread's own, as those of nfsd do.</summary>

@@ -15,10 +15,10 @@ public sealed record RelayOptions(string MountPoint, MountOptions Mount)
     /// <summary>Mount through fusermount3 though the caller is root.</summary>
     public bool ViaHelper { get; init; }
 
-    /// <summary>Whom the replicas let this client act as; empty: anybody.</summary>
+    /// <summary>The users that the replicas let this client act as; empty: any.</summary>
     public IReadOnlyList<uint> Users { get; init; } = [];
 
-    /// <summary>All that the replicas let it do; null if that is everything.</summary>
+    /// <summary>What the replicas let this client do; null if that is everything.</summary>
     public BfsCore.ClientInfo? Rights { get; init; }
 
     /// <summary>The drive's serial number on Windows.</summary>

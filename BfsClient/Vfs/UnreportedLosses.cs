@@ -4,12 +4,12 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Vfs;
 
 /// <summary>
-/// Files that have lost acknowledged changes, until an fsync has reported that. A close reports it too, but does not
-/// settle it: programs ignore that error, and it may go to a child that merely inherited the descriptor.
+/// Files that have lost acknowledged mutations, until an fsync has reported that. A close reports it too, but does not
+/// clear it: programs ignore that error, and it may go to a child that merely inherited the descriptor.
 /// </summary>
 internal sealed class UnreportedLosses
 {
-    /// <summary>Beyond so many files every fsync fails, until the drive is mounted again.</summary>
+    /// <summary>Beyond this many files every fsync fails, until the drive is mounted again.</summary>
     private const int MaxFiles = 1 << 20;
 
     // The value says whether a writer has been given the error for its close.

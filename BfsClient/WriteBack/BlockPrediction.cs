@@ -5,21 +5,21 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>What writing does to the size of a file and the space that it takes, where that can be foreseen.</summary>
+/// <summary>Predicts what a write or a truncation does to a file's size and block count.</summary>
 internal static class BlockPrediction
 {
     /// <summary>
-    /// Longer files are written faster by many operations at a time, which have no order that could be foreseen. And
-    /// they may need a second block of pointers.
+    /// Larger files are written faster by concurrent operations, whose order cannot be predicted. They may also need a
+    /// second indirect block.
     /// </summary>
     private const ulong MaxWrittenBytes = 2 << 20;
 
-    /// <summary>The blocks of longer files are freed by and by.</summary>
+    /// <summary>The blocks of larger files are freed incrementally.</summary>
     private const ulong MaxTruncatedBytes = 256 * 1024;
 
     private const int SectorsPerBlock = FileRules.BlockBytes / 512;
 
-    /// <returns>Whether it is known what writing does.</returns>
+    /// <returns>Whether the effect can be predicted.</returns>
     public static bool TryWrite(ref FileAttributes file, ref CachedHoles? cached, ulong offset, int bytes,
         ChangeTime time)
     {
@@ -40,7 +40,7 @@ internal static class BlockPrediction
         return true;
     }
 
-    /// <summary>Makes a file shorter.</summary>
+    /// <returns>Whether the effect can be predicted; never for an extension.</returns>
     public static bool TryTruncate(ref FileAttributes file, ulong sizeBytes)
     {
         if (sizeBytes > file.SizeBytes || file.SizeBytes > MaxTruncatedBytes || !HasAllBut(holes: 0, file))
@@ -52,14 +52,14 @@ internal static class BlockPrediction
         return true;
     }
 
-    /// <summary>How many blocks a file has got.</summary>
+    /// <summary>How many blocks a file has gained.</summary>
     public static long BlocksBetween(ulong sectorsBefore, ulong sectors) =>
         ((long)sectors - (long)sectorsBefore) / SectorsPerBlock;
 
     private static bool HasAllBut(BigInteger holes, in FileAttributes file) => file.Blocks512 == 0
         ? file.SizeBytes <= FileRules.InlineBytes : file.Blocks512 == SectorsOf(file.SizeBytes, holes);
 
-    /// <summary>Of a file that has its last block; one more points to those which the inode does not.</summary>
+    /// <summary>For a file whose last block is allocated. Beyond the direct blocks it has one indirect block.</summary>
     private static ulong SectorsOf(ulong sizeBytes, BigInteger holes)
     {
         int blocks = BlocksOf(sizeBytes), pointing = blocks > FileRules.DirectBlocks ? 1 : 0;

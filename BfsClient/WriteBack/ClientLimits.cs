@@ -5,12 +5,12 @@ using BfsCore.FileProtocol;
 namespace BfsClient.WriteBack;
 
 /// <summary>
-/// Which changes a client's limits may decide (docs/file-protocol.md, "Limited clients"). These are not predicted, as
-/// their result also depends on the version that the replicas use.
+/// Finds the mutations that a client's limits may decide (docs/file-protocol.md, "Limited clients"). These are not
+/// predicted, as their result also depends on the replicas' protocol version.
 /// </summary>
 internal static class ClientLimits
 {
-    /// <param name="file">One that the change names.</param>
+    /// <param name="file">One that the mutation names.</param>
     public static bool MayDecide(ClientInfo client, Mutation mutation, in FileAttributes file)
     {
         bool isDirectory = (file.Mode & ModeBits.TypeMask) == ModeBits.Directory;
@@ -18,7 +18,8 @@ internal static class ClientLimits
         {
             return client.IsLimited || !client.MayActAs(file.Uid);
         }
-        bool needsForeignGroup = file.Uid != mutation.Credentials.Uid && mutation.Credentials.IsInGroup(file.Gid) && !client.MayUseGroup(file.Gid);
+        bool needsForeignGroup = file.Uid != mutation.Credentials.Uid && mutation.Credentials.IsInGroup(file.Gid)
+            && !client.MayUseGroup(file.Gid);
         return needsForeignGroup || (client.IsLimited && mutation switch
         {
             CreateMutation created => (created.Mode & ModeBits.SetGid) != 0

@@ -6,41 +6,38 @@ using BfsCore.FileProtocol;
 namespace BfsClient.WriteBack;
 
 /// <summary>
-/// The right to change the drive first and tell the replicas afterwards, as long as no other mount uses it
-/// (docs/client-cache.md, "Delegation"). Asked for when there is work, and given back when others want to
-/// use the drive, or there is none.
+/// The right to acknowledge mutations before the replicas have them, while no other mount uses the drive
+/// (docs/client-cache.md, "Delegation"). It is requested when there is work, and returned when it is recalled or idle.
 /// </summary>
 internal sealed class Delegation
 {
-    /// <summary>There is no inode 0: as a part of the state its number stands for the delegation.</summary>
+    /// <summary>There is no inode 0, so that part of the state stands for the delegation.</summary>
     private const uint Part = 0;
 
-    /// <summary>So many changes have to be made before it is worth asking.</summary>
+    /// <summary>It is requested after this many mutations.</summary>
     private const int MinMutations = 4;
 
-    /// <summary>Inodes kept ready.</summary>
+    /// <summary>How many reserved inodes to hold.</summary>
     private const int WantedInodes = 2 * FileLimits.MaxReserved;
 
     /// <summary>
-    /// Free blocks, 32 MB, without which nothing is promised: more than the changes can take that the replicas do not
-    /// know of yet.
+    /// With fewer free blocks, 32 MB, nothing is predicted. That is more than all queued mutations can take.
     /// </summary>
     private const ulong SpareBlocks = 8192;
 
-    /// <summary>What one change can take at most: the data, and blocks that point to it.</summary>
+    /// <summary>The most that one mutation can take: its data, and indirect blocks.</summary>
     public const int MaxBlocks = (FileLimits.MaxTransferBytes / 4096) + 8;
 
-    /// <summary>The same if the data does not come with the operation.</summary>
+    /// <summary>The same for Copy and Allocate, which carry no data.</summary>
     private const int MaxBlocksWithoutData = (FileLimits.MaxCopyBytes / 4096) + 8;
 
     private static readonly TimeSpan s_idleTime = TimeSpan.FromSeconds(5);
 
-    /// <summary>After a refusal it is not asked for again for so long.</summary>
+    /// <summary>The backoff after a refusal.</summary>
     private const long RefusedMicros = 2_000_000;
 
     /// <summary>
-    /// The same after it was given without a lease, as replicas promise again soon after they stopped; doubled each
-    /// time.
+    /// The first backoff after a grant without a lease, as replicas soon resume granting leases; it doubles each time.
     /// </summary>
     private const long UnleasedMicros = 400_000;
 
@@ -56,7 +53,7 @@ internal sealed class Delegation
     private long _stamp;
     private bool _isGranted;
 
-    // One after the other, since the replicas may take what is under way together in any order.
+    // Request and return exclude each other, since the replicas order concurrent operations arbitrarily.
     private bool _isRequesting;
     private bool _isReturning;
     private bool _mayBeUndone;
@@ -66,7 +63,7 @@ internal sealed class Delegation
     private long _notBeforeMicros = long.MinValue;
     private long _backoffMicros = UnleasedMicros;
 
-    // The agreed time at some moment, and the last time that was given to a change.
+    // The agreed time at a point of the local clock, and the last time that was given to a mutation.
     private long _agreedNanos;
     private long _agreedMicros;
     private long _lastNanos;
@@ -92,23 +89,23 @@ internal sealed class Delegation
     /// <summary>Posted when the replicas had revoked the delegation before it was returned.</summary>
     public EventQueue<Unit> Revocations { get; } = new();
 
-    /// <summary>By how much the times of mutations are ahead of their dates.</summary>
+    /// <summary>How far change times are ahead of their wall-clock dates.</summary>
     public long ShiftNanos { get; private set; }
 
-    /// <summary>The replicas accepted fencing tokens when it was last given.</summary>
+    /// <summary>The replicas accepted fencing tokens at the last grant.</summary>
     public bool HasFencing { get; private set; }
 
-    /// <summary>Changes may be answered before the replicas know of them.</summary>
+    /// <summary>Mutations may be acknowledged before the replicas have them.</summary>
     public bool IsHeld => _isGranted && _queue.BlocksAvailable > SpareBlocks && _lease.Holds(Part, _stamp);
 
-    /// <summary>A change is made: it will be worth having, and inodes are needed.</summary>
+    /// <summary>Counts a mutation, and requests the delegation or more inodes when that pays.</summary>
     public void Use()
     {
         _mutations++;
         ReturnIfRecalled();
         if (_isGranted && !_isRequesting && _queue.BlocksAvailable <= SpareBlocks)
         {
-            // Maybe more is free than is known here: the next one tells.
+            // More may be free than the local estimate; the next grant says how much.
             _notBeforeMicros = _nowMicros() + RefusedMicros;
             Return();
         }
@@ -121,16 +118,15 @@ internal sealed class Delegation
         }
     }
 
-    /// <summary>An inode that nobody else can use, to make something of.</summary>
+    /// <summary>Takes an inode that is reserved for this mount.</summary>
     public bool TryTakeInode(out FileHandle inode) => _inodes.TryDequeue(out inode);
 
-    /// <summary>The time of a change that is made now: as the replicas have it, and later than all before.</summary>
+    /// <summary>A change time for now: on the agreed clock, and later than all before.</summary>
     public long NextTime() =>
         _lastNanos = Math.Max(_lastNanos + 1, _agreedNanos + ((_nowMicros() - _agreedMicros) * 1000));
 
-    /// <summary>A change was made that the replicas were asked for: they did not say what is free now.</summary>
-    /// <param name="status">What became of it.</param>
-    /// <returns>How many blocks it took at most.</returns>
+    /// <summary>Accounts for a mutation outside the queue, whose result does not report the free blocks.</summary>
+    /// <returns>The most blocks that it can have taken.</returns>
     public int NoteUnpredicted(FileOp op, Errno status)
     {
         int max = op is FileOp.Copy or FileOp.Allocate ? MaxBlocksWithoutData : MaxBlocks;
@@ -138,10 +134,10 @@ internal sealed class Delegation
         return max;
     }
 
-    /// <summary>A change has happened at this time.</summary>
+    /// <summary>Later change times must exceed this one.</summary>
     public void NoteTime(long changeNanos) => _lastNanos = Math.Max(_lastNanos, changeNanos);
 
-    /// <summary>Others want it back, or replicas promise nothing any more.</summary>
+    /// <summary>Returns the delegation if another mount has recalled it, or the lease has ended.</summary>
     public void ReturnIfRecalled()
     {
         if (_isGranted && !_lease.Holds(Part, _stamp))
@@ -184,14 +180,14 @@ internal sealed class Delegation
         }
     }
 
-    /// <summary>It is not asked for again.</summary>
+    /// <summary>Returns the delegation, and never requests it again.</summary>
     public async ValueTask CloseAsync()
     {
         _isClosed = true;
         Return();
         while (_work.Count > 0 || !_queue.IsEmpty)
         {
-            // One after the other: what is under way, the changes, the return.
+            // Polls until the request in flight, the queue and the return have ended.
             var signal = Signal.Rent();
             ValueTask passed = signal.Task;
             _after(TimeSpan.FromMilliseconds(1), signal.Set);
@@ -201,7 +197,7 @@ internal sealed class Delegation
 
     private async ValueTask RequestAsync()
     {
-        // Those of an earlier delegation are still reserved.
+        // Inodes from an earlier delegation are still reserved.
         int inodes = Math.Min(FileLimits.MaxReserved, WantedInodes - _inodes.Count);
         const byte knowsQuotas = 1, knowsShift = 1, knowsClientLimits = 1, knowsFencing = 1;
         byte[] operation = [.. _self.Encode(FileOp.Delegate), (byte)inodes, 0, knowsQuotas, knowsShift,
@@ -222,7 +218,7 @@ internal sealed class Delegation
         }
         else
         {
-            // Without a lease it is of no use, and costs others all that they know.
+            // Without a lease it is useless, and invalidates other mounts' caches.
             _notBeforeMicros = _nowMicros() + _backoffMicros;
             _backoffMicros = Math.Min(2 * _backoffMicros, RefusedMicros);
         }
@@ -253,7 +249,7 @@ internal sealed class Delegation
         ReturnIfRecalled();
     }
 
-    /// <returns>Whether there are limits.</returns>
+    /// <returns>Whether the drive has quotas.</returns>
     private bool ReadGrant(WireReader body)
     {
         (_agreedNanos, _agreedMicros) = (body.I64(), _nowMicros());
@@ -269,7 +265,7 @@ internal sealed class Delegation
         return (available & FileLimits.HasQuotas) != 0;
     }
 
-    /// <summary>Who does nothing need not be asked by others.</summary>
+    /// <summary>An idle mount returns it, which saves other mounts the recall.</summary>
     private void ReturnWhenIdle(int mutations) => _after(s_idleTime, () =>
     {
         if (_isGranted && _mutations != mutations)

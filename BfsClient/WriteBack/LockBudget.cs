@@ -3,8 +3,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.WriteBack;
 
 /// <summary>
-/// How many locks the replicas may come to keep for this mount. Those that are granted here must fit when they are told
-/// later, and those that were given up here take room until then.
+/// Accounts for this mount's limit of locks at the replicas. Locks that are granted locally must fit when they are sent
+/// later, and locks that were released locally count until then.
 /// </summary>
 internal sealed class LockBudget
 {

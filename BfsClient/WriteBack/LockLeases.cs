@@ -7,7 +7,7 @@ namespace BfsClient.WriteBack;
 
 /// <summary>
 /// This mount's locks at the replicas, which grant them for as long as they are renewed. Sets and renews them, detects
-/// their loss, and fences changes of locked files (docs/client-cache.md, "Locks").
+/// their loss, and fences mutations of locked files (docs/client-cache.md, "Locks").
 /// </summary>
 /// <param name="delegation">Null if the mount never requests it.</param>
 /// <param name="hasDelegation">Whether this mount holds it now.</param>
@@ -19,7 +19,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     private long _returns;
     private int _rollbacks;
 
-    // As the last grant of locks, or of the delegation, has said.
+    // According to the last grant of locks, or of the delegation.
     private bool _replicasFence;
 
     /// <summary>Posts each file whose locks were lost to another mount, by expiry or in a rollback.</summary>
@@ -28,7 +28,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     /// <summary>No other mount can change or lock anything now.</summary>
     public bool HasDelegation => hasDelegation();
 
-    /// <summary>While it stays the same nobody else has used the drive; null if somebody may do so now.</summary>
+    /// <summary>While it stays the same no other mount has used the drive; null without the delegation.</summary>
     public long? DelegationEpoch() => HasDelegation ? _returns : null;
 
     /// <summary>Whether a file's locks can change without the replicas.</summary>
@@ -94,14 +94,14 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         return status == Errno.ELOCKLOST ? Errno.Ok : status;
     }
 
-    /// <summary>Tells the replicas of a file's locks as they are, or finds that they are lost.</summary>
+    /// <summary>Sends a file's current locks, or finds that they are lost.</summary>
     /// <param name="isRecovery">A rollback may have undone their last change.</param>
     public async ValueTask<Errno> RenewAsync(OpenInode inode, bool isRecovery = false)
     {
         LockedFile locked = inode.Locked!;
         await locked.Exchange.EnterAsync();
         Errno status = locked.IsLost ? Errno.ELOCKLOST : Errno.Ok;
-        // A node that was dropped meanwhile has nothing to tell: the file's locks may be those of a new node.
+        // An inode that has left the table has nothing to send: the file's locks may belong to its successor.
         if (isRecovery || (!locked.IsLost && (locked.IsUnsent || locked.Locks.Held.Count > 0)))
         {
             status = await (locked.IsLost ? ClearAsync(inode) : ConfirmAsync(inode, locked.Fence));
@@ -114,9 +114,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         return status;
     }
 
-    /// <summary>
-    /// Has a file's content changed, unless locks that this mount holds on it are lost: then the result is EIO.
-    /// </summary>
+    /// <summary>Mutates a file's data, or fails with EIO if this mount's locks on it are lost.</summary>
     public ValueTask<Errno> MutateAsync(OpenInode inode, Mutation mutation, CallToken? call) =>
         inode.Locked is { Locks.Held.Count: > 0 } or { DirtyPagesCtimeNanos: not 0 }
             ? MutateFencedAsync(inode, mutation, call) : mutator.MutateAsync(mutation, call);
@@ -136,7 +134,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
             {
                 return status;
             }
-            // The token may only be out of date: an unlock has overtaken the change, or a rollback undid the lock.
+            // The token may merely be stale: an unlock has overtaken the mutation, or a rollback undid the lock.
             else if (await RenewAsync(inode) != Errno.Ok || locked.WriteFence == mutation.Fence)
             {
                 break;
@@ -162,7 +160,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     {
         LockedFile locked = inode.Locked!;
         _budget.Reserve(locked, Math.Max(locked.Reserved, next.Held.Count));
-        // EAGAIN does not say whether the conflict is with the new lock, or with one that they did not know.
+        // EAGAIN does not say whether the conflict is with the new lock, or with an unsent one.
         bool isInDoubt = locked.IsUnsent && locked.Locks.Held.Count > 0;
         while (true)
         {
@@ -195,12 +193,12 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         Errno status = (await SendAsync(inode, locked.Locks, fence, isNew: locked.IsUnsent)).Status;
         if (status == Errno.ELOCKLOST && locked.Rollbacks == _rollbacks && syncer.Unsynced is not null)
         {
-            // Only a durable reply is sure to come after the report of a rollback.
+            // Only a durable reply is certain to follow the report of a rollback.
             await syncer.SyncInBackgroundAsync(locked.User!.Opener);
         }
         if (status == Errno.ELOCKLOST && locked.Rollbacks != _rollbacks)
         {
-            // The replicas have forgotten them, which did no harm unless another mount has used the file since.
+            // The rollback undid them, which did no harm unless another mount has used the file since.
             status = (await SendAsync(inode, locked.Locks, new LockFence(0, locked.CtimeNanos), isNew: true)).Status;
         }
         if (status is not (Errno.ELOCKLOST or Errno.EAGAIN))
@@ -228,7 +226,7 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         // Locking counts as work that makes the delegation worth having.
         delegation?.Use();
         LockReply reply = await rpc.SetLocksAsync(request);
-        // Replicas of an earlier version keep no locks: they count on this machine only.
+        // Replicas of an earlier version store no locks, which then apply to this machine only.
         reply = reply.Status == Errno.ENOSYS ? new LockReply(Errno.Ok, HaveOthers: true, CtimeNanos: null) : reply;
         if (reply.Status == Errno.Ok)
         {

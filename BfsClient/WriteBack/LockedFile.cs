@@ -3,26 +3,25 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>The locks on a file that is open here, and who waits for some of them.</summary>
+/// <summary>The locks on a file that is open here, and the calls that wait for them.</summary>
 internal sealed class LockedFile
 {
     private readonly List<Waiter> _waiters = [];
 
-    /// <summary>Openings whose locks end with them, and of which a descriptor was closed: the last, perhaps.</summary>
+    /// <summary>Open files whose locks end with them, and of which a descriptor was closed, perhaps the last.</summary>
     private readonly HashSet<OpenFile> _closed = [];
 
     /// <summary>Orders the requests of programs. Its holder may wait for the file's writes.</summary>
     public AsyncMutex Requests { get; } = new();
 
     /// <summary>
-    /// Held while the locks change or are sent: the replicas are told of all locks on a file at a time. Writes may wait
-    /// for it.
+    /// Held while the locks change or are sent: one operation carries all locks on a file. Writes may wait for it.
     /// </summary>
     public AsyncMutex Exchange { get; } = new();
 
     public ProgramLocks Locks { get; set; } = ProgramLocks.None;
 
-    /// <summary>Through which it was locked last: who may use the file may lock it.</summary>
+    /// <summary>The open file through which it was last locked, whose credentials send the locks.</summary>
     public OpenFile? User { get; set; }
 
     /// <summary>
@@ -30,20 +29,21 @@ internal sealed class LockedFile
     /// </summary>
     public bool IsDelegated { get; set; }
 
-    /// <summary>The locks have changed, and the replicas were not told.</summary>
+    /// <summary>The locks have changed since they were last sent.</summary>
     public bool IsUnsent { get; set; }
 
-    /// <summary>How many they were told of last.</summary>
+    /// <summary>How many were last sent.</summary>
     public int SentCount { get; set; }
 
-    /// <summary>What it takes of the <see cref="LockBudget"/>.</summary>
+    /// <summary>Its share of the <see cref="LockBudget"/>.</summary>
     public int Reserved { get; set; }
 
     /// <summary>The locks' serial number at the replicas; 0 if these have none, or do not fence.</summary>
     public uint Serial { get; set; }
 
     /// <summary>
-    /// The file's change time when they were told last, or when it was created here; 0 if they did not fence then.
+    /// The file's change time when the locks were last sent, or when it was created here; 0 if the replicas did not
+    /// fence then.
     /// </summary>
     public long CtimeNanos { get; set; }
 
@@ -68,19 +68,19 @@ internal sealed class LockedFile
     /// </summary>
     public long DirtyPagesCtimeNanos { get; set; }
 
-    /// <summary>The token for changes of the file's content.</summary>
+    /// <summary>The token for mutations of the file's data.</summary>
     public LockFence WriteFence => DirtyPagesCtimeNanos == 0 ? Fence : Fence with { CtimeNanos = DirtyPagesCtimeNanos };
 
-    /// <summary>Nobody holds a lock, or is about to.</summary>
+    /// <summary>No program holds a lock, or is about to.</summary>
     public bool IsIdle => !Requests.IsHeld && !Exchange.IsHeld && !IsUnsent && Locks.Held.Count == 0;
 
-    /// <summary>Whether a lost lock was taken through this opening.</summary>
+    /// <summary>Whether a lost lock was taken through this open file.</summary>
     public bool HasLost(OpenFile file) =>
         IsLost && file.HasLocks && Locks.Held.Any(held => file.LockOwners.Contains(held.Owner));
 
     /// <summary>
-    /// The owner's locks end with this opening, and with no earlier one: the kernel gives the number of an opening to
-    /// the next before it has told of the end.
+    /// The owner's locks end with this open file, and with no earlier one: the kernel reuses an owner's number before
+    /// it has sent the release.
     /// </summary>
     public void NoteOwner(OpenFile file, ulong owner)
     {
@@ -92,8 +92,8 @@ internal sealed class LockedFile
     }
 
     /// <summary>
-    /// A process closes a descriptor, which ends its locks. What it locks later outlasts this opening, which a child or
-    /// a map may keep for long.
+    /// A process closes a descriptor, which ends its locks. What it locks later outlasts this open file, which a child
+    /// or a mapping may hold for long.
     /// </summary>
     public void NoteClosing(OpenFile file, ulong process)
     {
@@ -114,10 +114,12 @@ internal sealed class LockedFile
 
     public void NoteRelease(OpenFile file) => _closed.Remove(file);
 
-    /// <summary>Whether another opening may have ended with its locks, of which the kernel has yet to tell.</summary>
+    /// <summary>
+    /// Whether another open file may have ended with its locks, and the kernel's release has not arrived yet.
+    /// </summary>
     public bool MayBeReleasedBeside(OpenFile file) => _closed.Count > (_closed.Contains(file) ? 1 : 0);
 
-    /// <summary>Waits until locks on it were given up here, or for a time: other clients' do not tell.</summary>
+    /// <summary>Waits for a local unlock, or for a timeout: other clients' unlocks are not announced.</summary>
     public ValueTask WaitForReleaseAsync(TimeSpan atMost, Action<TimeSpan, Action> after)
     {
         var waiter = new Waiter(Signal.Rent());

@@ -4,17 +4,16 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>A change that programs were told of and the replicas did not make.</summary>
-/// <param name="File">
-/// The file that it was to change or make, or the directory of which it was to change a name.
-/// </param>
-/// <param name="Path">What people call what was to change.</param>
-/// <param name="Status">What the replicas said.</param>
+/// <summary>A mutation that was acknowledged to a program and then refused by the replicas.</summary>
+/// <param name="File">The file that it was to change or create, or the directory of the name.</param>
+/// <param name="Path">For the log.</param>
+/// <param name="Status">The replicas' error.</param>
 internal readonly record struct LostMutation(FileHandle File, string Path, Errno Status)
 {
-    /// <param name="created">The inode that the change was to make something of.</param>
-    /// <returns>Null if nothing is lost: what was to be removed is gone.</returns>
-    public static LostMutation? Of(Mutation mutation, FileHandle created, Errno status, PathSnapshot paths) => mutation switch
+    /// <param name="created">The reserved inode that the mutation was to use.</param>
+    /// <returns>Null if nothing is lost, as when a name to be removed is gone already.</returns>
+    public static LostMutation? Of(Mutation mutation, FileHandle created, Errno status,
+        PathSnapshot paths) => mutation switch
     {
         RemoveMutation when status == Errno.ENOENT => null,
         RemoveMutation remove => new LostMutation(mutation.File, paths.PathOf(mutation.File, remove.Name), status),
@@ -28,9 +27,9 @@ internal readonly record struct LostMutation(FileHandle File, string Path, Errno
     };
 
     /// <summary>For the log.</summary>
-    public override string ToString() => $"{Path}: what was changed here is lost, since "
+    public override string ToString() => $"{Path}: an acknowledged change is lost: "
         + (Status is Errno.EOUTDATED or Errno.EEXIST or Errno.ESTALE or Errno.ENOENT
-            ? "another mount has changed the same meanwhile and did not wait for this one"
+            ? "another mount changed the same file after the delegation had ended"
             : Status == Errno.ELOCKLOST ? "another mount has taken its lock"
             : $"the replicas refused it: {Status}");
 }

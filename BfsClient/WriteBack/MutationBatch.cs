@@ -6,7 +6,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>What became of a change whose result was not foreseen: who made it waits.</summary>
+/// <summary>Receives the outcome of a queued mutation that was not predicted, and whose caller waits.</summary>
 internal sealed class AwaitedMutation
 {
     public Errno Status { get; set; }
@@ -18,11 +18,11 @@ internal sealed class AwaitedMutation
 /// <param name="IsAsPredicted">Only the lease is missing.</param>
 internal readonly record struct Mismatch(Mutation Mutation, FileHandle Created, Errno Status, bool IsAsPredicted);
 
-/// <summary>Changes that go to the replicas in one operation, with the results that were foreseen.</summary>
-/// <param name="head">What the operation begins with.</param>
+/// <summary>Mutations that are sent in one operation, with their predicted results.</summary>
+/// <param name="head">The operation's header.</param>
 internal sealed class MutationBatch(byte[] head)
 {
-    /// <summary>Time, inode and length of each operation, bytes.</summary>
+    /// <summary>Each mutation's time, reserved inode and length.</summary>
     private const int HeadBytes = sizeof(long) + FileHandle.SizeBytes + sizeof(uint);
 
     private readonly int _start = head.Length + sizeof(ulong);
@@ -31,48 +31,47 @@ internal sealed class MutationBatch(byte[] head)
     private readonly List<(Mutation Change, FileHandle Made, AwaitedMutation? Awaited)> _mutations = [];
     private int _operationBytes = head.Length + sizeof(ulong);
 
-    /// <summary>Another one when it is used again.</summary>
+    /// <summary>Grows each time the batch is reused.</summary>
     public long Generation { get; private set; }
 
-    /// <summary>It waits for no others.</summary>
+    /// <summary>It no longer waits to coalesce.</summary>
     public bool IsDue { get; set; }
 
-    /// <summary>Nor for anything else: it has waited for so long.</summary>
+    /// <summary>Its delay has expired, so it does not wait for a group commit either.</summary>
     public bool IsLate { get; set; }
 
-    /// <summary>It waits for others that may want the disks too.</summary>
+    /// <summary>It waits for more fsyncs to join its group commit.</summary>
     public bool WaitsForGroup { get; set; }
 
     public bool IsFull => _mutations.Count == FileLimits.MaxChanges;
 
     public int Count => _mutations.Count;
 
-    /// <summary>The number of its first change.</summary>
+    /// <summary>The number of its first mutation.</summary>
     public long First { get; private set; }
 
-    /// <summary>The number of its last change.</summary>
+    /// <summary>The number of its last mutation.</summary>
     public long Last { get; private set; }
 
-    /// <summary>Its result comes when the disks have it, and all before it.</summary>
+    /// <summary>Its result comes when it and all before it are durable.</summary>
     public bool IsDurable { get; set; }
 
-    /// <summary>Who waits for its result.</summary>
+    /// <summary>Flushes and syncs that wait for its result.</summary>
     public List<Signal> Waiters { get; } = [];
 
-    /// <summary>How many batches before it have left it to this one to ask for the disks.</summary>
+    /// <summary>How many earlier batches have handed their syncs on to this one.</summary>
     public int HandOffs { get; private set; }
 
-    /// <summary>What came back; null while it is under way, or waits.</summary>
+    /// <summary>Null while it is queued or in flight.</summary>
     public InvokeResult? Result { get; set; }
 
-    /// <summary>How often it reached the replicas before what has to come first.</summary>
+    /// <summary>How often it has overtaken an earlier batch, and was resent.</summary>
     public int Retries { get; set; }
 
-    /// <summary>It was sent.</summary>
     public bool IsInFlight { get; set; }
 
     /// <summary>
-    /// How many changes of this delegation come before these; <see cref="FileLimits.AnyTurn"/> if that does not matter.
+    /// How many mutations of this delegation precede these; <see cref="FileLimits.AnyTurn"/> if that does not matter.
     /// </summary>
     public ulong Before
     {
@@ -81,13 +80,13 @@ internal sealed class MutationBatch(byte[] head)
 
     public ReadOnlyMemory<byte> Operation => _operation.AsMemory(0, _operationBytes);
 
-    /// <summary>Where the result's body goes.</summary>
+    /// <summary>Receives the result's body.</summary>
     public Memory<byte> Body => _body;
 
-    /// <param name="number">Later changes have higher ones.</param>
-    /// <param name="created">The inode that it makes something of; zero if none.</param>
-    /// <param name="awaited">Told what became of it if that was not foreseen.</param>
-    /// <returns>Whether there was room for it.</returns>
+    /// <param name="number">Later mutations have higher ones.</param>
+    /// <param name="created">The reserved inode that it uses; zero if none.</param>
+    /// <param name="awaited">Receives the outcome if it was not predicted.</param>
+    /// <returns>Whether it fits.</returns>
     public bool TryAdd(long number, long timeNanos, FileHandle created, Mutation mutation, AwaitedMutation? awaited)
     {
         int room = (Count == 0 ? _operation.Length : FileLimits.MaxTransferBytes) - _operationBytes;
@@ -108,7 +107,7 @@ internal sealed class MutationBatch(byte[] head)
         return true;
     }
 
-    /// <summary>It asks for the disks in place of the one before, which was not sent yet.</summary>
+    /// <summary>Takes over the syncs of the previous batch, which was not sent yet.</summary>
     public void TakeOverWaiters(MutationBatch before)
     {
         Waiters.AddRange(before.Waiters);
@@ -116,8 +115,8 @@ internal sealed class MutationBatch(byte[] head)
         (IsDurable, IsDue, HandOffs, before.IsDurable) = (true, true, before.HandOffs + 1, false);
     }
 
-    /// <summary>Tells of what is not as it was foreseen, or may not be kept.</summary>
-    /// <returns>Free blocks of the drive; null if the result does not tell.</returns>
+    /// <summary>Compares the results with the predictions, and posts those that differ or are not leased.</summary>
+    /// <returns>The drive's free blocks; null if the result lacks them.</returns>
     public ulong? Settle(EventQueue<Mismatch> mismatches)
     {
         InvokeResult result = Result!.Value;
@@ -136,7 +135,7 @@ internal sealed class MutationBatch(byte[] head)
                 continue;
             }
             bool isSame = status == Errno.Ok && actual.IsSameAs(mutation.Result);
-            // What was found in the place of a file that was made here is another one. Else other times may be all.
+            // A file found in the place of one created here is another file. Otherwise only times may differ.
             status = status == Errno.Ok && actual.Existed ? Errno.EIO : status;
             if (!isSame || !result.IsLeased)
             {

@@ -7,30 +7,29 @@ using BfsCore.FileProtocol;
 namespace BfsClient.WriteBack;
 
 /// <summary>
-/// Changes that were answered here, on their way to the replicas, which execute them in the order in which they were
-/// made. Some batches are under way at a time; what comes meanwhile makes up the next.
+/// The write-back queue of mutations under the delegation. The replicas execute them in queue order. Several batches
+/// are in flight at a time; what is added meanwhile coalesces into the next.
 /// </summary>
-/// <param name="inner">Executes them.</param>
-/// <param name="self">Who they are sent as; each has its own caller.</param>
-/// <param name="after">Runs an action when a time has passed.</param>
+/// <param name="self">The credentials of the batches; each mutation has its own.</param>
+/// <param name="after">Runs an action after a delay.</param>
 internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<TimeSpan, Action> after)
 {
-    /// <summary>How long a change waits for others to go with it, unless somebody waits for it.</summary>
+    /// <summary>How long a mutation is delayed so that others can join its batch, unless it is flushed.</summary>
     private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>Who waits for others that synced lately goes on when none has come for so long.</summary>
+    /// <summary>A group commit stops waiting when no fsync has joined it for this long.</summary>
     private static readonly TimeSpan s_groupCommitWindow = TimeSpan.FromMicroseconds(500);
 
     private const int MaxInFlight = 8;
 
-    /// <summary>Beyond so many, who makes a change waits until the first has its result.</summary>
+    /// <summary>Backpressure: beyond these bounds a mutation waits until the first batch has its result.</summary>
     private const int MaxBatches = 16;
     private const int MaxMutations = 8 * FileLimits.MaxChanges;
 
-    /// <summary>How often a batch is sent again before it waits for all that come before it.</summary>
+    /// <summary>How often a batch is resent before it waits for all earlier ones.</summary>
     private const int MaxRetries = 3;
 
-    /// <summary>Who asks for the disks waits for so many later batches at most.</summary>
+    /// <summary>A sync is handed on to at most this many later batches.</summary>
     private const int MaxHandOffs = 4;
 
     private readonly byte[] _head = self.Encode(FileOp.Changes);
@@ -39,23 +38,23 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
     private readonly Queue<Signal> _throttled = new();
     private readonly BackgroundWork _work = new();
 
-    // The last one, and whether it takes more.
+    // The last batch, and whether it still takes mutations.
     private MutationBatch? _last;
     private bool _isCoalescing;
 
     private readonly Queue<MutationBatch> _toSend = new();
     private int _inFlight;
 
-    // The last change that is known to be on the disks.
+    // The last mutation that is known to be durable.
     private long _lastDurable;
 
-    // How many waited for the disks when they had last written.
+    // How many syncs were waiting when the last durable batch ended.
     private int _groupSize;
 
-    // Changes sent under the present delegation.
+    // Mutations sent under the current delegation.
     private ulong _sent;
 
-    // When that was given, on the agreed clock.
+    // When that was granted, on the agreed clock.
     private long _grantedNanos;
 
     public EventQueue<Mismatch> Mismatches { get; } = new();
@@ -63,30 +62,33 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
     /// <summary>Posted when a batch is resent as late: it may follow other mounts' mutations.</summary>
     public EventQueue<Unit> LateBatches { get; } = new();
 
-    /// <summary>All have their results.</summary>
+    /// <summary>All mutations have their results.</summary>
     public bool IsEmpty => _batches.Count == 0;
 
-    /// <summary>The number of the first change without a result; none is as high if there is none.</summary>
+    /// <summary>
+    /// The number of the first mutation without a result; <see cref="long.MaxValue"/> if there is none.
+    /// </summary>
     public long First => _batches.TryPeek(out MutationBatch? batch) ? batch.First : long.MaxValue;
 
-    /// <summary>Changes without a result.</summary>
+    /// <summary>Mutations without a result.</summary>
     public int Count { get; private set; }
 
-    /// <summary>Free blocks of the drive: as a result told last, or fewer.</summary>
+    /// <summary>A lower bound on the drive's free blocks, from the last result.</summary>
     public ulong BlocksAvailable { get; private set; }
 
-    /// <summary>Nothing was changed since a result told.</summary>
+    /// <summary>No mutation outside the queue has followed that result.</summary>
     public bool KnowsBlocksAvailable { get; private set; }
 
-    /// <param name="number">Later changes have higher ones.</param>
-    /// <param name="timeNanos">When the change was made.</param>
-    /// <param name="created">The inode that it makes something of; zero if none.</param>
-    /// <param name="mutation">With the result that is foreseen. It is encoded at once.</param>
+    /// <param name="number">Later mutations have higher ones.</param>
+    /// <param name="timeNanos">Its change time.</param>
+    /// <param name="created">The reserved inode that it uses; zero if none.</param>
+    /// <param name="mutation">With its predicted result. It is encoded at once.</param>
     public void Add(long number, long timeNanos, FileHandle created, Mutation mutation) =>
         Add(number, timeNanos, created, mutation, awaited: null);
 
-    /// <summary>The same where the result is not foreseen, and has to be waited for.</summary>
-    public async ValueTask<(Errno Status, bool IsLeased)> AddAndWaitAsync(long number, long timeNanos, Mutation mutation)
+    /// <summary>Queues a mutation that was not predicted, and waits for its result.</summary>
+    public async ValueTask<(Errno Status, bool IsLeased)> AddAndWaitAsync(long number, long timeNanos,
+        Mutation mutation)
     {
         AwaitedMutation awaited = new();
         Add(number, timeNanos, created: default, mutation, awaited);
@@ -113,7 +115,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         }
         if (_isCoalescing && _last is { IsDurable: true, IsLate: false, HandOffs: < MaxHandOffs })
         {
-            // It has no room for all who sync together, and one write to the disks has.
+            // Concurrent syncs that do not fit in one batch can still share one disk write.
             batch.TakeOverWaiters(_last);
         }
         _batches.Enqueue(batch);
@@ -127,7 +129,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
     }
 
     /// <summary>A delegation begins: nothing has been sent under it.</summary>
-    /// <param name="grantedNanos">When it was given, on the agreed clock.</param>
+    /// <param name="grantedNanos">When it was granted, on the agreed clock.</param>
     public void Begin(long grantedNanos)
     {
         BfsAssert.That(IsEmpty);
@@ -135,21 +137,21 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
     }
 
     /// <summary>
-    /// The state in which the delegation was given may be undone, so its time says nothing about what others changed
-    /// since: late changes are refused for every file that another mount changed last.
+    /// The grant may be undone, so its time says nothing about what others changed since: late mutations are refused
+    /// for every file that another mount changed last.
     /// </summary>
     public void NoteRollback() => _grantedNanos = 0;
 
-    /// <summary>A result tells how many blocks are free.</summary>
+    /// <summary>A result has reported the free blocks.</summary>
     public void NoteAvailable(ulong blocks) => (BlocksAvailable, KnowsBlocksAvailable) = (blocks, true);
 
-    /// <summary>A change whose result does not tell took so many blocks at most.</summary>
+    /// <summary>A mutation outside the queue has taken at most this many blocks.</summary>
     public void NoteTaken(ulong blocks) =>
         (BlocksAvailable, KnowsBlocksAvailable) = (BlocksAvailable - Math.Min(blocks, BlocksAvailable), false);
 
     private bool HasCapacity => _batches.Count <= MaxBatches && Count <= MaxMutations;
 
-    /// <summary>Waits until there is room for more.</summary>
+    /// <summary>Backpressure: waits until the queue is within its bounds.</summary>
     public ValueTask ThrottleAsync()
     {
         if (HasCapacity)
@@ -161,7 +163,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         return signal.Task;
     }
 
-    /// <summary>Waits until all changes made so far have their results.</summary>
+    /// <summary>Sends all queued mutations, and waits for their results.</summary>
     public ValueTask FlushAsync()
     {
         if (IsEmpty)
@@ -175,11 +177,8 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         return done;
     }
 
-    /// <summary>
-    /// Waits until all changes made so far have their results. The last of them asks for the disks, unless it was sent
-    /// already.
-    /// </summary>
-    /// <returns>Whether the disks have them.</returns>
+    /// <summary>A flush whose last batch is a durable request, unless it was sent already.</summary>
+    /// <returns>Whether the mutations are durable.</returns>
     public async ValueTask<bool> SyncAsync()
     {
         if (IsEmpty)
@@ -201,15 +200,13 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         }
     }
 
-    /// <summary>
-    /// Who asks for the disks while they are busy with others' changes shares the next write with all who do so
-    /// meanwhile.
-    /// </summary>
+    /// <summary>Group commit: fsyncs that arrive during a durable batch share the next one.</summary>
     private bool WaitsForDurableBatch(MutationBatch batch) =>
         batch is { IsDurable: true, IsLate: false } && _batches.Any(b => b is { IsDurable: true, IsInFlight: true });
 
     /// <summary>
-    /// Programs that sync at the same time come back at the same time: one write for all takes no longer than for some.
+    /// Programs that shared a group commit sync again together, and one disk write for all takes no longer than for
+    /// some.
     /// </summary>
     private bool WaitsForGroupCommit(MutationBatch batch)
     {
@@ -252,14 +249,14 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         {
             if (batch.Retries > 0)
             {
-                // New ones would overtake those that are sent again, and so on for ever.
+                // New batches would overtake the resent ones, endlessly.
                 break;
             }
             if (batch.IsInFlight)
             {
                 continue;
             }
-            // What others have followed waits for nothing more.
+            // Only the last batch can still coalesce.
             bool isDue = batch != _last || batch.IsFull
                 || (batch.IsDue && !WaitsForDurableBatch(batch) && !WaitsForGroupCommit(batch));
             if (_inFlight == MaxInFlight || !isDue)
@@ -286,7 +283,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         InvokeResult reply = await inner.InvokeAsync(batch.Operation, readOnly: false, batch.Body, call);
         if (reply.Status == Errno.EAGAIN && batch != _batches.Peek() && batch.Retries++ < MaxRetries)
         {
-            // What it overtook arrives meanwhile.
+            // The batch that it overtook arrives meanwhile.
             _work.Start(SendAsync(batch));
             return;
         }
@@ -295,8 +292,8 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         {
             if (result.Status == Errno.EAGAIN)
             {
-                // It came before its turn, or after the delegation had ended. Now it is its turn, whatever the replicas
-                // count; but what others have changed since then stays.
+                // It arrived out of order, or after the delegation had ended. It is resent as late: executed whatever
+                // the replicas' count, but not over what others have changed since the grant.
                 LateBatches.Post(default);
                 (first.Result, first.Before) = (null, FileLimits.Late + (ulong)_grantedNanos);
                 _work.Start(SendAsync(first));

@@ -4,7 +4,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>An open file or directory. Its operations run as whoever opened it, as POSIX has it.</summary>
+/// <summary>An open file or directory. As in POSIX, its operations run with the opener's credentials.</summary>
 public sealed class OpenFile
 {
     private HashSet<ulong>? _lockOwners;
@@ -20,19 +20,19 @@ public sealed class OpenFile
 
     public FileHandle Handle => Inode.Handle;
 
-    /// <summary>As the replicas gave them when it was opened.</summary>
+    /// <summary>As they were when it was opened.</summary>
     public FileAttributes Attributes { get; internal set; }
 
     /// <summary>Another mount had removed it when it was opened here.</summary>
     public bool WasRemoved => Attributes.Nlink == 0 && !Inode.Orphaned;
 
-    /// <summary>Nobody else has the file open here, or is opening it.</summary>
+    /// <summary>It is the only open file of its inode on this mount.</summary>
     public bool IsOnlyOpen => Inode.OpenCount == 1;
 
-    /// <summary>What is written through it goes to the file's end.</summary>
+    /// <summary>Its writes go to the end of the file.</summary>
     public bool Appends => (Mode & OpenMode.Append) != 0;
 
-    /// <summary>Its opening told the kernel to drop the file's pages, and nothing shows yet that it has.</summary>
+    /// <summary>Its open told the kernel to invalidate the file's pages, and nothing shows yet that it has.</summary>
     internal bool DropsPages { get; set; }
 
     internal OpenInode Inode { get; }
@@ -41,34 +41,34 @@ public sealed class OpenFile
 
     internal OpenMode Mode { get; }
 
-    /// <summary>Whether it was opened for writing, so that closing has something to push out and to report.</summary>
+    /// <summary>It was opened for writing, so a close flushes and reports errors.</summary>
     internal bool IsWritable => (Mode & (OpenMode.Write | OpenMode.ReadWrite)) != 0;
 
-    /// <summary>Whether programs can change the file through it by writing to memory.</summary>
+    /// <summary>Programs can dirty the file through a shared mapping of it.</summary>
     internal bool IsMappable => (Mode & OpenMode.ReadWrite) != 0;
 
     internal bool Truncates => (Mode & OpenMode.Truncate) != 0;
 
-    /// <summary>Another opening has truncated the file, which the kernel notes only when that open returns.</summary>
+    /// <summary>Another open has truncated the file, which the kernel notes only when that open returns.</summary>
     internal bool IsTruncatedByOthers => Inode.TruncatingCount > (Truncates ? 1 : 0);
 
-    /// <summary>How many of the node's write errors were reported here; like errseq of Linux.</summary>
+    /// <summary>How many of the inode's write errors were reported through this file; like Linux's errseq.</summary>
     internal int SeenErrors { get; private set; }
 
     /// <summary>Its program believes that it holds a lock which another mount has taken.</summary>
     internal bool HasLostLocks => Inode.Locked?.HasLost(this) ?? false;
 
-    /// <summary>Who has locked it through this opening.</summary>
+    /// <summary>The owners that have taken locks through this open file.</summary>
     internal HashSet<ulong> LockOwners => _lockOwners ??= [];
 
     internal bool HasLocks => _lockOwners is not null;
 
     internal DirectoryPage? Page { get; set; }
 
-    /// <summary>Its entries were asked for.</summary>
+    /// <summary>A program has read its entries.</summary>
     internal bool IsListed { get; set; }
 
-    /// <summary>Null until something is read that was not known.</summary>
+    /// <summary>Null until the first read that uses readahead.</summary>
     internal ReadaheadWindow? Readahead { get; set; }
 
     /// <summary>The inode's last write error, unless it was reported through this file already.</summary>

@@ -69,58 +69,61 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         TryCharge(cred, directory.Uid, directory.Tree, files: 0, QuotaBudget.BlocksForName);
 
     private bool DependsOnRights(Mutation mutation, FileHandle file) => rights is not null
-        && _inodes.TryGetLeased(file, out FileAttributes attributes) && ClientLimits.MayDecide(rights, mutation, attributes);
+        && _inodes.TryGetLeased(file, out FileAttributes attributes)
+        && ClientLimits.MayDecide(rights, mutation, attributes);
 
-    /// <summary>A directory whose names are known and which the caller may change.</summary>
-    private bool TryGetDirectory(FileHandle handle, in Credentials cred, out FileAttributes attributes, out DentryCache names)
+    /// <summary>A directory with leased dentries that the caller may change.</summary>
+    private bool TryGetDirectory(FileHandle handle, in Credentials cred, out FileAttributes attributes,
+        out DentryCache dentries)
     {
         CachedInode? file = _inodes.Find(handle);
-        names = file?.Dentries!;
+        dentries = file?.Dentries!;
         attributes = default;
-        return names is not null && file!.TryGetLeased(out attributes) && attributes.Nlink > 0
+        return dentries is not null && file!.TryGetLeased(out attributes) && attributes.Nlink > 0
             && !IsProtected(attributes) && cred.IsGranted(attributes, ChangeNames);
     }
 
-    /// <summary>A file, but no directory, by its name.</summary>
-    private bool TryGetFile(DentryCache names, ReadOnlySpan<byte> name, out FileAttributes attributes)
+    /// <summary>Looks up a file that is not a directory.</summary>
+    private bool TryGetFile(DentryCache dentries, ReadOnlySpan<byte> name, out FileAttributes attributes)
     {
         attributes = default;
-        return names.TryFind(name, out FileHandle handle) && handle != default
+        return dentries.TryFind(name, out FileHandle handle) && handle != default
             && TryGetUnprotected(handle, out attributes) && !IsDirectory(attributes);
     }
 
-    /// <summary>A file that may be changed as its mode says.</summary>
+    /// <summary>A file that is neither immutable nor append-only.</summary>
     private bool TryGetUnprotected(FileHandle handle, out FileAttributes attributes) =>
         _inodes.TryGetLeased(handle, out attributes) && !IsProtected(attributes);
 
     private static bool IsProtected(in FileAttributes attributes) =>
         (attributes.Flags & AttributeFlags.Protection) != 0;
 
-    private static bool IsFree(DentryCache names, ReadOnlySpan<byte> name) =>
-        names.TryFind(name, out FileHandle handle) && handle == default;
+    private static bool IsFree(DentryCache dentries, ReadOnlySpan<byte> name) =>
+        dentries.TryFind(name, out FileHandle handle) && handle == default;
 
-    private static void ChangeDirectory(ref FileAttributes directory, int names, ChangeTime time)
+    private static void ChangeDirectory(ref FileAttributes directory, int added, ChangeTime time)
     {
-        directory.SetNames((uint)(directory.Names + names));
+        directory.SetNames((uint)(directory.Names + added));
         time.SetCtimeAndMtime(ref directory);
     }
 
     private MutationResult? Create(CreateMutation mutation, ChangeTime time, out FileHandle created)
     {
+        Credentials cred = mutation.Credentials;
         created = default;
         if ((mutation.Op == FileOp.Mknod && (mutation.Mode & ModeBits.TypeMask) != ModeBits.Regular)
             || (mutation.Op == FileOp.Symlink && mutation.Target.Length is 0 or > FileRules.InlineBytes)
-            || !TryGetDirectory(mutation.File, mutation.Credentials, out FileAttributes directory, out DentryCache names)
-            || !IsFree(names, mutation.Name)
+            || !TryGetDirectory(mutation.File, cred, out FileAttributes directory, out DentryCache dentries)
+            || !IsFree(dentries, mutation.Name)
             || (directory.Flags & AttributeFlags.HasDefaultList) != 0
-            || !(TryCharge(mutation.Credentials, mutation.Credentials.Uid, directory.Tree, files: 1, blocks: 0)
-                & TryChargeName(mutation.Credentials, directory))
+            || !(TryCharge(cred, cred.Uid, directory.Tree, files: 1, blocks: 0)
+                & TryChargeName(cred, directory))
             || !delegation.TryTakeInode(out created))
         {
             return null;
         }
-        (uint mode, uint group) = FileRules.OfNew(mutation.Mode, mutation.Credentials.Uid, mutation.Credentials.Gid, directory.Mode,
-            directory.Gid, mutation.Credentials.IsInGroup(directory.Gid));
+        (uint mode, uint group) = FileRules.OfNew(mutation.Mode, cred.Uid, cred.Gid, directory.Mode,
+            directory.Gid, cred.IsInGroup(directory.Gid));
         FileAttributes file = new()
         {
             Handle = created,
@@ -130,7 +133,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
             Mode = mode,
             Tree = directory.Tree,
             Nlink = 1,
-            Uid = mutation.Credentials.Uid,
+            Uid = cred.Uid,
             Gid = group,
         };
         time.SetCtimeAndMtime(ref file);
@@ -146,62 +149,62 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
 
     private MutationResult? Remove(RemoveMutation mutation, ChangeTime time)
     {
-        if (!TryGetDirectory(mutation.File, mutation.Credentials, out FileAttributes directory, out DentryCache names))
+        Credentials cred = mutation.Credentials;
+        if (!TryGetDirectory(mutation.File, cred, out FileAttributes directory, out DentryCache dentries))
         {
             return null;
         }
-        FileAttributes lost;
+        FileAttributes removed;
         if (mutation.Op == FileOp.Rmdir)
         {
-            if (!names.TryFind(mutation.Name, out FileHandle handle)
+            if (!dentries.TryFind(mutation.Name, out FileHandle handle)
                 || _inodes.Find(handle) is not { } file
-                || !file.TryGetLeased(out lost) || IsProtected(lost)
+                || !file.TryGetLeased(out removed) || IsProtected(removed)
                 || file.Dentries is not { IsComplete: true, Count: 0 })
             {
                 return null;
             }
             directory.Nlink--;
         }
-        else if (!TryGetFile(names, mutation.Name, out lost))
+        else if (!TryGetFile(dentries, mutation.Name, out removed))
         {
             return null;
         }
-        if (!MayRemove(mutation.Credentials, directory, lost))
+        if (!MayRemove(cred, directory, removed))
         {
             return null;
         }
         ChangeDirectory(ref directory, -1, time);
-        return new MutationResult(default, lost.Handle, IsOrphaned(lost, mutation.InUse), directory, default);
+        return new MutationResult(default, removed.Handle, IsOrphaned(removed, mutation.InUse), directory, default);
     }
 
     private static bool MayRemove(in Credentials cred, in FileAttributes directory, in FileAttributes file) =>
         FileRules.MayRemove(cred.Uid, directory.Mode, directory.Uid, file.Uid);
 
-    /// <summary>Whether a file that loses a name loses the last one, and stays for who has it open.</summary>
-    private static bool IsOrphaned(in FileAttributes lost, ICollection<ulong> inUse) =>
-        (lost.Nlink == 1 || IsDirectory(lost)) && FilesInUse.Keep(inUse, lost.Handle);
+    /// <summary>Whether a file loses its last name while it is open here.</summary>
+    private static bool IsOrphaned(in FileAttributes removed, ICollection<ulong> inUse) =>
+        (removed.Nlink == 1 || IsDirectory(removed)) && FilesInUse.Retains(inUse, removed.Handle);
 
-    /// <summary>
-    /// A file gets another name, maybe that of another file. Directories have parents, and are left to the replicas.
-    /// </summary>
+    /// <summary>Directories are not predicted, as a rename changes their parent.</summary>
     private MutationResult? Rename(RenameMutation mutation, ChangeTime time)
     {
+        Credentials cred = mutation.Credentials;
         if (mutation.Flags != RenameFlags.None
-            || !TryGetDirectory(mutation.File, mutation.Credentials, out FileAttributes from, out DentryCache fromNames)
-            || !TryGetDirectory(mutation.SecondDirectory, mutation.Credentials, out FileAttributes to, out DentryCache toNames)
+            || !TryGetDirectory(mutation.File, cred, out FileAttributes from, out DentryCache fromDentries)
+            || !TryGetDirectory(mutation.SecondDirectory, cred, out FileAttributes to, out DentryCache toDentries)
             || from.Tree != to.Tree
-            || !TryGetFile(fromNames, mutation.Name, out FileAttributes moved) || !MayRemove(mutation.Credentials, from, moved))
+            || !TryGetFile(fromDentries, mutation.Name, out FileAttributes moved) || !MayRemove(cred, from, moved))
         {
             return null;
         }
-        bool isFree = IsFree(toNames, mutation.NewName);
+        bool isFree = IsFree(toDentries, mutation.NewName);
         FileAttributes replaced = default;
-        if (!isFree && (!TryGetFile(toNames, mutation.NewName, out replaced) || replaced.Handle == moved.Handle
-            || !MayRemove(mutation.Credentials, to, replaced)))
+        if (!isFree && (!TryGetFile(toDentries, mutation.NewName, out replaced) || replaced.Handle == moved.Handle
+            || !MayRemove(cred, to, replaced)))
         {
             return null;
         }
-        if (isFree && !TryChargeName(mutation.Credentials, to))
+        if (isFree && !TryChargeName(cred, to))
         {
             _moved = moved.Handle;
             return null;
@@ -215,11 +218,12 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
 
     private MutationResult? Link(LinkMutation mutation, ChangeTime time)
     {
+        Credentials cred = mutation.Credentials;
         if (!TryGetUnprotected(mutation.File, out FileAttributes file) || IsDirectory(file)
             || file.Nlink is 0 or >= FileRules.MaxLinks
-            || !TryGetDirectory(mutation.SecondDirectory, mutation.Credentials, out FileAttributes directory, out DentryCache names)
-            || !IsFree(names, mutation.Name) || file.Tree != directory.Tree
-            || !TryChargeName(mutation.Credentials, directory))
+            || !TryGetDirectory(mutation.SecondDirectory, cred, out FileAttributes directory, out DentryCache dentries)
+            || !IsFree(dentries, mutation.Name) || file.Tree != directory.Tree
+            || !TryChargeName(cred, directory))
         {
             return null;
         }
@@ -230,8 +234,8 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
     }
 
     /// <summary>
-    /// Whether a file that somebody writes or gives away keeps or loses setgid in all versions: which one the replicas
-    /// use is not known here. Nor is whether it has other extended attributes than the capabilities that it loses.
+    /// Whether a write or chown affects setgid alike in all protocol versions, as the replicas' version is not known
+    /// here. Nor is it known whether a file that loses its capabilities has other extended attributes.
     /// </summary>
     private static bool AreRightsPredictable(in FileAttributes file, in Credentials cred) =>
         FileRules.ModeOnceGiven(file.Mode) == FileRules.ModeOnceGiven(file.Mode, cred.Uid, cred.IsInGroup(file.Gid))
@@ -239,9 +243,10 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
 
     private MutationResult? Write(WriteMutation mutation, ChangeTime time)
     {
+        Credentials cred = mutation.Credentials;
         if (!TryGetUnprotected(mutation.File, out FileAttributes file) || !IsRegular(file)
-            || !AreRightsPredictable(file, mutation.Credentials)
-            || !(mutation.Credentials.Uid == file.Uid || mutation.Credentials.IsGranted(file, AccessMask.Write)))
+            || !AreRightsPredictable(file, cred)
+            || !(cred.Uid == file.Uid || cred.IsGranted(file, AccessMask.Write)))
         {
             return null;
         }
@@ -258,15 +263,15 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
             time = time with { Nanos = time.Nanos + 1 };
         }
         long blocks = BlockPrediction.BlocksBetween(sectorsBefore, file.Blocks512);
-        // The room that is kept for answered changes goes by their bytes; scattered ones would take far more.
+        // The reserve for queued mutations is sized by their bytes; scattered writes would take far more.
         if (blocks > (mutation.Bundle.DataBytes / FileRules.BlockBytes) + MaxBlocksBesideData
-            || !TryCharge(mutation.Credentials, file.Uid, file.Tree, files: 0, blocks))
+            || !TryCharge(cred, file.Uid, file.Tree, files: 0, blocks))
         {
             return null;
         }
         if ((mutation.Bundle.Pieces[0].Flags & WriteQueue.KeepSetIdFlag) == 0)
         {
-            file.Mode = FileRules.ModeOnceWritten(file.Mode, mutation.Credentials.Uid);
+            file.Mode = FileRules.ModeOnceWritten(file.Mode, cred.Uid);
         }
         inode.Holes = holes;
         delegation.NoteTime(file.CtimeNanos);

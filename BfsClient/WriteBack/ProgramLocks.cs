@@ -2,33 +2,31 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>A lock of a program on a part of a file, or with flock(2) on the whole.</summary>
-/// <param name="Owner">As the kernel numbers those who lock.</param>
+/// <summary>A record lock of fcntl(2), or a whole-file lock of flock(2).</summary>
+/// <param name="Owner">The kernel's lock owner.</param>
 /// <param name="First">The first byte.</param>
 /// <param name="Last">The last byte.</param>
-/// <param name="Pid">Who asked for it.</param>
+/// <param name="Pid">The process that requested it.</param>
 public readonly record struct FileLock(LockKind Kind, bool OfWhole, ulong Owner, ulong First, ulong Last, uint Pid = 0)
 {
-    /// <summary>Whether another lock, of whomever, keeps this one from being held.</summary>
+    /// <summary>Ignores the owners.</summary>
     public bool ConflictsWith(in FileLock other) =>
         OfWhole == other.OfWhole && First <= other.Last && other.First <= Last
             && (Kind == LockKind.Exclusive || other.Kind == LockKind.Exclusive);
 }
 
 /// <summary>
-/// The locks that programs of this machine hold on one file, by the rules of fcntl(2) and flock(2): an owner's new lock
-/// takes the place of its earlier ones where they overlap. Never changed, so that it can be given up before it counts.
+/// The locks that programs on this machine hold on one file, by the rules of fcntl(2) and flock(2): an owner's new lock
+/// replaces its earlier ones where they overlap. Immutable, so that a refused set can be discarded.
 /// </summary>
 internal sealed class ProgramLocks(IReadOnlyList<FileLock> held)
 {
     public static readonly ProgramLocks None = new([]);
 
-    /// <summary>By their first bytes.</summary>
+    /// <summary>Sorted by first byte.</summary>
     public IReadOnlyList<FileLock> Held => held;
 
-    /// <summary>
-    /// The lock of another owner that keeps this one from being held, and begins first: fcntl(2) tells of that one.
-    /// </summary>
+    /// <summary>The first conflicting lock of another owner, as F_GETLK reports it.</summary>
     public FileLock? FindConflict(FileLock wanted)
     {
         foreach (FileLock other in held)
@@ -48,9 +46,7 @@ internal sealed class ProgramLocks(IReadOnlyList<FileLock> held)
     public bool IsWeakenedBy(FileLock wanted) => wanted.Kind == LockKind.None
         || (wanted.Kind == LockKind.Shared && held.Any(l => l.Owner == wanted.Owner && wanted.ConflictsWith(l)));
 
-    /// <summary>
-    /// The locks as they are when the owner has this one; with <see cref="LockKind.None"/>, none there.
-    /// </summary>
+    /// <summary>The set after a lock, or after an unlock with <see cref="LockKind.None"/>.</summary>
     public ProgramLocks With(in FileLock wanted)
     {
         var locks = new List<FileLock>();
@@ -63,7 +59,7 @@ internal sealed class ProgramLocks(IReadOnlyList<FileLock> held)
             }
             else if (old.Kind == wanted.Kind)
             {
-                // Neighbours of a kind become one.
+                // Adjacent locks of one kind merge.
                 whole = whole with { First = Math.Min(whole.First, old.First), Last = Math.Max(whole.Last, old.Last) };
             }
             else
@@ -82,12 +78,12 @@ internal sealed class ProgramLocks(IReadOnlyList<FileLock> held)
         {
             locks.Add(whole);
         }
-        // Also for programs elsewhere, whom the replicas tell of them in this order.
+        // Also for programs on other machines, to which the replicas report them in this order.
         locks.Sort(static (a, b) => a.First.CompareTo(b.First));
         return new ProgramLocks(locks);
     }
 
-    /// <summary>Whether they overlap, or one begins where the other ends.</summary>
+    /// <summary>Whether they overlap or are adjacent.</summary>
     private static bool Touch(in FileLock a, in FileLock b) =>
         (a.First == 0 || a.First - 1 <= b.Last) && (b.First == 0 || b.First - 1 <= a.Last);
 }

@@ -9,26 +9,26 @@ namespace BfsClient.WriteBack;
 internal readonly record struct WriteCompletion(OpenInode Inode, uint SetIdBefore);
 
 /// <summary>
-/// Writes are acknowledged when they are queued and sent up to 60 KiB in an operation, several at a time (§6.2 has the
-/// relay of BFS do the same with NFS's block daemons). What is outstanding is bounded: beyond that, an acknowledgement
-/// waits.
+/// Write-back of file data. A write is acknowledged when it is queued; writes are coalesced into operations of up to 60
+/// KiB, several of them in flight (in §6.2 NFS's block daemons do the same). Dirty data is bounded by backpressure on
+/// the acknowledgements.
 /// </summary>
-/// <param name="leases">Has the changes made, fenced by the locks on their files.</param>
-/// <param name="work">Counts what is under way.</param>
-/// <param name="after">Runs an action when a time has passed.</param>
+/// <param name="leases">Sends the mutations, fenced by the locks on their files.</param>
+/// <param name="work">Counts the operations in flight.</param>
+/// <param name="after">Runs an action after a delay.</param>
 internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, BackgroundWork work,
     Action<TimeSpan, Action> after)
 {
-    /// <summary>How long data waits for more to join it.</summary>
+    /// <summary>How long data is delayed so that more can coalesce with it.</summary>
     private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(2);
 
-    /// <summary>How long it waits when a file is written out of order, and nothing needs it at the replicas.</summary>
+    /// <summary>The delay for a file that is written out of order, and that nothing needs at the replicas.</summary>
     private static readonly TimeSpan s_longCoalesceTime = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Most bytes acknowledged and not yet executed, over all files.</summary>
+    /// <summary>The bound on dirty data, over all files.</summary>
     public const int MaxDirtyBytes = 16 << 20;
 
-    /// <summary>The same for a while after a sync has waited for others' files, as the next one will.</summary>
+    /// <summary>The bound for a while after a sync has waited for other files, as the next one will.</summary>
     private const int MaxDirtyBytesDuringSyncs = 1 << 20;
 
     private static readonly TimeSpan s_syncWindow = TimeSpan.FromSeconds(1);
@@ -49,7 +49,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
 
     private bool HasCapacity => DirtyBytes <= (_recentSyncs > 0 ? MaxDirtyBytesDuringSyncs : MaxDirtyBytes);
 
-    /// <summary>Takes a copy of the data and sends what can be sent.</summary>
+    /// <summary>Copies the data and sends what is due.</summary>
     /// <param name="mayWait">Nothing needs the data at the replicas soon.</param>
     /// <param name="mayContinue">The data is less than a page, and may be the first part of an append.</param>
     public void Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait, bool mayContinue)
@@ -57,7 +57,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         WriteQueue queue = file.Inode.Writes;
         while (data.Length > 0)
         {
-            // What is appended at once stays together, wherever it comes to lie.
+            // An append stays in one piece, whatever its final offset.
             ulong within = (flags & WriteQueue.AppendFlag) != 0 ? 0 : offset % FileLimits.MaxTransferBytes;
             int toFrameEnd = FileLimits.MaxTransferBytes - (int)within;
             int count = Math.Min(data.Length, toFrameEnd);
@@ -70,7 +70,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         {
             AwaitRest(file.Inode, queue.Incomplete);
         }
-        // Not before all is queued: a piece that is answered at once would seem to be the last.
+        // Only after all is queued: a piece whose result is predicted would seem to be the last.
         Send(file.Inode);
         if (mayWait)
         {
@@ -107,7 +107,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         }
     }
 
-    /// <summary>What was written to the node waits for nothing any more.</summary>
+    /// <summary>Sends the inode's dirty data without further delay.</summary>
     public void StartFlush(OpenInode inode)
     {
         if (!inode.Writes.IsEmpty)
@@ -117,21 +117,21 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         }
     }
 
-    /// <summary>Waits until the outstanding data is within its bound.</summary>
+    /// <summary>Backpressure: waits until dirty data is within its bound.</summary>
     public ValueTask ThrottleAsync()
     {
         if (HasCapacity && _throttled.Count == 0)
         {
             return default;
         }
-        // Held data does not go by itself.
+        // Delayed data would not drain by itself.
         FlushDelayedLong();
         var signal = Signal.Rent();
         _throttled.Enqueue(signal);
         return signal.Task;
     }
 
-    /// <summary>Waits until everything written to the node so far has its result, sending the rest at once.</summary>
+    /// <summary>Sends the inode's dirty data, and waits until all its writes so far have their results.</summary>
     public ValueTask FlushAsync(OpenInode inode)
     {
         Signal? signal = inode.Writes.WhenDone();
@@ -144,8 +144,8 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         return done;
     }
 
-    /// <summary>The same for all nodes, before a sync.</summary>
-    /// <param name="own">What is synced, if that is one file.</param>
+    /// <summary>Flushes all inodes, before a sync.</summary>
+    /// <param name="own">The file that is synced, if it is one.</param>
     /// <returns>The error of a write that has failed meanwhile.</returns>
     public async ValueTask<Errno> FlushAllAsync(OpenInode? own)
     {

@@ -5,12 +5,10 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>
-/// What goes to the replicas in one operation: one piece in a Write, or several of a file in a WriteParts.
-/// </summary>
+/// <summary>The data of one operation: one piece in a Write, or several of a file in a WriteParts.</summary>
 internal sealed class WriteBundle
 {
-    /// <summary>Offset and bytes of one part.</summary>
+    /// <summary>Offset and length of one part.</summary>
     private const int PartBytes = 8 + 2;
 
     private byte[] _buffer = [];
@@ -26,8 +24,7 @@ internal sealed class WriteBundle
     public List<WritePiece> Pieces { get; } = [];
 
     /// <summary>
-    /// Adds a piece that may go with those that are here: of the same opener, with room for it, and at a place that is
-    /// known.
+    /// Adds a piece if it has the same open file and flags as the others, fits, and is not an append.
     /// </summary>
     public bool TryAdd(WritePiece piece)
     {
@@ -41,7 +38,7 @@ internal sealed class WriteBundle
         return true;
     }
 
-    /// <summary>What follows the file in the operation, at most.</summary>
+    /// <summary>An upper bound on the arguments after the handle.</summary>
     public int ArgumentBytes => 2 + (Pieces.Count * PartBytes) + DataBytes;
 
     public void WriteArguments(ref WireWriter writer)
@@ -66,7 +63,7 @@ internal sealed class WriteBundle
         }
     }
 
-    /// <summary>The whole operation, which stays as it is until the bundle is used again.</summary>
+    /// <summary>The encoded operation, valid until the bundle is reused.</summary>
     public ReadOnlyMemory<byte> Encode(Mutation mutation)
     {
         if (Pieces.Count == 1)
@@ -81,7 +78,7 @@ internal sealed class WriteBundle
         return _buffer.AsMemory(0, writer.Length);
     }
 
-    /// <summary>The operation has its result: empty again.</summary>
+    /// <summary>Empties the bundle once the operation has its result.</summary>
     public void Recycle(Stack<WritePiece> pool)
     {
         foreach (WritePiece piece in Pieces)

@@ -6,12 +6,12 @@ using BfsCore.FileProtocol;
 namespace BfsClient.WriteBack;
 
 /// <summary>
-/// A stretch of data on its way to one file. It lies where a Write wants it, behind room for the operation's head, so
-/// that a piece that goes alone is copied once.
+/// A contiguous range of dirty data. Its buffer has headroom for a Write's header, so that a piece that is sent alone
+/// is copied only once.
 /// </summary>
 internal sealed class WritePiece
 {
-    /// <summary>Caller, groups, fencing token, handle, offset and flags, bytes.</summary>
+    /// <summary>Credentials, fencing token, handle, offset and flags.</summary>
     private const int HeadBytes = 12 + (4 * FileLimits.MaxGroups) + Mutation.FenceBytes + FileHandle.SizeBytes + 8 + 1;
 
     private const int PageBytes = 4096;
@@ -27,15 +27,17 @@ internal sealed class WritePiece
     public long Number { get; private set; }
     public bool InFlight { get; set; }
 
-    /// <summary>Nothing needs it at the replicas until it is asked for.</summary>
+    /// <summary>It stays delayed until a flush.</summary>
     public bool MayWait { get; set; }
 
     public ulong End => Offset + (ulong)DataBytes;
 
-    /// <summary>Whether the piece reaches the end of its 60 KiB frame, so that nothing more can join it.</summary>
+    /// <summary>
+    /// Whether the piece reaches the end of its 60 KiB frame, so that nothing more can coalesce with it.
+    /// </summary>
     public bool IsFull => (Appends ? (ulong)DataBytes : End) % FileLimits.MaxTransferBytes == 0;
 
-    /// <summary>Whether it ends where a page of the file does.</summary>
+    /// <summary>Whether it ends at a page boundary.</summary>
     public bool EndsWithPage => End % PageBytes == 0;
 
     public bool Appends => (Flags & WriteQueue.AppendFlag) != 0;
@@ -49,8 +51,8 @@ internal sealed class WritePiece
     }
 
     /// <summary>
-    /// Joins data that overlaps or touches this piece, or is appended after it, stays in its frame and is written by
-    /// the same opener.
+    /// Coalesces data of the same open file that overlaps, adjoins or is appended to this piece, and stays in its
+    /// frame.
     /// </summary>
     public bool TryMerge(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, out int grown)
     {
@@ -78,12 +80,12 @@ internal sealed class WritePiece
     /// <summary>Whether the two must be executed in the order in which they were written.</summary>
     public bool Conflicts(WritePiece other) => other.Appends || Overlaps(other.Offset, other.DataBytes);
 
-    /// <summary>Whether it must be executed before a later write to this place.</summary>
+    /// <summary>Whether it must be executed before a later write to this range.</summary>
     public bool Overlaps(ulong offset, int bytes) => Appends || (Offset < offset + (ulong)bytes && offset < End);
 
     public ReadOnlySpan<byte> Data => _buffer.AsSpan(HeadBytes, DataBytes);
 
-    /// <summary>The Write of this piece: the operation's head is put in front of the data.</summary>
+    /// <summary>Encodes a Write of this piece in place, with the header in front of the data.</summary>
     public ReadOnlyMemory<byte> Encode(Mutation mutation)
     {
         int headBytes = mutation.HeadBytes + sizeof(ulong) + sizeof(byte);

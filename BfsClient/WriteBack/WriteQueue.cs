@@ -5,15 +5,15 @@ using BfsCore.FileProtocol;
 namespace BfsClient.WriteBack;
 
 /// <summary>
-/// What was written to one file and is not at the replicas yet, in the order of the writes. It decides what may be sent
-/// next; <see cref="WriteBuffer"/> sends it. Pieces that overlap are never under way together.
+/// One file's dirty data, in the order of the writes. It decides what may be sent next; <see cref="WriteBuffer"/> sends
+/// it. Overlapping pieces are never in flight together.
 /// </summary>
 internal sealed class WriteQueue
 {
     public const byte AppendFlag = 1;
     public const byte KeepSetIdFlag = 2;
 
-    /// <summary>Most operations of a file; leaves slots of the client to other files and calls.</summary>
+    /// <summary>Operations in flight per file; leaves slots of the client to other files and calls.</summary>
     public const int MaxOperations = 16;
 
     private readonly List<WritePiece> _pieces = [];
@@ -21,7 +21,7 @@ internal sealed class WriteQueue
     private long _nextNumber = 1;
     private long _dueNumber;
 
-    // Pieces under way, which come first, and the operations that they are in.
+    // Pieces in flight, which come first, and the operations that carry them.
     private int _inFlight;
     private int _operations;
 
@@ -33,19 +33,19 @@ internal sealed class WriteQueue
     public Errno LastError { get; private set; }
 
     /// <summary>
-    /// The number of the piece that waits for the rest of its append, lest another mount's come between; else 0.
+    /// The number of the piece that waits for the rest of its append, so that no other mount's comes between; else 0.
     /// </summary>
     public long Incomplete { get; private set; }
 
-    /// <summary>Adds data that lies within one frame: to a piece where it fits, else as a new one.</summary>
-    /// <param name="mayWait">It is sent only when <see cref="MarkDue"/> says so.</param>
-    /// <param name="mayContinue">It begins a piece, so that the rest has room, and is <see cref="Incomplete"/>.</param>
-    /// <returns>How many bytes more are queued: fewer than the data where it replaces some.</returns>
+    /// <summary>Adds data that lies within one frame: coalesced with a piece if possible, else as a new one.</summary>
+    /// <param name="mayWait">It is sent only after <see cref="MarkDue"/>.</param>
+    /// <param name="mayContinue">It starts a new piece, so that the rest fits, and is <see cref="Incomplete"/>.</param>
+    /// <returns>The growth of the dirty data, which excludes overwritten bytes.</returns>
     public int Add(OpenFile file, ulong offset, byte flags, ReadOnlySpan<byte> data, bool mayWait,
         bool mayContinue, Stack<WritePiece> pool)
     {
         Incomplete = mayContinue ? _nextNumber : 0;
-        // Not to a piece before one that overlaps the data: the order of the two would be lost.
+        // Not past a piece that overlaps the data, or the order of the two would be lost.
         for (int i = _pieces.Count - 1; i >= _inFlight && !mayContinue; i--)
         {
             if (_pieces[i].TryMerge(file, offset, flags, data, out int grown))
@@ -71,19 +71,17 @@ internal sealed class WriteQueue
     /// <summary>No piece waits for its rest any more.</summary>
     public void Complete() => Incomplete = 0;
 
-    /// <summary>Everything written so far is to be sent without waiting for more to join it.</summary>
+    /// <summary>Everything written so far is to be sent without waiting to coalesce.</summary>
     public void MarkDue() => _dueNumber = _nextNumber - 1;
 
-    /// <summary>
-    /// A piece that may not wait for long waits for more data to join it, and nothing under way will send it.
-    /// </summary>
+    /// <summary>A piece with the short delay waits to coalesce, and no operation in flight will trigger it.</summary>
     public bool IsDelayed => _inFlight == 0 && _pieces.Exists(p => !p.MayWait);
 
     /// <summary>
-    /// Takes the pieces that are to be sent next, as many as go together. While an operation is under way others wait,
-    /// so that writes gather, until there is enough for the next. When none is, all go at once if the last ends within
-    /// a page, as the last write to a file does; else more is likely to follow, and they wait too, until
-    /// <see cref="MarkDue"/>. What may wait does until then.
+    /// Takes the next pieces to send, as many as fit in one operation. While an operation is in flight, pieces coalesce
+    /// until they fill the next. When none is, all go at once if the last ends within a page, as a file's last write
+    /// does; otherwise more is likely to follow, and they wait for <see cref="MarkDue"/>. Pieces that may wait always
+    /// do, unless full.
     /// </summary>
     /// <param name="bundle">Empty.</param>
     public bool TryNext(WriteBundle bundle)
@@ -102,7 +100,7 @@ internal sealed class WriteQueue
         return !bundle.IsEmpty;
     }
 
-    /// <summary>Whether what waits fills an operation.</summary>
+    /// <summary>Whether the unsent pieces fill an operation.</summary>
     private bool FillsOperation()
     {
         int bytes = 0;
@@ -135,10 +133,10 @@ internal sealed class WriteQueue
         }
     }
 
-    /// <summary>Something that was written, or may have been, is lost.</summary>
+    /// <summary>Records an error for the next close or fsync: data was lost, or may have been.</summary>
     public void Fail(Errno error) => (ErrorCount, LastError) = (ErrorCount + 1, error);
 
-    /// <summary>A signal for when everything written so far has its result; null if it has.</summary>
+    /// <summary>A signal for when all writes so far have their results; null if they have.</summary>
     public Signal? WhenDone()
     {
         if (IsEmpty)
@@ -151,7 +149,7 @@ internal sealed class WriteQueue
         return signal;
     }
 
-    /// <summary>The next signal that is due. One at a time, since who is woken may write again.</summary>
+    /// <summary>The next signal that is due. One at a time, since a waiter that resumes may write again.</summary>
     public bool TryTakeDue(out Signal due)
     {
         long done = IsEmpty ? long.MaxValue : _pieces[0].Number - 1;

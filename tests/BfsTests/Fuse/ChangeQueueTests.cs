@@ -332,7 +332,8 @@ public sealed class ChangeQueueTests
             {
                 reader.I64();
                 reader.Handle();
-                Executed.Add(new WireReader(reader.Bytes((int)reader.U32())[new Credentials(0, 0, []).EncodedBytes..]).I32());
+                ReadOnlySpan<byte> mutation = reader.Bytes((int)reader.U32());
+                Executed.Add(new WireReader(mutation[new Credentials(0, 0, []).EncodedBytes..]).I32());
                 body.I32(0);
                 body.U16(0);
             }

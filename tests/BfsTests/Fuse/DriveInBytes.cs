@@ -73,12 +73,14 @@ internal sealed class DriveInBytes : IInvoker
 
     private static async ValueTask<InvokeResult> StatusAsync(ValueTask<Errno> pending) => new(await pending, 0);
 
-    private async ValueTask<InvokeResult> AskAsync(FileOp op, Credentials by, FileHandle file, byte[] rest, Memory<byte> body)
+    private async ValueTask<InvokeResult> AskAsync(FileOp op, Credentials by, FileHandle file, byte[] rest,
+        Memory<byte> body)
     {
         switch (op)
         {
             case FileOp.Lookup:
-                return Encode(await Stack.DirectoryReader.LookUpAsync(by, file, new WireReader(rest).Name(), null), body);
+                return Encode(await Stack.DirectoryReader.LookUpAsync(by, file, new WireReader(rest).Name(), null),
+                    body);
             case FileOp.GetAttr:
                 return Encode(Stack.Cache.TryGetAttributes(by, file, out FileAttributes known)
                     ? known : await Stack.InodeReader.FetchAttributesAsync(by, file, null), body);
@@ -140,7 +142,8 @@ internal sealed class DriveInBytes : IInvoker
         return new InvokeResult(Errno.Ok, Encode(opened, body).BodyBytes + read.BodyBytes);
     }
 
-    private async ValueTask<InvokeResult> ReadAsync(Credentials by, FileHandle file, ulong offset, Memory<byte> destination)
+    private async ValueTask<InvokeResult> ReadAsync(Credentials by, FileHandle file, ulong offset,
+        Memory<byte> destination)
     {
         CachedInode inode = Stack.Cache.Inodes.GetOrAdd(file);
         if (Stack.Cache.TryRead(by, inode, offset, destination.Span, acceptsTtl: false, out int count))

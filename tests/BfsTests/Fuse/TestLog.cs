@@ -2,7 +2,9 @@ using BfsClient.Async;
 
 namespace BfsTests.Fuse;
 
-/// <summary>A mount's log. An internal error, which a relay would survive, fails the test unless it is expected.</summary>
+/// <summary>
+/// A mount's log. An internal error, which a relay would survive, fails the test unless it is expected.
+/// </summary>
 internal sealed class TestLog
 {
     private readonly List<string> _lines = [];
