@@ -86,7 +86,7 @@ public sealed class Relay : IDisposable
         else
         {
             _front = OperatingSystem.IsLinux()
-                ? new FuseFrontEnd(_loop, _stack.Files, _options, Warn ?? (_ => { }), Inform ?? Warn ?? (_ => { }))
+                ? new FuseFrontEnd(_loop, _stack.Files, _options, Warn ?? (_ => { }), Inform ?? (_ => { }))
                 : throw new PlatformNotSupportedException("drives are mounted on Linux and Windows");
         }
         error = _front.Start();

@@ -61,7 +61,11 @@ internal static class RelayProcess
                 Rights = config.FindClient(client) is { RootSquash: true } or { IsLimited: true }
                     ? config.FindClient(client) : null,
             };
-            using var relay = new Relay(invoker, loop, options) { Warn = Warn };
+            using var relay = new Relay(invoker, loop, options)
+            {
+                Warn = Warn,
+                Inform = line => log.LogInformation("{Text}", UserText.Of(line)),
+            };
             log.LogDebug("client {Client} connects to {Replicas}", client.Value,
                 string.Join(", ", config.Replicas.Select(replica => $"{replica.Host}:{replica.Port}")));
             log.LogDebug("mounting {Path} with {Options}", UserText.Of(plan.MountPoint), UserText.Of($"{mount}"));

@@ -10,7 +10,7 @@ public class LayerTests
 
     [Theory]
     [InlineData("BfsCore", "BfsCore")]
-    [InlineData("BfsClient", "bfs", Skip = "its folders are not layers yet")]
+    [InlineData("BfsClient", "bfs")]
     [InlineData("BfsReplica", "BfsReplica")]
     [InlineData("BfsTestKit", "BfsTestKit")]
     [InlineData("BfsHosting", "BfsHosting")]

@@ -6,7 +6,7 @@ using BfsCore.FileProtocol;
 using BfsCore.State;
 using BfsReplica.Snfsd;
 using BfsTests.Fuse;
-using Caller = BfsClient.FileSystem.Caller;
+using Caller = BfsClient.Vfs.Caller;
 
 namespace BfsTests.Windows;
 
