@@ -20,7 +20,7 @@ internal sealed class MountSimulation : ISimulation, IReplicaObserver
 
     private const long Second = 1_000_000;
 
-    /// <summary>A run in which no system call returns for so long hangs: no fault or pause lasts as long.</summary>
+    /// <summary>A run in which no system call returns for this long hangs: no fault or pause lasts as long.</summary>
     private const long PatienceMicros = 600 * Second;
 
     private readonly long _seed;
@@ -66,7 +66,7 @@ internal sealed class MountSimulation : ISimulation, IReplicaObserver
 
     public SimResult Run()
     {
-        // Whoever awaits continues inside the event that completes the wait.
+        // Awaiters resume inside the event that completes their wait.
         SynchronizationContext.SetSynchronizationContext(null);
         Array.ForEach(_replicas, replica => replica.Start());
         Task run = RunAsync();

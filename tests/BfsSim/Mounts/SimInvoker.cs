@@ -54,7 +54,7 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, IResultLease
         }
     }
 
-    /// <summary>The client frees a slot only after it has told of the result.</summary>
+    /// <summary>The client frees a slot only after it has delivered the result.</summary>
     public void Flush() => SendQueued();
 
     public void Completed(long tag, ReadOnlySpan<byte> result)

@@ -21,7 +21,7 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
 
     public List<Descriptor> Descriptors { get; } = [];
 
-    /// <summary>Not while it changes a name: nobody would know afterwards what that refers to.</summary>
+    /// <summary>Not while it changes a name: the checker would not know afterwards what that refers to.</summary>
     public bool MayBeKilled { get; set; } = true;
 
     /// <summary>Not while it sets the run up, checks its outcome or exits.</summary>
@@ -125,7 +125,7 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
         Thread.Signal(kills);
     }
 
-    /// <summary>The relay and the kernel may each have kept a name for a timeout.</summary>
+    /// <summary>The relay and the kernel may each have cached a name for one TTL.</summary>
     private long OldestNameMicros(long beganMicros) =>
         beganMicros - (2000 * mount.Options.EntryMillis) - _longestCallMicros;
 

@@ -5,29 +5,27 @@ using Attributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 
-/// <summary>
-/// Attributes of a directory that came with a change of names in it: when they spare a question, and when not.
-/// </summary>
+/// <summary>When the directory attributes in a mutation's result save a read request, and when they do not.</summary>
 public class ChangedDirectoriesTests
 {
     private static readonly FileHandle Root = FileHandle.Root;
 
     [Fact]
-    public void WhoChangedNamesKnowsTheDirectories()
+    public void AMutationOfNamesCachesItsDirectories()
     {
         using FileSystemFixture fixture = new();
         OpenFile file = fixture.Create("a");
-        AssertKnown(fixture, Root);
+        AssertCached(fixture, Root);
         FileHandle d = MakeDirectory(fixture, Root, "d"u8);
-        AssertKnown(fixture, Root);
+        AssertCached(fixture, Root);
         fixture.Wait(fixture.Files.SymlinkAsync(FileSystemFixture.Root, d, "s"u8, "x"u8));
-        AssertKnown(fixture, d);
+        AssertCached(fixture, d);
         fixture.Wait(fixture.Files.RenameAsync(FileSystemFixture.Root, Root, "a"u8, d, "b"u8, RenameFlags.None));
-        AssertKnown(fixture, d);
-        AssertKnown(fixture, Root);
+        AssertCached(fixture, d);
+        AssertCached(fixture, Root);
         fixture.Wait(fixture.Files.UnlinkAsync(FileSystemFixture.Root, d, "s"u8));
-        AssertKnown(fixture, d);
-        AssertKnown(fixture, Root);
+        AssertCached(fixture, d);
+        AssertCached(fixture, Root);
         fixture.Files.Release(file);
     }
 
@@ -39,36 +37,36 @@ public class ChangedDirectoriesTests
         FileHandle d = MakeDirectory(fixture, Root, "d"u8);
         FileHandle e = MakeDirectory(fixture, d, "e"u8);
         MakeDirectory(fixture, e, "f"u8);
-        AssertKnown(fixture, e);
+        AssertCached(fixture, e);
         fixture.Wait(fixture.Files.RenameAsync(FileSystemFixture.Root, d, "e"u8, Root, "g"u8, RenameFlags.None));
         AssertAsked(fixture, e);
         MakeDirectory(fixture, d, "h"u8);
         fixture.Wait(fixture.Files.RmdirAsync(FileSystemFixture.Root, e, "f"u8));
-        AssertKnown(fixture, e);
-        AssertKnown(fixture, d);
+        AssertCached(fixture, e);
+        AssertCached(fixture, d);
     }
 
     [Fact]
-    public void AChangeThatIsUnderWayLeavesOthersKnown()
+    public void AMutationInFlightLeavesOtherInodesCached()
     {
         using FileSystemFixture fixture = new();
         FileHandle d = MakeDirectory(fixture, Root, "d"u8);
         fixture.Create("a");
         Action finish = BeginMakingDirectory(fixture, d, "e"u8);
-        AssertKnown(fixture, Root);
+        AssertCached(fixture, Root);
         finish();
-        AssertKnown(fixture, Root);
-        AssertKnown(fixture, d);
+        AssertCached(fixture, Root);
+        AssertCached(fixture, d);
     }
 
     [Fact]
-    public void WhatIsForgottenForRoomIsAskedFor()
+    public void EvictedAttributesAreFetchedAgain()
     {
-        using FileSystemFixture fixture = new(mostFiles: 20);
+        using FileSystemFixture fixture = new(maxInodes: 20);
         FileHandle d = MakeDirectory(fixture, Root, "d"u8);
         FileHandle e = MakeDirectory(fixture, d, "e"u8);
-        AssertKnown(fixture, d);
-        // What is being changed is not forgotten.
+        AssertCached(fixture, d);
+        // An inode with a mutation in flight is not evicted.
         Action finish = BeginMakingDirectory(fixture, e, "x"u8);
         for (int i = 0; i < 40; i++)
         {
@@ -76,18 +74,18 @@ public class ChangedDirectoriesTests
         }
         AssertAsked(fixture, d);
         finish();
-        AssertKnown(fixture, e);
+        AssertCached(fixture, e);
     }
 
     [Fact]
-    public void ADirectoryThatIsOpenIsKnownToo()
+    public void AnOpenDirectoryIsCachedToo()
     {
         using FileSystemFixture fixture = new();
         fixture.Create("a");
         OpenFile root = fixture.Files.OpenDirectory(FileSystemFixture.Root, Root);
-        AssertKnown(fixture, Root);
+        AssertCached(fixture, Root);
         fixture.Wait(fixture.Files.UnlinkAsync(FileSystemFixture.Root, Root, "a"u8));
-        AssertKnown(fixture, Root);
+        AssertCached(fixture, Root);
         fixture.Files.Release(root);
     }
 
@@ -115,7 +113,7 @@ public class ChangedDirectoriesTests
         Task<Outcome<Attributes>> made = fixture.Files.MkdirAsync(FileSystemFixture.Root, Root, "d"u8, 0x1FF).AsTask();
         fixture.Invoker.ExecuteBoth(secondFirst, lateFirst);
         Assert.Equal((Errno.Ok, Errno.Ok), (fixture.Wait(unlinked), fixture.Wait(made).Error));
-        AssertKnown(fixture, Root);
+        AssertCached(fixture, Root);
     }
 
     [Theory]
@@ -139,7 +137,7 @@ public class ChangedDirectoriesTests
     }
 
     [Fact]
-    public void ModesAndTimesThatAreSetNextAreKnown()
+    public void ModesAndTimesThatAreSetNextAreCached()
     {
         using FileSystemFixture fixture = new();
         fixture.Create("a");
@@ -178,13 +176,13 @@ public class ChangedDirectoriesTests
         };
     }
 
-    private static void AssertKnown(FileSystemFixture fixture, FileHandle directory) =>
+    private static void AssertCached(FileSystemFixture fixture, FileHandle directory) =>
         Assert.Equal(0, Questions(fixture, directory));
 
     private static void AssertAsked(FileSystemFixture fixture, FileHandle directory) =>
         Assert.Equal(1, Questions(fixture, directory));
 
-    /// <summary>How many operations it takes to learn what the directory's attributes are.</summary>
+    /// <summary>How many operations it takes to get the directory's attributes.</summary>
     private static int Questions(FileSystemFixture fixture, FileHandle directory)
     {
         int before = fixture.Drive.Log.Count;

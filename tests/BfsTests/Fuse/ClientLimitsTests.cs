@@ -41,7 +41,7 @@ public sealed class ClientLimitsTests
         calls.Groups = [Foreign];
         FileHandle home = calls.NewDirectory(Root, "home");
         FileHandle[] own = [.. Enumerable.Range(0, 20).Select(i => calls.NewFile(home, $"{i}"))];
-        Assert.InRange(mount.Foreseen, 10, 20);
+        Assert.InRange(mount.Predicted, 10, 20);
         Array.ForEach([shared, program], file => calls.GetAttr(file));
 
         Assert.Equal(Errno.EPERM, calls.SetAttr(own[^1], SetAttrMask.Gid, gid: Foreign).Status);
@@ -52,6 +52,6 @@ public sealed class ClientLimitsTests
         calls.Gid = Foreign;
         Assert.All(Enumerable.Range(0, 3),
             i => Assert.Equal(1000u, calls.Create(home, $"new{i}").Attributes(1).Gid));
-        Assert.Equal(0, mount.Mistaken);
+        Assert.Equal(0, mount.Mispredicted);
     }
 }

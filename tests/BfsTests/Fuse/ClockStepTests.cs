@@ -25,7 +25,7 @@ public sealed class ClockStepTests : IDisposable
         OpenFile old = mount.Create("old");
         _drive.MoveClock(TimeSpan.FromHours(hours));
         mount.Write(old, 0, "across the step");
-        // It has the delegation anew within seconds.
+        // It has the delegation again within seconds.
         for (int i = 0; i < 3; i++)
         {
             Assert.Equal(Errno.Ok, mount.Fsync(old));
@@ -36,7 +36,7 @@ public sealed class ClockStepTests : IDisposable
             mount.Write(old, 0, "after  the step");
         }
         FileHandle directory = mount.Mkdir("directory");
-        (long foreseen, long mistaken) = (mount.Mutator.Predicted, mount.Mutator.Mispredicted);
+        (long predicted, long mispredicted) = (mount.Mutator.Predicted, mount.Mutator.Mispredicted);
         OpenFile file = mount.Create("new", directory);
         mount.Write(file, 0, "data");
         Caller root = FileSystemFixture.Root;
@@ -46,7 +46,7 @@ public sealed class ClockStepTests : IDisposable
         _drive.Wait(mount.Files.RenameAsync(root, directory, "link"u8, directory, "moved"u8, RenameFlags.None));
         _drive.Wait(mount.Files.UnlinkAsync(root, directory, "moved"u8));
         Assert.Equal((Errno.Ok, Errno.Ok), (mount.Fsync(file), mount.Fsync(old)));
-        Assert.Equal((foreseen + 6, mistaken), (mount.Mutator.Predicted, mount.Mutator.Mispredicted));
+        Assert.Equal((predicted + 6, mispredicted), (mount.Mutator.Predicted, mount.Mutator.Mispredicted));
         FileAttributes made = mount.Stat(file.Handle);
         Assert.All([made.AtimeNanos, made.MtimeNanos, made.CtimeDateNanos, made.BtimeNanos], AssertIsNow);
         AssertIsNow(mount.Stat(directory).MtimeNanos);

@@ -7,8 +7,8 @@ using BfsTests.Snfsd;
 namespace BfsTests.Fuse;
 
 /// <summary>
-/// A mount that asks for the delegation, uses it and gives it back: what it believes is never more than what the state
-/// says, and not less for longer than the operations take that are under way.
+/// A mount that requests, uses and returns the delegation: it never believes to hold it when the state says otherwise,
+/// and lags the state by no more than the operations in flight.
 /// </summary>
 public sealed class DelegationHolderTests : IDisposable
 {
@@ -116,7 +116,7 @@ public sealed class DelegationHolderTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void Who_unmounts_leaves_nothing_that_others_have_to_wait_for(bool isAsking)
+    public void An_unmount_leaves_nothing_that_others_have_to_wait_for(bool isAsking)
     {
         LeasingService.RunContinuationsHere();
         var random = new SimRandom(1);

@@ -19,7 +19,7 @@ internal sealed class DriveInBytes : IInvoker
 
     /// <param name="timers">With them the mount requests the delegation, and predicts results.</param>
     /// <param name="uid">Of the mount itself.</param>
-    public DriveInBytes(LeasingService service, int mostFiles = 1 << 17, ManualTimers? timers = null, uint uid = 0)
+    public DriveInBytes(LeasingService service, int maxInodes = 1 << 17, ManualTimers? timers = null, uint uid = 0)
     {
         _service = service;
         FileSystemOptions options = new(AttributeMicros: 0, Strict: false, new Caller(uid, uid))
@@ -27,16 +27,16 @@ internal sealed class DriveInBytes : IInvoker
             Lease = service,
             UsesDelegation = timers is not null,
             Rights = service.Rights,
-            MaxInodes = mostFiles,
+            MaxInodes = maxInodes,
         };
         Stack = new MountStack(service, options, () => service.TimeNanos / 1000,
             (time, action) => timers!.After(time, action), new TestLog().Add);
     }
 
     public MountStack Stack { get; }
-    public long Answered => Stack.Cache.Hits;
-    public long Foreseen => Stack.Mutator.Predicted;
-    public long Mistaken => Stack.Mutator.Mispredicted;
+    public long Hits => Stack.Cache.Hits;
+    public long Predicted => Stack.Mutator.Predicted;
+    public long Mispredicted => Stack.Mutator.Mispredicted;
     public int Outstanding => _service.Outstanding;
 
     public void CancelQueued(CallToken call) => _service.CancelQueued(call);

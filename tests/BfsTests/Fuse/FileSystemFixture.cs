@@ -18,8 +18,8 @@ internal sealed class FileSystemFixture : IDisposable
 
     public FileSystemFixture(bool strict = false, int slots = 64, long attributeMicros = 1_000_000,
         long timeoutMicros = 0,
-        Executor? service = null, Func<long>? clock = null, bool timers = true, long? mostContentBytes = null,
-        int mostFiles = 1 << 17)
+        Executor? service = null, Func<long>? clock = null, bool timers = true, long? maxDataBytes = null,
+        int maxInodes = 1 << 17)
     {
         // As on a relay's thread: continuations run where the operation completes.
         SynchronizationContext.SetSynchronizationContext(null);
@@ -27,8 +27,8 @@ internal sealed class FileSystemFixture : IDisposable
         clock ??= () => Loop.Now.MonotonicMicros;
         FileSystemOptions options = new(attributeMicros, strict, Root)
         {
-            MaxInodes = mostFiles,
-            MaxDataBytes = mostContentBytes,
+            MaxInodes = maxInodes,
+            MaxDataBytes = maxDataBytes,
             RoundTripMicros = () => RoundTripMicros,
             HasDelegation = () => HasDelegation,
         };

@@ -164,7 +164,9 @@ public sealed class FuseSessionTests : IDisposable
         Assert.Equal(Unchanged, OpenAndRead(file, out _));
     }
 
-    /// <summary>Also of a file that was only read: the locks of who closes it end, whoever else has it open.</summary>
+    /// <summary>
+    /// Also for a file that was only read: a close ends its process's locks, whoever else has the file open.
+    /// </summary>
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
@@ -372,7 +374,7 @@ public sealed class FuseSessionTests : IDisposable
     private void Read(FileHandle file, ulong handle) =>
         Ask(FuseOpcode.Read, file.Packed, Bytes(new FuseReadIn { FileHandle = handle, Size = 4096 }));
 
-    /// <summary>Opens, reads and closes; returns the flags of the opening.</summary>
+    /// <summary>Opens, reads and closes; returns the flags of the open.</summary>
     private uint OpenAndRead(FileHandle file, out bool invalidated, uint flags = 0)
     {
         int before = _kernel.Sent.Count(TestKernel.IsNotification);

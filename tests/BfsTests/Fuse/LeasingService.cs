@@ -33,7 +33,7 @@ internal sealed class LeasingService : IInvoker, IResultLease, IDisposable
     /// <summary>What the replicas have agreed on.</summary>
     public int Version { get; set; } = ProtocolVersion.Latest;
 
-    /// <summary>Whether replicas promise to tell of what changes in the results that they give.</summary>
+    /// <summary>Whether the replicas' results are leased.</summary>
     public bool MayBeKept { get; set; } = true;
 
     /// <param name="rootSquash">The mount that has the lease may not act as root.</param>
@@ -70,7 +70,7 @@ internal sealed class LeasingService : IInvoker, IResultLease, IDisposable
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => _service.IsReadOnly(operation);
 
-    /// <param name="own">By the mount that has the lease; else it is told what changes.</param>
+    /// <param name="own">By the mount that has the lease; otherwise the changes break its lease.</param>
     public byte[] Execute(ReadOnlySpan<byte> operation, bool own)
     {
         if (own)

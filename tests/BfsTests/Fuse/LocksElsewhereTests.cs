@@ -5,7 +5,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;
 
-/// <summary>When the replicas are told of locks, which keep programs on several machines apart.</summary>
+/// <summary>When locks are sent to the replicas, which arbitrate between machines.</summary>
 public sealed class LocksElsewhereTests : IDisposable
 {
     private static readonly FileLock s_whole =
@@ -51,7 +51,7 @@ public sealed class LocksElsewhereTests : IDisposable
     }
 
     [Fact]
-    public void A_file_made_by_who_is_alone_is_locked_at_once_and_for_others_once_they_come()
+    public void A_file_created_under_the_delegation_is_locked_locally_until_others_come()
     {
         OpenFile file = _fixture.Create("f");
         Assert.Equal((Errno.Ok, 0), (Lock(_fixture, file), Told));
@@ -60,7 +60,7 @@ public sealed class LocksElsewhereTests : IDisposable
         Assert.Equal(Errno.EAGAIN, Lock(_other, Open(_other, file.Handle)));
     }
 
-    /// <summary>A child or a map keeps an opening after its process has closed it.</summary>
+    /// <summary>A child or a mapping holds an open file after its process has closed it.</summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -138,7 +138,7 @@ public sealed class LocksElsewhereTests : IDisposable
     }
 
     [Fact]
-    public void Who_is_alone_gets_no_more_locks_than_the_replicas_will_keep()
+    public void The_delegation_s_holder_gets_no_more_locks_than_the_replicas_will_store()
     {
         OpenFile[] files = [.. Enumerable.Range(0, 5).Select(i => _fixture.Create($"f{i}"))];
         static FileLock Part(ulong i) => new(LockKind.Exclusive, OfWhole: false, Owner: 7, First: 2 * i, Last: 2 * i);
@@ -156,7 +156,7 @@ public sealed class LocksElsewhereTests : IDisposable
     }
 
     [Fact]
-    public void Confirming_locks_does_not_take_one_from_a_file_that_was_opened_anew_meanwhile()
+    public void Confirming_locks_does_not_take_one_from_a_file_that_was_reopened_meanwhile()
     {
         _fixture.HasDelegation = false;
         OpenFile[] files = [.. Enumerable.Range(0, 20).Select(i => _fixture.Create($"f{i}"))];

@@ -31,7 +31,7 @@ internal sealed class MemoryDrive
 
     public Inode this[FileHandle handle] => _inodes[handle.Inode];
 
-    /// <summary>Somebody else changes a file.</summary>
+    /// <summary>Another client changes a file.</summary>
     public void ChangeElsewhere(FileHandle handle, byte[] data)
     {
         Inode inode = _inodes[handle.Inode];

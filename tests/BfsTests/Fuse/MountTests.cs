@@ -84,7 +84,7 @@ public class MountTests
     }
 
     [MountedFact]
-    public void WhoWaitsForAbsentReplicasCanBeKilled()
+    public void AProgramThatWaitsForAbsentReplicasCanBeKilled()
     {
         using MountedDrive drive = new(new MemoryDrive().Execute, "attr_timeout=0,entry_timeout=0");
         drive.Run("echo x > a");

@@ -157,7 +157,7 @@ public class MountedWorkTests
 
     /// <summary>The kernel believes that the file ends where it did when it last asked.</summary>
     [MountedFact]
-    public void WhoAppendsInTurnsWithAnotherMountWritesOverNothing()
+    public void AppendsInTurnsWithAnotherMountOverwriteNothing()
     {
         using SnfsdDrive snfsd = new();
         using MountedDrive first = new(snfsd.As(0), "attr_timeout=3600,entry_timeout=3600", turns: 1);
@@ -240,7 +240,7 @@ public class MountedWorkTests
         using SnfsdDrive snfsd = new();
         using MountedDrive first = new(snfsd.As(0), turns: 1);
         using MountedDrive second = new(snfsd.As(1), turns: 1);
-        // From outside: whoever has its directory there holds the drive.
+        // From outside: a working directory on the drive would keep it busy.
         MountedDrive.RunElsewhere($"cd /tmp; drive='{first.Directory}'\n" + """
             trap 'rm -f bfs-map-$$*' EXIT
             cat > bfs-map-$$.c <<'EOF'
@@ -266,7 +266,7 @@ public class MountedWorkTests
     }
 
     [MountedFact]
-    public void ThroughAnOpenFileSizesAreChangedAsByWhoOpenedIt()
+    public void TruncationThroughAnOpenFileUsesTheOpenersCredentials()
     {
         using SnfsdDrive snfsd = new();
         using MountedDrive drive = new(snfsd.As(0), "allow_other", turns: 1);

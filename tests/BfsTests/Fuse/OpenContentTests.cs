@@ -6,9 +6,7 @@ using Attributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 
-/// <summary>
-/// The content that comes with the opening of a small file: what it saves, and when it must not be used.
-/// </summary>
+/// <summary>The data that an Open returns for a small file: what it saves, and when it must not be used.</summary>
 public class OpenContentTests
 {
     private const int Most = DataCache.MaxFileBytes;
@@ -51,7 +49,7 @@ public class OpenContentTests
     [Theory]
     [InlineData(OpenMode.Write)]
     [InlineData(OpenMode.ReadWrite | OpenMode.Truncate)]
-    public void WhoDoesNotReadAsksForNoContent(OpenMode mode)
+    public void AnOpenThatWillNotReadFetchesNoData(OpenMode mode)
     {
         using FileSystemFixture fixture = new();
         FileHandle file = NewFile(fixture, 100);
@@ -183,7 +181,7 @@ public class OpenContentTests
     [Fact]
     public void ContentsTakeBoundedMemory()
     {
-        using FileSystemFixture fixture = new(mostContentBytes: 10 * 100);
+        using FileSystemFixture fixture = new(maxDataBytes: 10 * 100);
         OpenFile[] opened = [.. Enumerable.Range(0, 20).Select(i => Open(fixture, NewFile(fixture, 100, $"{i}")))];
         fixture.Drive.Log.Clear();
         Assert.All(opened, f => Assert.Equal(100, Read(fixture, f, 0, new byte[200])));

@@ -60,7 +60,7 @@ public sealed class OpenElsewhereTests : IDisposable
         Pass();
         Pass();
         Assert.Equal(2, Said);
-        // Who has told nothing for long does so before the file is used.
+        // After a long pause a heartbeat precedes the use of the file.
         Pass();
         Open(file);
         Assert.Equal(3, Said);
@@ -122,7 +122,7 @@ public sealed class OpenElsewhereTests : IDisposable
     }
 
     [Fact]
-    public void Who_looks_a_file_up_again_gets_what_is_found_even_if_that_is_replaced_too()
+    public void A_retried_lookup_gets_what_it_finds_even_if_that_is_replaced_too()
     {
         const int Stale = -(int)Errno.ESTALE;
         var kernel = new TestKernel(_fixture);
@@ -150,11 +150,11 @@ public sealed class OpenElsewhereTests : IDisposable
         Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Stack.StartAsync()));
         OpenFile created = _other.Create("f");
         FileHandle file = created.Handle;
-        // Of an empty file nobody would have to ask for the content.
+        // An empty file would need no request for its data.
         _other.Wait(_other.Files.WriteAsync(created, 0, "text"u8, keepSetId: false));
         _other.Wait(_other.Files.FlushAsync(created));
         _other.Files.Release(created);
-        // Nobody counts on this mount any more.
+        // The mount's last heartbeat has expired.
         _nowMicros += 60_000_000;
         _drive.Pass(TimeSpan.FromMinutes(1));
         _fixture.Invoker.Held = true;

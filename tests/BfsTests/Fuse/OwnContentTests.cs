@@ -7,8 +7,8 @@ using Attributes = BfsCore.FileProtocol.FileAttributes;
 namespace BfsTests.Fuse;
 
 /// <summary>
-/// A file that was empty when it was opened for reading and writing is known while it is written: reads need no
-/// replicas, and what is written out of order goes to them together.
+/// A file that was empty when it was opened read-write stays cached while it is written: reads need no replicas, and
+/// out-of-order writes coalesce.
 /// </summary>
 public class OwnContentTests
 {
@@ -167,7 +167,7 @@ public class OwnContentTests
     }
 
     [Fact]
-    public void WhoWaitsForRoomDoesNotWaitForTheTimeThatDataIsHeld()
+    public void BackpressureFlushesDelayedData()
     {
         const int frame = FileLimits.MaxTransferBytes;
         using FileSystemFixture fixture = new(timers: false);
@@ -191,7 +191,7 @@ public class OwnContentTests
     [Fact]
     public void AllFilesTogetherTakeABoundedPartOfTheMemory()
     {
-        using FileSystemFixture fixture = new(mostContentBytes: 2 << 20);
+        using FileSystemFixture fixture = new(maxDataBytes: 2 << 20);
         OpenFile[] files = [.. Enumerable.Range(0, 4).Select(i => fixture.Create($"{i}", Mode))];
         Assert.All(files, file => Write(fixture, file, (1 << 20) - 10, Pattern(10, 0)));
         Assert.Equal([false, false, true, true], files.Select(f => f.Inode.Cached.Data is not null));

@@ -97,7 +97,7 @@ public sealed class ReadAheadTests : IDisposable
     }
 
     [Fact]
-    public void Who_reads_in_order_waits_less_and_less_often()
+    public void A_sequential_reader_waits_less_and_less_often()
     {
         List<long> took = ReadInOrder(Open(), parts: 40);
         Assert.Equal([WayMicros, WayMicros], took[..2]);
@@ -189,7 +189,7 @@ public sealed class ReadAheadTests : IDisposable
     }
 
     [Fact]
-    public void Who_closes_the_file_wants_no_more()
+    public void Closing_the_file_ends_its_readahead()
     {
         OpenFile file = Open();
         ReadInOrder(file, parts: 6);

@@ -50,7 +50,7 @@ public sealed class RecallingInvokerTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void All_who_wait_go_on_when_the_delegation_is_returned(bool holds)
+    public void All_waiters_resume_when_the_delegation_is_returned(bool holds)
     {
         _service.Holds = holds;
         Task<InvokeResult>[] waiting = AskMany(20);
@@ -64,7 +64,7 @@ public sealed class RecallingInvokerTests : IDisposable
 
     /// <summary>Say, a third mount got it in between.</summary>
     [Fact]
-    public void Who_finds_it_delegated_once_more_waits_once_more()
+    public void An_operation_that_finds_it_delegated_again_waits_again()
     {
         Task<InvokeResult>[] waiting = AskMany(20);
         AsHolder(FileOp.Return);
@@ -88,7 +88,7 @@ public sealed class RecallingInvokerTests : IDisposable
     }
 
     [Fact]
-    public void Who_does_not_return_it_loses_it_after_two_seconds()
+    public void A_holder_that_does_not_return_it_loses_it_after_two_seconds()
     {
         Task<InvokeResult>[] waiting = AskMany(3);
         Pass(1900);

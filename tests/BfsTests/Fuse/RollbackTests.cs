@@ -76,7 +76,7 @@ public sealed class RollbackTests : IDisposable
     }
 
     [Fact]
-    public void A_file_that_is_written_anew_after_its_close_failed_is_whole()
+    public void A_file_that_is_rewritten_after_its_close_failed_is_whole()
     {
         Start(delegates: false);
         LoseAWrite();
@@ -147,10 +147,10 @@ public sealed class RollbackTests : IDisposable
         Assert.Equal(Errno.Ok, other.Fsync(theirs));
         _drive.Pass(TimeSpan.FromSeconds(3));
         _mount.WarmUp();
-        long foreseen = _mount.Mutator.Predicted;
+        long predicted = _mount.Mutator.Predicted;
         _mount.Stat(_file.Handle);
         _drive.Wait(_mount.Files.WriteAsync(_file, 0, "late"u8, keepSetId: false));
-        Assert.Equal((Errno.Ok, foreseen + 1), (_mount.Flush(_file), _mount.Mutator.Predicted));
+        Assert.Equal((Errno.Ok, predicted + 1), (_mount.Flush(_file), _mount.Mutator.Predicted));
         _drive.LosePower();
         // The other mount's write is then dated before the delegation, and executed before the holder's.
         _drive.MoveClock(TimeSpan.FromSeconds(-3));

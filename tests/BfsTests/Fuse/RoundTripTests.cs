@@ -22,8 +22,7 @@ public sealed class RoundTripTests : IDisposable
 
     public RoundTripTests()
     {
-        // Without time: what waits for more to join it, or is known for a while, must not depend on how fast the test
-        // is.
+        // The clock stands still: coalescing and TTLs must not depend on the test's speed.
         _fixture = new FileSystemFixture(service: _drive.As(0), clock: () => 0, timers: false);
         _kernel = new TestKernel(_fixture);
     }
@@ -174,7 +173,7 @@ public sealed class RoundTripTests : IDisposable
     }
 
     [Fact]
-    public void ListingADirectoryOfWhichNothingIsKnownIsOneOperation() =>
+    public void ListingAnUncachedDirectoryIsOneOperation() =>
         Costs("", () => Assert.Equal(2, List()), FileOp.Readdir);
 
     private void Costs(string why, Action calls, params FileOp[] expected)
@@ -198,7 +197,7 @@ public sealed class RoundTripTests : IDisposable
         return file.Handle;
     }
 
-    /// <summary>Somebody else changes a file.</summary>
+    /// <summary>Another client changes a file.</summary>
     private void Change(FileHandle file, int bytes)
     {
         AttributeChange change = new(SetAttrMask.Size, 0, 0, 0, (ulong)bytes, 0, 0);

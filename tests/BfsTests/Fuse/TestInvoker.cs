@@ -8,8 +8,8 @@ namespace BfsTests.Fuse;
 internal delegate int Executor(ReadOnlySpan<byte> operation, Span<byte> result);
 
 /// <summary>
-/// Executes operations in this process, some turns of the loop after they were submitted, so that many are under way.
-/// Or the test decides: while <see cref="Held"/> nothing completes until it says what does.
+/// Executes operations in this process, some turns of the loop after they were submitted, so that many are in flight.
+/// While <see cref="Held"/>, the test decides what completes.
 /// </summary>
 internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 64, int turns = 2,
     long timeoutMicros = 0)
@@ -27,7 +27,7 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
     /// <summary>Operations submitted and not executed, while held.</summary>
     public List<(byte[] Operation, long Tag)> Pending { get; } = [];
 
-    public int MostBusy { get; private set; }
+    public int MaxBusy { get; private set; }
 
     public List<(FileOp Op, bool ReadOnly)> Submitted { get; } = [];
 
@@ -45,7 +45,7 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
             return false;
         }
         _busy++;
-        MostBusy = Math.Max(MostBusy, _busy);
+        MaxBusy = Math.Max(MaxBusy, _busy);
         Submitted.Add(((FileOp)operation[0], kind == RequestKind.ReadOnly));
         Durable = kind == RequestKind.Durable ? Submitted.Count : Durable;
         byte[] copy = operation.ToArray();

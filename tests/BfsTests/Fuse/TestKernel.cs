@@ -54,7 +54,7 @@ internal sealed class TestKernel : IFuseReplies
         Sent.Add(message.ToArray());
     }
 
-    /// <summary>One request, and the reply to it once nothing is under way any more.</summary>
+    /// <summary>One request, and its reply once nothing is in flight.</summary>
     public (int Error, byte[] Body) Ask(FuseOpcode opcode, ulong node, params byte[][] parts)
     {
         ulong unique = _unique += 2;

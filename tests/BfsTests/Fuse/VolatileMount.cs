@@ -76,7 +76,7 @@ internal sealed class VolatileMount
 
     public Errno FsyncDirectory(FileHandle directory) => Fsync(Files.OpenDirectory(s_root, directory));
 
-    /// <summary>One descriptor of the opening is closed.</summary>
+    /// <summary>Closes one descriptor of the open file.</summary>
     public Errno Flush(OpenFile file) => _drive.Wait(Files.FlushAsync(file));
 
     public Errno Lock(OpenFile file, LockKind kind = LockKind.Exclusive) => _drive.Wait(Files.SetLockAsync(file,

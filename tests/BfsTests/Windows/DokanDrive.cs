@@ -68,7 +68,7 @@ internal sealed class DokanDrive : IDisposable
         _thread.Start();
     }
 
-    /// <summary>What a program was not told any more.</summary>
+    /// <summary>Errors that no program could be given.</summary>
     public List<string> Lost { get; } = [];
 
     public List<string> Warnings { get; } = [];

@@ -27,7 +27,7 @@ internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long b
     /// <summary>When a close or fsync of its descriptor succeeded.</summary>
     public long SyncedMicros { get; set; } = long.MaxValue;
 
-    /// <summary>It began after its lock had gone to somebody else: the replicas must refuse it.</summary>
+    /// <summary>It began after its lock had gone to another mount: the replicas must refuse it.</summary>
     public bool IsFenced { get; } = under is { IsLost: true };
 
     /// <summary>Its mount may not have sent it before it stalled with the delegation: it may be refused.</summary>

@@ -6,8 +6,8 @@ using static BfsSim.Mounts.Kernel.FuseMessage;
 namespace BfsSim.Mounts.Kernel;
 
 /// <summary>
-/// Pages: how they are filled, written back and dropped (mm/filemap.c, mm/truncate.c, fs/fuse/file.c). A page is locked
-/// while it is read from the relay, and whoever drops it waits for that.
+/// Pages: how they are filled, written back and invalidated (mm/filemap.c, mm/truncate.c, fs/fuse/file.c). A page is
+/// locked while it is read from the relay, and an invalidation waits for that.
 /// </summary>
 internal sealed class PageCache(Scheduler scheduler, FuseConnection connection, InodeCache inodes, SimRandom random)
 {

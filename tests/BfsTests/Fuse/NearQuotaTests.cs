@@ -5,8 +5,8 @@ using BfsTests.Snfsd;
 
 namespace BfsTests.Fuse;
 
-/// <summary>Who may reach a limit learns from the replicas whether there is room, and others need not wait.</summary>
-public sealed class CloseToLimitTests : IDisposable
+/// <summary>A user close to a quota waits for the replicas; other users do not.</summary>
+public sealed class NearQuotaTests : IDisposable
 {
     private const uint Limited = 1000, Other = 1001;
 
@@ -16,7 +16,7 @@ public sealed class CloseToLimitTests : IDisposable
     private readonly FileHandle _limitedHome;
     private readonly FileHandle _otherHome;
 
-    public CloseToLimitTests()
+    public NearQuotaTests()
     {
         LeasingService.RunContinuationsHere();
         _timers = new ManualTimers(() => _service.TimeNanos);
@@ -31,7 +31,7 @@ public sealed class CloseToLimitTests : IDisposable
         }), own: true);
         _service.DoChores();
         (_limitedHome, _otherHome) = (MakeHome("limited"), MakeHome("other"));
-        // Both users are known from then on, and the delegation is there.
+        // From then on both users are accepted, and the mount has the delegation.
         for (int i = 0; i < 90; i++)
         {
             Assert.Equal(Errno.Ok, Complete(Create(Limited, _limitedHome, i)));
@@ -84,7 +84,7 @@ public sealed class CloseToLimitTests : IDisposable
         {
             made += Complete(Create(Limited, _limitedHome, i)) == Errno.Ok ? 1 : 0;
         }
-        Assert.Equal((100, 0L), (made, _invoker.Mistaken));
+        Assert.Equal((100, 0L), (made, _invoker.Mispredicted));
     }
 
     /// <summary>What is left is asked for again when half of it is taken, by a change that is not sent yet.</summary>
@@ -118,13 +118,13 @@ public sealed class CloseToLimitTests : IDisposable
         {
             _service.Holds = true;
             Task<InvokeResult> refused = Create(Limited, _limitedHome, i);
-            long foreseen = _invoker.Foreseen;
+            long predicted = _invoker.Predicted;
             Assert.True(Create(Other, _otherHome, i).IsCompleted);
-            Assert.Equal((false, foreseen + 1), (refused.IsCompleted, _invoker.Foreseen));
+            Assert.Equal((false, predicted + 1), (refused.IsCompleted, _invoker.Predicted));
             _service.Holds = false;
             _service.CompleteInAnyOrder(new BfsSim.SimRandom((ulong)i));
             Assert.Equal(Errno.EDQUOT, Complete(refused));
         }
-        Assert.Equal(0, _invoker.Mistaken);
+        Assert.Equal(0, _invoker.Mispredicted);
     }
 }

@@ -8,7 +8,7 @@ using BfsTests.Snfsd;
 namespace BfsTests.Fuse;
 
 /// <summary>Programs on a mount that has the delegation: which writes and reads wait for the replicas.</summary>
-public sealed class WritingAloneTests : IDisposable
+public sealed class PredictedWriteTests : IDisposable
 {
     private const int BlockBytes = FileRules.BlockBytes;
 
@@ -19,7 +19,7 @@ public sealed class WritingAloneTests : IDisposable
     private readonly FileOperations _files;
     private int _made;
 
-    public WritingAloneTests()
+    public PredictedWriteTests()
     {
         var timers = new ManualTimers(() => _service.TimeNanos);
         long Now() => _service.TimeNanos / 1000;
@@ -72,7 +72,7 @@ public sealed class WritingAloneTests : IDisposable
         Assert.Equal(Errno.Ok, AtOnce(new ValueTask<Errno>(closed)));
     }
 
-    /// <summary>The second opening wants no content, as the kernel has pages of the file.</summary>
+    /// <summary>The second open wants no data, as the kernel has pages of the file.</summary>
     [Fact]
     public void Long_writes_are_read_back_from_here_also_after_another_opening_has_written()
     {
@@ -99,7 +99,7 @@ public sealed class WritingAloneTests : IDisposable
     private void Write(OpenFile file, int offset, byte[] data) =>
         Assert.Equal(Errno.Ok, AtOnce(_files.WriteAsync(file, (ulong)offset, data, keepSetId: true)));
 
-    /// <summary>The replicas get all changes, and their results are those that were foreseen.</summary>
+    /// <summary>Flushes all mutations, and checks that their results are the predicted ones.</summary>
     private void Settle(OpenFile file)
     {
         _service.Holds = false;

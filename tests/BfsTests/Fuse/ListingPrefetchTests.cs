@@ -10,7 +10,7 @@ namespace BfsTests.Fuse;
 /// <summary>
 /// The C library's opendir asks for a directory's attributes before it lists it: both come by one operation.
 /// </summary>
-public sealed class ListingAheadTests : IDisposable
+public sealed class ListingPrefetchTests : IDisposable
 {
     private static readonly Caller Somebody = new(Uid: 7, Gid: 7);
 
@@ -18,10 +18,10 @@ public sealed class ListingAheadTests : IDisposable
     private readonly FileSystemFixture _fixture;
     private long _nowMicros = 1;
 
-    public ListingAheadTests()
+    public ListingPrefetchTests()
     {
         _fixture = new FileSystemFixture(service: _drive.As(0), clock: () => _nowMicros);
-        // So that nothing is known of the root directory.
+        // So that the root directory is not cached.
         _fixture.Files.Release(_fixture.Create("a"));
         _nowMicros += 2_000_000;
     }
@@ -89,7 +89,7 @@ public sealed class ListingAheadTests : IDisposable
     }
 
     [Fact]
-    public void Who_has_begun_to_list_it_goes_on_when_attributes_are_asked_for()
+    public void A_listing_continues_after_a_getattr()
     {
         OpenFile root = Open();
         Assert.Equal(Errno.Ok, _fixture.Wait(_fixture.Files.ReadDirectoryAsync(root, 0, 4096, null)));
@@ -113,7 +113,7 @@ public sealed class ListingAheadTests : IDisposable
     }
 
     [Fact]
-    public void Who_may_not_list_it_gets_its_attributes_all_the_same()
+    public void A_user_who_may_not_list_it_still_gets_its_attributes()
     {
         AttributeChange change = new(SetAttrMask.Mode, 0x1C9, 0, 0, 0, 0, 0);
         Assert.False(
@@ -124,7 +124,7 @@ public sealed class ListingAheadTests : IDisposable
     }
 
     [Fact]
-    public void Others_than_who_opened_it_ask_for_attributes_alone()
+    public void A_getattr_by_another_user_than_the_opener_prefetches_nothing()
     {
         Open();
         Asks(() => Attributes(Somebody), FileOp.GetAttr);

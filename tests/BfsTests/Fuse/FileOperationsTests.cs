@@ -8,7 +8,7 @@ using Attributes = BfsCore.FileProtocol.FileAttributes;
 namespace BfsTests.Fuse;
 
 /// <summary>The relay's half of the file protocol: pieces, write-behind, errors, files held open (§6.2).</summary>
-public class RemoteFileSystemTests
+public class FileOperationsTests
 {
     private const int Piece = FileLimits.MaxTransferBytes;
 
@@ -23,7 +23,7 @@ public class RemoteFileSystemTests
         Outcome<int> outcome = fixture.Wait(fixture.Files.ReadAsync(file, 4096, read, null));
         Assert.Equal((Errno.Ok, read.Length), (outcome.Error, outcome.Value));
         Assert.Equal(data.AsSpan(4096, read.Length).ToArray(), read);
-        Assert.Equal(18, fixture.Invoker.MostBusy);
+        Assert.Equal(18, fixture.Invoker.MaxBusy);
     }
 
     [Fact]
@@ -68,7 +68,7 @@ public class RemoteFileSystemTests
         }
         Assert.Equal(Errno.Ok, fixture.Wait(fixture.Files.FlushAsync(file)));
         Assert.Equal(data, fixture.Drive[file.Handle].Data);
-        // What ends within a page goes at once if nothing is under way; the others fill frames of 15 pages.
+        // A write that ends within a page goes at once if nothing is in flight; the others fill frames of 15 pages.
         Assert.Equal(sent, fixture.Drive.Writes.Select(w => w.Length));
     }
 
@@ -175,9 +175,7 @@ public class RemoteFileSystemTests
         Assert.Equal(Errno.ENOSPC, fixture.Wait(fixture.Files.FlushAsync(file)));
     }
 
-    /// <summary>
-    /// While one write is under way, others wait: they go together as far as one operation holds them.
-    /// </summary>
+    /// <summary>While one write is in flight, others coalesce as far as one operation holds them.</summary>
     [Theory]
     [InlineData(1, 100, new[] { 1 })]
     [InlineData(FileLimits.MaxParts, 100, new[] { FileLimits.MaxParts })]
@@ -344,7 +342,7 @@ public class RemoteFileSystemTests
         Task<Errno>? listing = byListing ? fixture.Files.ReadDirectoryAsync(root, 0, 4096, null).AsTask() : null;
         Task<Outcome<Attributes>>? lookup = byListing
             ? null : fixture.Files.LookupAsync(FileSystemFixture.Root, FileHandle.Root, "a"u8).AsTask();
-        // The question overtakes the write, and its answer is late.
+        // The read request overtakes the write, and its reply is late.
         Action late = fixture.Invoker.Run(fixture.Invoker.Pending.Count - 1);
         _ = fixture.Files.FlushAsync(file);
         fixture.Invoker.Held = false;
@@ -612,7 +610,7 @@ public class RemoteFileSystemTests
 
     /// <summary>Changes that came after the one that failed may have succeeded, with other results.</summary>
     [Fact]
-    public void Who_has_a_file_open_is_told_once_that_a_change_of_it_was_lost()
+    public void An_open_file_reports_a_lost_mutation_once()
     {
         using var fixture = new FileSystemFixture();
         OpenFile file = fixture.Create("f"), other = fixture.Create("g");
@@ -625,7 +623,7 @@ public class RemoteFileSystemTests
     }
 
     [Fact]
-    public void Who_syncs_a_file_next_is_told_that_a_change_was_lost_while_nobody_had_it_open()
+    public void The_next_fsync_reports_a_mutation_that_was_lost_while_the_file_was_closed()
     {
         using var fixture = new FileSystemFixture();
         OpenFile file = fixture.Create("f");
@@ -638,7 +636,7 @@ public class RemoteFileSystemTests
     }
 
     /// <summary>
-    /// Who is in the group leaves set-group-ID where that may not execute the file, and the kernel has to ask.
+    /// A member of the group keeps setgid if the group may not execute the file, and the kernel must refetch it.
     /// </summary>
     [Theory]
     [InlineData(0xDB6, 0u, 0x5B6)]

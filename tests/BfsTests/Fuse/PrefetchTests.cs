@@ -7,8 +7,8 @@ using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Fuse;
 
-/// <summary>Who reads files in the order of the listing finds the next ones here.</summary>
-public sealed class ContentsAheadTests : IDisposable
+/// <summary>A program that reads files in listing order finds the next ones prefetched.</summary>
+public sealed class PrefetchTests : IDisposable
 {
     private const int Files = 60;
 
@@ -17,7 +17,7 @@ public sealed class ContentsAheadTests : IDisposable
     private readonly List<(FileHandle File, byte Content)> _listed;
     private int _asked;
 
-    public ContentsAheadTests()
+    public PrefetchTests()
     {
         _invoker = new DriveInBytes(_service);
         for (byte i = 0; i < Files; i++)
@@ -88,7 +88,7 @@ public sealed class ContentsAheadTests : IDisposable
     [Fact]
     public void A_file_with_several_names_is_prefetched_once()
     {
-        // The reader is known to go in order before it comes to these names.
+        // The scan is detected before it reaches these names.
         ulong first = NameHash.KeyOf([_listed[4].Content]);
         foreach (byte name in Enumerable.Range(128, 128).Select(i => (byte)i).Where(n => NameHash.KeyOf([n]) > first))
         {
@@ -121,7 +121,7 @@ public sealed class ContentsAheadTests : IDisposable
     }
 
     [Fact]
-    public void Who_opens_what_is_on_its_way_waits_for_it_and_gets_what_was_changed_meanwhile()
+    public void An_open_waits_for_a_prefetch_in_flight_and_sees_what_was_changed_meanwhile()
     {
         OpenAll(_listed[..1]);
         LeasingService.RunContinuationsHere();
@@ -196,7 +196,7 @@ public sealed class ContentsAheadTests : IDisposable
 
     /// <summary>In whatever order: git goes by names.</summary>
     [Fact]
-    public void Who_walks_through_a_tree_waits_for_few_directories()
+    public void A_tree_walk_waits_for_few_directories()
     {
         FileHandle[] directories = MakeDirectories(40);
         int waited = 0;
@@ -212,7 +212,7 @@ public sealed class ContentsAheadTests : IDisposable
     }
 
     [Fact]
-    public void Who_walks_in_the_order_of_listings_waits_at_the_beginning_only()
+    public void A_walk_in_listing_order_waits_at_the_beginning_only()
     {
         foreach (FileHandle directory in MakeDirectories(FileHandle.Root, 40))
         {
@@ -237,7 +237,7 @@ public sealed class ContentsAheadTests : IDisposable
     }
 
     [Fact]
-    public void Who_reads_one_directory_in_order_finds_the_files_of_the_next_one_too()
+    public void A_scan_of_one_directory_prefetches_in_the_next_one_too()
     {
         FileHandle[] directories = MakeDirectories(2);
         OpenAll(List(directories[0]));

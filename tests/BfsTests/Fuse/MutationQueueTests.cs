@@ -7,10 +7,8 @@ using BfsSim;
 
 namespace BfsTests.Fuse;
 
-/// <summary>
-/// Changes go to the replicas in the order in which they were made, and who waits for them waits for no others.
-/// </summary>
-public sealed class ChangeQueueTests
+/// <summary>Mutations reach the replicas in queue order, and a flush waits for no later ones.</summary>
+public sealed class MutationQueueTests
 {
     private static readonly int s_largest = FileLimits.MaxTransferBytes + 600;
     private static readonly int s_headBytes = new Credentials(0, 0, []).EncodedBytes + FileHandle.SizeBytes;
@@ -23,7 +21,7 @@ public sealed class ChangeQueueTests
     private int _made;
     private int _late;
 
-    public ChangeQueueTests()
+    public MutationQueueTests()
     {
         _timers = new ManualTimers(() => _timeNanos);
         _queue = new MutationQueue(_replicas, new Credentials(0, 0, []), _timers.After);
@@ -77,11 +75,11 @@ public sealed class ChangeQueueTests
                         ? 0 : random.Below(Math.Max(1, _replicas.Outstanding)));
                     break;
             }
-            // Who waits goes on when the last one has its result, which is never more than one operation later.
-            Assert.All(waiting, w => Assert.True(!w.Done.IsCompleted || _replicas.Answered >= w.Made));
-            Assert.Equal(_made - _replicas.Answered, _queue.Count);
+            // A flush ends when the last mutation has its result, which is never more than one operation later.
+            Assert.All(waiting, w => Assert.True(!w.Done.IsCompleted || _replicas.Hits >= w.Made));
+            Assert.Equal(_made - _replicas.Hits, _queue.Count);
             waiting.RemoveAll(w => w.Done.IsCompleted);
-            Assert.DoesNotContain(waiting, w => w.Made > 0 && w.Made <= _replicas.Answered);
+            Assert.DoesNotContain(waiting, w => w.Made > 0 && w.Made <= _replicas.Hits);
         }
         for (int i = 0; i < 1000 && !_queue.IsEmpty; i++)
         {
@@ -103,7 +101,7 @@ public sealed class ChangeQueueTests
         }
         _replicas.Complete(Errno.Ok);
         _replicas.Complete(Errno.Ok);
-        Assert.Equal((128, false), (_replicas.Answered, _replicas.Complete(Errno.Ok)));
+        Assert.Equal((128, false), (_replicas.Hits, _replicas.Complete(Errno.Ok)));
         Pass(5);
         Assert.True(_replicas.Complete(Errno.Ok));
         Assert.True(_queue.IsEmpty);
@@ -121,7 +119,7 @@ public sealed class ChangeQueueTests
         {
             _replicas.Complete(Errno.Ok, index: 1);
         }
-        Assert.Equal((4, 0), (_replicas.Outstanding, _replicas.Answered));
+        Assert.Equal((4, 0), (_replicas.Outstanding, _replicas.Hits));
         for (int i = 0; i < 4; i++)
         {
             _replicas.Complete(Errno.Ok);
@@ -204,14 +202,14 @@ public sealed class ChangeQueueTests
     }
 
     [Fact]
-    public void Who_asks_for_the_disks_while_they_are_busy_shares_the_next_write()
+    public void Syncs_during_a_durable_batch_share_the_next_one()
     {
         Task<bool>[] synced = [.. Enumerable.Range(0, 5).Select(_ => Sync())];
-        Assert.Equal((1, 0), (_replicas.Outstanding, _replicas.Answered));
+        Assert.Equal((1, 0), (_replicas.Outstanding, _replicas.Hits));
         _replicas.Complete(Errno.Ok);
         Pass(1);
-        Assert.Equal((1, 1), (_replicas.Outstanding, _replicas.Answered));
-        // But not for longer than changes wait that nobody asks for.
+        Assert.Equal((1, 1), (_replicas.Outstanding, _replicas.Hits));
+        // But no longer than the coalescing delay.
         Task<bool> last = Sync();
         Pass(5);
         Assert.Equal(2, _replicas.Outstanding);
@@ -273,7 +271,7 @@ public sealed class ChangeQueueTests
 
         public List<int> Executed { get; } = [];
 
-        public int Answered { get; private set; }
+        public int Hits { get; private set; }
 
         public int Outstanding => _underWay.Count;
 
@@ -301,8 +299,8 @@ public sealed class ChangeQueueTests
             return new(task.Task);
         }
 
-        /// <param name="index">Which one of those that are under way is executed now.</param>
-        /// <returns>Whether there was anything.</returns>
+        /// <param name="index">Which of the operations in flight is executed now.</param>
+        /// <returns>Whether there was any.</returns>
         public bool Complete(Errno status, int index = 0)
         {
             if (_underWay.Count == 0)
@@ -313,7 +311,7 @@ public sealed class ChangeQueueTests
             _underWay.RemoveAt(index);
             WireReader reader = new(operation.AsSpan(12..));
             WireWriter body = new(room.Span);
-            status = reader.U64() is < FileLimits.Late and var before && before != (ulong)Answered
+            status = reader.U64() is < FileLimits.Late and var before && before != (ulong)Hits
                 ? Errno.EAGAIN : status;
             if (status != Errno.EAGAIN)
             {
@@ -339,7 +337,7 @@ public sealed class ChangeQueueTests
             }
             Assert.True(reader.Ok);
             Assert.InRange(count, 1, FileLimits.MaxChanges);
-            Answered += count;
+            Hits += count;
         }
     }
 }

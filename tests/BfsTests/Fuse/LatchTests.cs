@@ -2,10 +2,10 @@ using BfsClient.Async;
 
 namespace BfsTests.Fuse;
 
-public class ArrivalTests
+public class LatchTests
 {
     [Fact]
-    public void All_who_wait_go_on_where_it_comes()
+    public void All_waiters_resume_on_the_thread_that_sets_it()
     {
         LeasingService.RunContinuationsHere();
         Latch arrival = new();

@@ -9,11 +9,8 @@ using BfsTests.Snfsd;
 
 namespace BfsTests.Fuse;
 
-/// <summary>
-/// What a mount answers before the replicas know of a change is what they say of it afterwards, and nobody sees less
-/// than it has answered.
-/// </summary>
-public sealed class ForesightTests : IDisposable
+/// <summary>Predicted results equal the real ones, and no mount sees less than was acknowledged.</summary>
+public sealed class PredictionTests : IDisposable
 {
     /// <summary>u::rwx u:1000:rwx g::r-x m::r-x o::---</summary>
     private static readonly byte[] s_accessList = Convert.FromHexString(
@@ -26,7 +23,7 @@ public sealed class ForesightTests : IDisposable
     private readonly List<LostMutation?> _lost = [];
     private readonly DriveInBytes _invoker;
 
-    public ForesightTests()
+    public PredictionTests()
     {
         _timers = new ManualTimers(() => _service.TimeNanos);
         _invoker = new DriveInBytes(_service, timers: _timers);
@@ -42,7 +39,8 @@ public sealed class ForesightTests : IDisposable
     [InlineData(4)]
     [InlineData(5, true)]
     [InlineData(6, true)]
-    public void Results_are_as_foreseen_and_others_see_all_that_was_answered(ulong seed, bool hasRareOperations = false)
+    public void Results_are_as_predicted_and_others_see_all_that_was_acknowledged(ulong seed, bool hasRareOperations =
+        false)
     {
         var random = new SimRandom(seed);
         SimOptions options = SimOptions.Draw(random.Fork()) with { Operations = 60_000, ReadsPerMille = 400, Keys = 6 };
@@ -55,7 +53,7 @@ public sealed class ForesightTests : IDisposable
             {
                 DoRareOperation(random, handles);
             }
-            byte[] operation = KnownDriveTests.SameCaller(mine.Next().Operation);
+            byte[] operation = ClientCacheTests.SameCaller(mine.Next().Operation);
             bool readOnly = _service.IsReadOnly(operation);
             bool asksForSpace = (FileOp)BitConverter.ToUInt16(operation) == FileOp.Statfs;
             if (asksForSpace)
@@ -82,19 +80,19 @@ public sealed class ForesightTests : IDisposable
             }
             if (random.PerMille(2))
             {
-                operation = KnownDriveTests.SameCaller(others.Next().Operation);
+                operation = ClientCacheTests.SameCaller(others.Next().Operation);
                 others.Completed(operation, AsAnother(operation));
             }
         }
-        Assert.Equal((0, 0), (_invoker.Mistaken, _lost.Count));
-        Assert.InRange(_invoker.Foreseen, 500, 60_000);
+        Assert.Equal((0, 0), (_invoker.Mispredicted, _lost.Count));
+        Assert.InRange(_invoker.Predicted, 500, 60_000);
     }
 
-    /// <summary>Editors and compilers write files anew that were there before the drive was mounted.</summary>
+    /// <summary>Editors and compilers rewrite files that existed before the drive was mounted.</summary>
     [Theory]
     [InlineData(0)]
     [InlineData(1000)]
-    public void Who_makes_no_files_need_not_wait_either(uint user)
+    public void A_mount_that_creates_no_files_need_not_wait_either(uint user)
     {
         FileHandle file = new WireReader(_service.Execute(TestVolume.Operation(FileOp.Create, (ref WireWriter w) =>
         {
@@ -109,8 +107,8 @@ public sealed class ForesightTests : IDisposable
             Invoke(Change(file, SetAttrMask.Size, user, by: user), readOnly: false);
             RunLater();
         }
-        Assert.InRange(_invoker.Foreseen, 35, 50);
-        Assert.Equal(0, _invoker.Mistaken);
+        Assert.InRange(_invoker.Predicted, 35, 50);
+        Assert.Equal(0, _invoker.Mispredicted);
     }
 
     private static byte[] Change(FileHandle file, SetAttrMask what, uint uid, uint by) =>

@@ -6,7 +6,7 @@ using static BfsTests.Fuse.TestKernel;
 namespace BfsTests.Fuse;
 
 /// <summary>Calls that come through names in the kernel's cache which another mount has changed.</summary>
-public sealed class KernelNamesTests : IDisposable
+public sealed class KernelDentriesTests : IDisposable
 {
     private readonly CachingMount _mount = new();
 

@@ -4,7 +4,7 @@ using BfsCore.FileProtocol;
 namespace BfsTests.Fuse;
 
 /// <summary>What a mount keeps of files' contents.</summary>
-public sealed class KnownContentsTests
+public sealed class DataCacheTests
 {
     private static readonly Validity s_validity = new(lease: null, ttlMicros: 1000, () => 0);
 

@@ -7,14 +7,14 @@ namespace BfsTests.Fuse;
 /// <summary>
 /// What is remembered of a directory's names does not grow with all that ever was, or was looked for, there.
 /// </summary>
-public sealed class KnownNamesTests
+public sealed class DentryCacheTests
 {
     private static readonly FileHandle s_file = new(7, 1);
 
     private static byte[] Name(int number) => Encoding.ASCII.GetBytes($"name{number}");
 
     [Fact]
-    public void Names_that_come_and_go_in_a_directory_that_is_known_whole_leave_nothing()
+    public void A_completely_cached_directory_needs_no_negative_dentries()
     {
         var names = new DentryCache { CompleteBelow = FileLimits.EndCookie };
         for (int i = 0; i < 100; i++)
@@ -28,7 +28,7 @@ public sealed class KnownNamesTests
     }
 
     [Fact]
-    public void Names_that_were_looked_for_in_vain_are_forgotten_when_they_are_many()
+    public void Negative_dentries_are_evicted_when_they_are_many()
     {
         var names = new DentryCache();
         for (int i = 0; i <= 3 * DentryCache.MaxEntries; i++)
@@ -40,7 +40,7 @@ public sealed class KnownNamesTests
     }
 
     [Fact]
-    public void A_directory_that_grows_too_large_is_not_known_whole()
+    public void A_directory_that_grows_too_large_is_not_cached_completely()
     {
         var names = new DentryCache { CompleteBelow = FileLimits.EndCookie };
         for (int i = 0; i <= DentryCache.MaxEntries; i++)

@@ -9,22 +9,22 @@ using BfsTests.Snfsd;
 namespace BfsTests.Fuse;
 
 /// <summary>
-/// Changes of which programs were told and the replicas were not: what is read meanwhile, and what happens if they
-/// cannot be made any more.
+/// Mutations that were acknowledged and are still queued: what is read meanwhile, and what happens if the replicas
+/// refuse them.
 /// </summary>
-public sealed class PendingChangesTests : IDisposable
+public sealed class QueuedMutationTests : IDisposable
 {
     private readonly LeasingService _service;
     private readonly ManualTimers _timers;
     private readonly List<LostMutation?> _lost = [];
     private DriveInBytes _invoker;
 
-    public PendingChangesTests()
+    public QueuedMutationTests()
         : this(rootSquash: false)
     {
     }
 
-    private PendingChangesTests(bool rootSquash)
+    private QueuedMutationTests(bool rootSquash)
     {
         _service = new LeasingService(rootSquash) { StepNanos = 1000 };
         _timers = new ManualTimers(() => _service.TimeNanos);
@@ -32,9 +32,9 @@ public sealed class PendingChangesTests : IDisposable
         _invoker = NewInvoker(1000);
     }
 
-    private DriveInBytes NewInvoker(int mostFiles)
+    private DriveInBytes NewInvoker(int maxInodes)
     {
-        DriveInBytes invoker = new(_service, mostFiles, _timers);
+        DriveInBytes invoker = new(_service, maxInodes, _timers);
         EventPump.Drain(invoker.Stack.Mutator.Mispredictions, _lost.Add);
         return invoker;
     }
@@ -86,7 +86,7 @@ public sealed class PendingChangesTests : IDisposable
 
     private FileHandle Make(string name)
     {
-        // Only what is known not to be there can be made without asking.
+        // A create is predicted only with a negative dentry.
         Begin(Lookup(name, 0), new byte[200]);
         Invoke(Create(name));
         return Invoke(Lookup(name, 0)).Attributes().Handle;
@@ -100,7 +100,7 @@ public sealed class PendingChangesTests : IDisposable
         {
             Make($"first{i}");
         }
-        Assert.NotEqual(0, _invoker.Foreseen);
+        Assert.NotEqual(0, _invoker.Predicted);
     }
 
     private void CompleteAll()
@@ -114,11 +114,11 @@ public sealed class PendingChangesTests : IDisposable
     }
 
     /// <summary>
-    /// The question waits for the first change. The second one is made after that, and the replicas do not know of it
-    /// when they answer.
+    /// The read request waits for the first mutation. The second comes after that, and the replicas do not have it when
+    /// they reply.
     /// </summary>
     [Fact]
-    public void An_answer_that_is_older_than_a_change_does_not_replace_what_is_known_of_it()
+    public void A_reply_that_predates_a_mutation_does_not_replace_the_cached_attributes()
     {
         GetDelegation();
         FileHandle first = Make("a"), second = Make("b");
@@ -135,10 +135,7 @@ public sealed class PendingChangesTests : IDisposable
             .Attributes().CtimeNanos);
     }
 
-    /// <summary>
-    /// Replicas that promise nothing take all that is known with them; a file's change time says that its content is
-    /// still the one kept.
-    /// </summary>
+    /// <summary>Unleased results invalidate the cache; a file's change time then confirms its cached data.</summary>
     [Fact]
     public void Contents_are_not_asked_for_again_when_the_lease_was_lost()
     {
@@ -150,26 +147,26 @@ public sealed class PendingChangesTests : IDisposable
         _service.Break();
         _service.MayBeKept = true;
         Invoke(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(file)));
-        long answered = _invoker.Answered;
+        long answered = _invoker.Hits;
         WireReader content = Invoke(TestVolume.Operation(FileOp.Read, (ref WireWriter w) =>
         {
             w.Handle(file);
             w.U64(0);
             w.U32(100);
         }));
-        Assert.Equal((1u, answered + 1), (content.U32(), _invoker.Answered));
+        Assert.Equal((1u, answered + 1), (content.U32(), _invoker.Hits));
     }
 
     /// <summary>
     /// With some of these numbers of files room is made between a change and the news that it could not be made.
     /// </summary>
     [Fact]
-    public void What_was_not_made_is_forgotten_also_when_room_was_made_since()
+    public void A_refused_mutation_is_invalidated_even_after_an_eviction()
     {
-        for (int mostFiles = 10; mostFiles < 20; mostFiles++)
+        for (int maxInodes = 10; maxInodes < 20; maxInodes++)
         {
-            using var mount = new PendingChangesTests();
-            mount._invoker = mount.NewInvoker(mostFiles);
+            using var mount = new QueuedMutationTests();
+            mount._invoker = mount.NewInvoker(maxInodes);
             mount.LoseAFile();
         }
     }
@@ -206,8 +203,7 @@ public sealed class PendingChangesTests : IDisposable
         {
             Begin(GetAttr(other), new byte[200]);
         }
-        // A name that this mount does not know of, though nobody else made it: no lease is lost, and still nothing
-        // counts.
+        // A name that the cache lacks, though no other mount created it: no lease breaks, and yet all is invalidated.
         _service.Executing = () =>
         {
             _service.Executing = null;
@@ -223,11 +219,11 @@ public sealed class PendingChangesTests : IDisposable
     }
 
     /// <summary>
-    /// Of another user nothing is known yet, so the replicas are asked: when they know of the file's changes, but not
-    /// of all others.
+    /// Another user is not accepted yet, so the request goes to the replicas: after the file's mutations, but not after
+    /// all others.
     /// </summary>
     [Fact]
-    public void A_question_waits_for_the_changes_of_its_file_and_for_no_others()
+    public void A_read_request_waits_for_the_mutations_of_its_file_and_for_no_others()
     {
         GetDelegation();
         FileHandle old = Make("a");
@@ -243,7 +239,7 @@ public sealed class PendingChangesTests : IDisposable
         Assert.Equal((false, false), (second.IsCompleted, third.IsCompleted));
         CompleteAll();
         Assert.All([first, second, third], t => Assert.Equal((true, Errno.Ok), (t.IsCompleted, t.Result.Status)));
-        Assert.Equal((0, 0), (_invoker.Mistaken, _lost.Count));
+        Assert.Equal((0, 0), (_invoker.Mispredicted, _lost.Count));
     }
 
     private static byte[] GetAttr(FileHandle file) =>
@@ -268,12 +264,12 @@ public sealed class PendingChangesTests : IDisposable
     }
 
     /// <summary>
-    /// Who finds a file of root's has changed none: nothing shows that the replicas let this mount act as root.
+    /// Finding a file of root's is no mutation: nothing shows that the replicas let this mount act as root.
     /// </summary>
     [Fact]
-    public void What_root_may_do_is_not_foreseen_where_it_may_not_act_as_root()
+    public void Nothing_is_predicted_for_a_squashed_root()
     {
-        using var squashed = new PendingChangesTests(rootSquash: true);
+        using var squashed = new QueuedMutationTests(rootSquash: true);
         squashed.FindThenChangeMode();
     }
 
@@ -281,7 +277,7 @@ public sealed class PendingChangesTests : IDisposable
     [Fact]
     public void Nor_where_it_has_written_what_anybody_may_write()
     {
-        using var squashed = new PendingChangesTests(rootSquash: true);
+        using var squashed = new QueuedMutationTests(rootSquash: true);
         squashed.WriteThenChangeMode();
     }
 
@@ -294,10 +290,10 @@ public sealed class PendingChangesTests : IDisposable
         {
             Invoke(Write(file));
         }
-        Assert.Equal((Errno.EPERM, 0L), (Begin(ChangeMode(file, 0), new byte[200]).Result.Status, _invoker.Foreseen));
+        Assert.Equal((Errno.EPERM, 0L), (Begin(ChangeMode(file, 0), new byte[200]).Result.Status, _invoker.Predicted));
     }
 
-    /// <summary>As after mounting: whoever empties a tree of root's need not wait for each file.</summary>
+    /// <summary>As after mounting: emptying a tree of root's need not wait for each file.</summary>
     [Fact]
     public void That_root_may_act_as_root_shows_when_it_removes_what_others_may_not() =>
         Assert.InRange(RemoveThenChangeMode(Errno.Ok), 1, 20);
@@ -305,12 +301,12 @@ public sealed class PendingChangesTests : IDisposable
     [Fact]
     public void But_not_when_anybody_may_remove_it()
     {
-        using var squashed = new PendingChangesTests(rootSquash: true);
+        using var squashed = new QueuedMutationTests(rootSquash: true);
         squashed._service.Execute(ChangeMode(FileHandle.Root, 0x1ff), own: false);
         Assert.Equal(0, squashed.RemoveThenChangeMode(Errno.EPERM));
     }
 
-    /// <returns>How many of the changes were foreseen.</returns>
+    /// <returns>How many of the mutations were predicted.</returns>
     private long RemoveThenChangeMode(Errno expected)
     {
         LeasingService.RunContinuationsHere();
@@ -324,9 +320,9 @@ public sealed class PendingChangesTests : IDisposable
             Invoke(Lookup($"b{i}", 0));
             Invoke(Unlink($"b{i}"));
         }
-        long foreseen = _invoker.Foreseen;
+        long predicted = _invoker.Predicted;
         Assert.Equal(expected, Begin(ChangeMode(file, 0), new byte[200]).Result.Status);
-        return foreseen;
+        return predicted;
     }
 
     private static byte[] ChangeMode(FileHandle file, uint mode) =>
@@ -353,8 +349,7 @@ public sealed class PendingChangesTests : IDisposable
     }
 
     /// <summary>
-    /// What large files take is written by operations of which nothing is foreseen, and whose results do not say what
-    /// is left.
+    /// Large files are written by unpredicted operations, whose results do not report the free blocks.
     /// </summary>
     [Fact]
     public void Nothing_is_promised_on_a_drive_that_large_files_have_filled()
@@ -373,14 +368,14 @@ public sealed class PendingChangesTests : IDisposable
         // It is noticed when there is room again.
         StatusOf(Unlink("large"));
         _service.Pass(TimeSpan.FromSeconds(3));
-        long foreseen = _invoker.Foreseen;
+        long predicted = _invoker.Predicted;
         for (int i = 0; i < 8; i++)
         {
             Assert.Equal(Errno.Ok, StatusOf(Write(small, 0, data)));
         }
         CompleteAll();
         Assert.Empty(_lost);
-        Assert.NotEqual(foreseen, _invoker.Foreseen);
+        Assert.NotEqual(predicted, _invoker.Predicted);
     }
 
     private Errno StatusOf(byte[] operation)

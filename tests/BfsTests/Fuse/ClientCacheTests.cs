@@ -8,16 +8,15 @@ using BfsTests.Snfsd;
 namespace BfsTests.Fuse;
 
 /// <summary>
-/// What is answered from kept results is what the replicas would answer, byte for byte, whatever this mount and others
-/// change in between.
+/// Cache hits equal the replicas' replies byte for byte, whatever this mount and others change in between.
 /// </summary>
-public sealed class KnownDriveTests : IDisposable
+public sealed class ClientCacheTests : IDisposable
 {
     private readonly LeasingService _service = new();
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
     private DriveInBytes _invoker;
 
-    public KnownDriveTests() => _invoker = new DriveInBytes(_service);
+    public ClientCacheTests() => _invoker = new DriveInBytes(_service);
 
     public void Dispose() => _service.Dispose();
 
@@ -33,7 +32,7 @@ public sealed class KnownDriveTests : IDisposable
         var others = new FileWorkload(options, random.Fork());
         while (mine.Remaining > 0)
         {
-            // Handles that others made are known to this mount too, since names are few.
+            // This mount also finds the handles that others created, since names are few.
             byte[] operation = SameCaller(mine.Next().Operation);
             bool readOnly = _service.IsReadOnly(operation);
             byte[]? expected = readOnly ? _service.Execute(operation, own: true) : null;
@@ -49,7 +48,7 @@ public sealed class KnownDriveTests : IDisposable
                 others.Completed(operation, _service.Execute(operation, own: false));
             }
         }
-        Assert.InRange(_invoker.Answered, 2000, 30_000);
+        Assert.InRange(_invoker.Hits, 2000, 30_000);
     }
 
     [Theory]
@@ -58,10 +57,10 @@ public sealed class KnownDriveTests : IDisposable
     [InlineData(3, 20, 100)]
     [InlineData(4, 9, 100)]
     [InlineData(5, 5, 10)]
-    public void After_operations_that_overtook_each_other_answers_are_right(ulong seed, int mostFiles,
+    public void After_operations_that_overtook_each_other_answers_are_right(ulong seed, int maxInodes,
         int leastAnswered)
     {
-        _invoker = new DriveInBytes(_service, mostFiles);
+        _invoker = new DriveInBytes(_service, maxInodes);
         var random = new SimRandom(seed);
         SimOptions options = SimOptions.Draw(random.Fork()) with { Operations = 40_000, ReadsPerMille = 600, Keys = 6 };
         var workload = new FileWorkload(options, random.Fork());
@@ -91,17 +90,16 @@ public sealed class KnownDriveTests : IDisposable
                 }
             }
         }
-        Assert.InRange(_invoker.Answered, leastAnswered, 40_000);
+        Assert.InRange(_invoker.Hits, leastAnswered, 40_000);
     }
 
     /// <summary>
-    /// There is room for two inodes: to take note of the directory, all others are forgotten, but not the file that is
-    /// being linked.
+    /// The cache holds two inodes: adding the directory evicts all others, but not the file that is being linked.
     /// </summary>
     [Fact]
-    public void What_is_being_changed_is_not_forgotten_for_want_of_room()
+    public void An_inode_with_a_mutation_in_flight_is_not_evicted()
     {
-        _invoker = new DriveInBytes(_service, mostFiles: 2);
+        _invoker = new DriveInBytes(_service, maxInodes: 2);
         FileHandle file = Make(FileOp.Create, "file"), other = Make(FileOp.Create, "other"),
             directory = Make(FileOp.Mkdir, "directory");
         byte[] getFile = TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(file));
@@ -123,8 +121,7 @@ public sealed class KnownDriveTests : IDisposable
     }
 
     /// <summary>
-    /// Who asks for a file between the removal of one of its names and the result of that gets the attributes of
-    /// afterwards.
+    /// A read request between the removal of one of a file's names and its result gets the later attributes.
     /// </summary>
     [Fact]
     public void A_name_is_not_lost_twice()
@@ -133,7 +130,7 @@ public sealed class KnownDriveTests : IDisposable
         byte[] getFile = TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(file));
         foreach (string name in new[] { "b", "c" })
         {
-            // By another mount, so that nothing is known of the file.
+            // By another mount, so that the file is not cached.
             _service.Execute(TestVolume.Operation(FileOp.Link, (ref WireWriter w) =>
             {
                 w.Handle(file);
@@ -158,11 +155,11 @@ public sealed class KnownDriveTests : IDisposable
         Assert.Equal(_service.Execute(getFile, own: true), Invoke(getFile, readOnly: true));
     }
 
-    /// <summary>Files that come and go do not push out what is known of those that stay.</summary>
+    /// <summary>Short-lived files do not evict those that stay.</summary>
     [Fact]
     public void Files_that_are_gone_make_room()
     {
-        _invoker = new DriveInBytes(_service, mostFiles: 64);
+        _invoker = new DriveInBytes(_service, maxInodes: 64);
         byte[] made = Invoke(New(FileOp.Mkdir, FileHandle.Root, "directory"), readOnly: false);
         FileHandle directory = new WireReader(made.AsSpan(sizeof(int))).Attributes().Handle;
         for (int i = 0; i < 500; i++)
@@ -174,17 +171,15 @@ public sealed class KnownDriveTests : IDisposable
                 w.Name(TestVolume.Bytes($"{i}"));
                 w.U16(0);
             }), readOnly: false);
-            long answered = _invoker.Answered;
+            long answered = _invoker.Hits;
             byte[] missing = Invoke(LookUp(directory, "missing"), readOnly: true);
-            Assert.Equal((Errno.ENOENT, answered + 1), ((Errno)BitConverter.ToInt32(missing), _invoker.Answered));
+            Assert.Equal((Errno.ENOENT, answered + 1), ((Errno)BitConverter.ToInt32(missing), _invoker.Hits));
         }
     }
 
-    /// <summary>
-    /// After a mount, and when a lease was lost, nothing is known of directories that were there before.
-    /// </summary>
+    /// <summary>After a mount, and after a lost lease, existing directories are not cached.</summary>
     [Fact]
-    public void Who_asks_for_several_names_in_a_directory_gets_to_know_all()
+    public void Several_misses_in_a_directory_cache_all_its_dentries()
     {
         for (int i = 0; i < 1500; i++)
         {
@@ -205,7 +200,7 @@ public sealed class KnownDriveTests : IDisposable
     }
 
     [Fact]
-    public void Who_looks_up_a_name_in_a_small_directory_gets_to_know_all()
+    public void One_miss_in_a_small_directory_caches_all_its_dentries()
     {
         FileHandle directory = Make(FileOp.Mkdir, "directory");
         for (int i = 0; i < 50; i++)
@@ -228,13 +223,13 @@ public sealed class KnownDriveTests : IDisposable
     [InlineData(1 << 17, 1, 100)]
     [InlineData(4000, 1, 100)]
     [InlineData(1000, 1000, 1000)]
-    public void Who_goes_on_asking_for_names_in_a_large_directory_gets_to_know_all(int mostFiles, int least, int most)
+    public void Continued_misses_in_a_large_directory_cache_all_its_dentries(int maxInodes, int least, int most)
     {
         for (int i = 0; i < 5000; i++)
         {
             Make(FileOp.Create, $"name{i}");
         }
-        _invoker = new DriveInBytes(_service, mostFiles);
+        _invoker = new DriveInBytes(_service, maxInodes);
         Invoke(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(FileHandle.Root)), readOnly: true);
         int asked = 0;
         _service.Executing = () => asked++;
@@ -247,13 +242,13 @@ public sealed class KnownDriveTests : IDisposable
     }
 
     /// <summary>
-    /// What is known of its files is forgotten from time to time, and comes again with its neighbours'; its names stay.
+    /// Its inodes are evicted from time to time, and refetched with their neighbours; its dentries stay.
     /// </summary>
     [Fact]
-    public void A_directory_with_more_files_than_are_remembered_is_known_whole()
+    public void A_directory_with_more_files_than_cached_inodes_is_cached_completely()
     {
         const int files = 2500;
-        _invoker = new DriveInBytes(_service, mostFiles: 1000);
+        _invoker = new DriveInBytes(_service, maxInodes: 1000);
         byte[] made = Invoke(New(FileOp.Mkdir, FileHandle.Root, "directory"), readOnly: false);
         FileHandle directory = new WireReader(made.AsSpan(sizeof(int))).Attributes().Handle;
         for (int i = 0; i < files; i++)
@@ -273,7 +268,7 @@ public sealed class KnownDriveTests : IDisposable
     }
 
     /// <summary>
-    /// Who may search a directory but not list it asks for each name once, and for the listing once in all.
+    /// A user who may search a directory but not list it looks up each name once, and tries the listing only once.
     /// </summary>
     [Fact]
     public void A_directory_that_may_not_be_listed_is_not_asked_for_again()
@@ -331,7 +326,7 @@ public sealed class KnownDriveTests : IDisposable
     }
 
     /// <summary>
-    /// The workload numbers its operations by the caller's group; what is kept of a directory is for one caller.
+    /// The workload numbers its operations by the caller's group, but cached permissions are per credentials.
     /// </summary>
     internal static byte[] SameCaller(byte[] operation)
     {

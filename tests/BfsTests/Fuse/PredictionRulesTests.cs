@@ -10,11 +10,10 @@ using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 namespace BfsTests.Fuse;
 
 /// <summary>
-/// What a mount says of a change is what the file service does: for users with groups, in sticky and set-group-ID
-/// directories, at the sizes where files leave their inode or need a block of pointers, close to limits, and whatever
-/// was under way meanwhile.
+/// Predicted results equal the file service's: for users with groups, in sticky and setgid directories, at the sizes
+/// where data leaves the inode or needs an indirect block, close to quotas, and whatever is in flight meanwhile.
 /// </summary>
-public sealed class ForesightRulesTests : IDisposable
+public sealed class PredictionRulesTests : IDisposable
 {
     private static readonly (uint Uid, uint Gid, uint[] Groups)[] s_users =
         [(0, 0, []), (1000, 100, []), (1001, 100, [2000, 3000]), (1002, 102, [3000])];
@@ -28,10 +27,10 @@ public sealed class ForesightRulesTests : IDisposable
     private readonly List<FileHandle> _directories = [FileHandle.Root];
     private readonly List<FileHandle> _files = [FileHandle.Root];
 
-    // The latest change time that was told of each inode.
+    // The latest change time that was returned for each inode.
     private readonly Dictionary<FileHandle, long> _told = [];
 
-    public ForesightRulesTests()
+    public PredictionRulesTests()
     {
         LeasingService.RunContinuationsHere();
         _timers = new ManualTimers(() => _service.TimeNanos);
@@ -75,7 +74,8 @@ public sealed class ForesightRulesTests : IDisposable
     [InlineData(238, 1, 300, true)]
     [InlineData(13, 1, 800, false, 3)]
     [InlineData(14, 5, 100, false, 3)]
-    public void Results_are_as_foreseen_and_nobody_sees_less_than_was_told(ulong seed, int together, int leastForeseen,
+    public void Results_are_as_predicted_and_no_mount_sees_less_than_was_acknowledged(ulong seed, int together,
+        int leastForeseen,
         bool hasLimits = false, int? version = null)
     {
         _service.Version = version ?? _service.Version;
@@ -104,8 +104,8 @@ public sealed class ForesightRulesTests : IDisposable
                 CompareAll();
             }
         }
-        Assert.Equal((0, 0), (_invoker.Mistaken, _lost.Count));
-        Assert.InRange(_invoker.Foreseen, leastForeseen, 40_000);
+        Assert.Equal((0, 0), (_invoker.Mispredicted, _lost.Count));
+        Assert.InRange(_invoker.Predicted, leastForeseen, 40_000);
     }
 
     private void SetLimit(SimRandom random)
@@ -151,7 +151,7 @@ public sealed class ForesightRulesTests : IDisposable
         return pending;
     }
 
-    /// <summary>What is known here is what the replicas say, when they have all changes.</summary>
+    /// <summary>The cache agrees with the replicas once they have all mutations.</summary>
     private void CompareAll()
     {
         Pass(10);
