@@ -39,8 +39,7 @@ internal sealed class CacheUpdater(ClientCache cache)
     /// <param name="maxFileBytes">A file that grows beyond this is evicted.</param>
     public void Write(CachedInode inode, ulong offset, ReadOnlySpan<byte> bytes, bool appends, int maxFileBytes)
     {
-        inode.Touch(_inodes.NextMutation());
-        inode.HasPendingWrites |= bytes.Length > 0;
+        inode.NoteWrite(_inodes.NextMutation(), bytes.Length);
         Updates.Post(default);
         if (inode.Data is not { } data)
         {
@@ -58,7 +57,7 @@ internal sealed class CacheUpdater(ClientCache cache)
     /// <summary>All writes to the file have their results, predicted or real.</summary>
     public void EndWriting(CachedInode inode)
     {
-        inode.HasPendingWrites = false;
+        inode.NoteWritesEnded();
         if (inode is { Data: { } data, MutationsInFlight: 0 })
         {
             data.HasAppended = false;
@@ -77,7 +76,10 @@ internal sealed class CacheUpdater(ClientCache cache)
         // The first is marked before the second is added, which could evict it.
         CachedInode first = _inodes.GetOrAdd(mutation.File);
         first.BeginMutation(_inodes.NextMutation(), stamp);
-        first.ReshapesInFlight += mutation.Reshapes ? 1 : 0;
+        if (mutation.Reshapes)
+        {
+            first.BeginReshape();
+        }
         CachedInode? second = mutation.SecondDirectory == default || mutation.SecondDirectory == mutation.File
             ? null : _inodes.GetOrAdd(mutation.SecondDirectory);
         second?.BeginMutation(_inodes.NextMutation(), stamp);
@@ -90,7 +92,10 @@ internal sealed class CacheUpdater(ClientCache cache)
         long number = _inodes.NextMutation();
         Updates.Post(default);
         (CachedInode first, CachedInode? second) = (pending.First, pending.Second);
-        first.ReshapesInFlight -= mutation.Reshapes ? 1 : 0;
+        if (mutation.Reshapes)
+        {
+            first.EndReshape();
+        }
         if (status != Errno.Ok && mutation.Op is FileOp.Write or FileOp.WriteParts)
         {
             _data.Invalidate(first);

@@ -6,7 +6,7 @@ namespace BfsClient.Cache;
 /// A file's whole data at a change time, with all local writes since, whether or not the replicas have them. Owned by
 /// the <see cref="DataCache"/>.
 /// </summary>
-internal sealed unsafe class CachedData(CachedInode inode)
+internal sealed unsafe class CachedData(CachedInode inode, long ctimeNanos, CacheStamp stamp, bool isNew)
 {
     /// <summary>The buffer grows in steps of this size; that of a small file by at least a quarter.</summary>
     public const int ChunkBytes = 64 << 10;
@@ -20,19 +20,19 @@ internal sealed unsafe class CachedData(CachedInode inode)
     public int Length { get; private set; }
 
     /// <summary>The stamp of the request that brought or confirmed the data.</summary>
-    public CacheStamp Stamp { get; set; }
+    public CacheStamp Stamp { get; private set; } = stamp;
 
     /// <summary>The change time of this version, apart from writes in flight.</summary>
-    public long CtimeNanos { get; set; }
+    public long CtimeNanos { get; private set; } = ctimeNanos;
 
     /// <summary>
     /// False if another mount may have changed the file between two local mutations, which the change time does not
     /// show.
     /// </summary>
-    public bool IsExact { get; set; } = true;
+    public bool IsExact { get; private set; } = true;
 
     /// <summary>It has the change time of an unleased local write, which others' writes may precede.</summary>
-    public bool MayLackWrites { get; set; }
+    public bool MayLackWrites { get; private set; }
 
     /// <summary>
     /// An append has no result yet. If another mount has appended too, it lands at another offset than here.
@@ -40,7 +40,7 @@ internal sealed unsafe class CachedData(CachedInode inode)
     public bool HasAppended { get; set; }
 
     /// <summary>The file was empty when it was cached or last truncated.</summary>
-    public bool IsNew { get; set; }
+    public bool IsNew { get; private set; } = isNew;
 
     /// <summary>
     /// A write to a new file did not start at its end. More such writes will follow, and the data will be read back.
@@ -54,6 +54,18 @@ internal sealed unsafe class CachedData(CachedInode inode)
     public int CapacityBytes { get; private set; }
 
     private Span<byte> Bytes => new(_memory, CapacityBytes);
+
+    /// <summary>A later reply has the same change time.</summary>
+    public void Confirm(in CacheStamp later) => Stamp = IsExact ? Stamp.Max(later) : Stamp;
+
+    /// <summary>Takes the change time of a local mutation that the data already contains.</summary>
+    /// <param name="isLeased">No other mount can have changed the file before that mutation.</param>
+    public void NoteMutation(long newCtimeNanos, bool isLeased)
+    {
+        IsExact &= isLeased;
+        MayLackWrites |= !IsExact;
+        CtimeNanos = newCtimeNanos;
+    }
 
     /// <summary>Grows the buffer to at least this size.</summary>
     public void Reserve(int bytes)

@@ -37,18 +37,18 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     public ulong Key { get; set; }
 
     /// <summary>It is open or dirty here, and so cannot be evicted.</summary>
-    public bool IsInUse { get; set; }
+    public bool IsInUse { get; private set; }
 
     /// <summary>This mount has mutated it.</summary>
     public bool WasMutatedLocally { get; private set; }
 
     /// <summary>Writes are buffered or in flight: the replicas' data lacks them.</summary>
-    public bool HasPendingWrites { get; set; }
+    public bool HasPendingWrites { get; private set; }
 
     public int MutationsInFlight { get; private set; }
 
     /// <summary>How many of the mutations in flight are <see cref="Mutation.Reshapes"/>.</summary>
-    public int ReshapesInFlight { get; set; }
+    public int ReshapesInFlight { get; private set; }
 
     /// <summary>The mutation counter when its last local mutation began or ended.</summary>
     public long LastMutation { get; private set; } = lastMutation;
@@ -230,6 +230,23 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <summary>Records a local mutation that the replicas do not have yet.</summary>
     public void Touch(long mutation) => (LastMutation, WasMutatedLocally) = (mutation, true);
 
+    public void Pin() => IsInUse = true;
+
+    public void Unpin() => IsInUse = false;
+
+    /// <summary>A write has entered the write buffer.</summary>
+    public void NoteWrite(long mutation, int bytes)
+    {
+        Touch(mutation);
+        HasPendingWrites |= bytes > 0;
+    }
+
+    public void NoteWritesEnded() => HasPendingWrites = false;
+
+    public void BeginReshape() => ReshapesInFlight++;
+
+    public void EndReshape() => ReshapesInFlight--;
+
     public void BeginMutation(long mutation, in CacheStamp stamp)
     {
         Touch(mutation);
@@ -293,9 +310,7 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     {
         if (Data is { } data && IsValid(data.Stamp))
         {
-            data.IsExact &= validity.IsLeased(Handle, data.Stamp);
-            data.MayLackWrites |= !data.IsExact;
-            data.CtimeNanos = _attributes.CtimeNanos;
+            data.NoteMutation(_attributes.CtimeNanos, validity.IsLeased(Handle, data.Stamp));
         }
     }
 

@@ -93,9 +93,9 @@ internal sealed class ClientCache
             {
                 Data.Invalidate(inode);
             }
-            else if (data.IsExact)
+            else
             {
-                data.Stamp = data.Stamp.Max(stamp);
+                data.Confirm(stamp);
             }
         }
         return inode;
@@ -165,7 +165,7 @@ internal sealed class ClientCache
     {
         if (!inode.HasPendingWrites && (!Validity.IsStrict || stamp.Lease != CacheStamp.NoLease))
         {
-            Data.Store(inode, attributes.CtimeNanos, stamp, data).IsNew = data.Length == 0;
+            Data.Store(inode, attributes.CtimeNanos, stamp, data);
         }
     }
 

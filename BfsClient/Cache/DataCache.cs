@@ -30,7 +30,7 @@ internal sealed class DataCache(long maxBytes)
     public CachedData Store(CachedInode inode, long ctimeNanos, in CacheStamp stamp, ReadOnlySpan<byte> data)
     {
         Invalidate(inode);
-        var cached = new CachedData(inode) { CtimeNanos = ctimeNanos, Stamp = stamp };
+        var cached = new CachedData(inode, ctimeNanos, stamp, isNew: data.Length == 0);
         cached.LruNode = _lru.AddLast(cached);
         inode.Data = cached;
         if (Reserve(cached, data.Length))

@@ -94,7 +94,7 @@ internal sealed class KernelPages(KernelView view, Func<FileHandle, ulong, Value
         await TakeTurnAsync(file.Handle);
         try
         {
-            file.Attributes = file.Inode.Cached.Newest(file.Attributes);
+            file.RefreshAttributes();
             file.Inode.Cached.RevalidateIfInexact(file.Attributes);
             if (MayEndEarlier(file))
             {

@@ -67,6 +67,14 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
         return buffer.Written(writer).Operation;
     }
 
+    /// <summary>Sets <see cref="Result"/> from a reply.</summary>
+    /// <returns>The reply's status; EIO if its body is malformed.</returns>
+    public Errno ReadResult(Errno status, WireReader body)
+    {
+        Result = status == Errno.Ok ? MutationResult.Read(Op, ref body) : default;
+        return status == Errno.Ok && !body.Ok ? Errno.EIO : status;
+    }
+
     /// <summary>The size of an encoded name.</summary>
     protected static int BytesOf(byte[] name) => sizeof(ushort) + name.Length;
 }

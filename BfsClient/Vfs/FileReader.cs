@@ -66,7 +66,7 @@ internal sealed class FileReader(FileSystemOptions options, RpcClient rpc, Clien
         CallToken? call)
     {
         long begunMicros = nowMicros();
-        ReadaheadWindow window = file.Readahead ??= new ReadaheadWindow(options.AttributeMicros);
+        ReadaheadWindow window = file.StartReadahead(options.AttributeMicros);
         List<ReadaheadWindow.Part> parts = window.Begin(file.Inode.Cached, offset, destination.Length, begunMicros);
         int covered = parts.Count == 0 ? 0 : (int)Math.Min(parts[^1].End - offset, (ulong)destination.Length);
         ValueTask<Outcome<int>> rest = covered == destination.Length

@@ -56,7 +56,7 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
     /// <summary>Fetches a directory's attributes by prefetching its first page, which has them under ".".</summary>
     public async ValueTask<Outcome<FileAttributes>> GetAttrWithListingAsync(OpenFile directory, CallToken? call)
     {
-        directory.Inode.JustOpened = null;
+        directory.Inode.ClearJustOpened();
         Errno error = await FetchPageAsync(directory, cookie: 0, MaxPageBytes, call);
         if (error == Errno.Ok && TryPeekEntry(directory, out DirectoryEntry first)
             && first.Attributes.Handle == directory.Handle)

@@ -43,11 +43,9 @@ internal sealed class LockManager
         }
         OpenInode inode = file.Inode;
         // No other mount can have locked a file that was created under the current delegation.
-        LockedFile locked = inode.Locked ??= new LockedFile
-        {
-            IsDelegated = inode.CreatedInEpoch is { } epoch && _leases.DelegationEpoch() == epoch,
-            CtimeNanos = inode.Cached.Last.CtimeNanos,
-        };
+        LockedFile locked = inode.Locked ?? inode.BeginLocking(
+            isDelegated: inode.CreatedInEpoch is { } epoch && _leases.DelegationEpoch() == epoch,
+            inode.Cached.Last.CtimeNanos);
         locked.User = file;
         // Programs use alarms to end waits. A release cannot be undone, so no signal ends it.
         call?.EndsWithSignal = waits && !locked.Locks.IsWeakenedBy(wanted);
@@ -120,9 +118,12 @@ internal sealed class LockManager
         {
             return default;
         }
-        bool hasDelegation = _leases.HasDelegation;
-        inode.NeedsWriteBack |= hasDelegation;
-        return hasDelegation ? default : _frontEnd.PageWriteBacks.PostAsync(inode.Handle);
+        if (!_leases.HasDelegation)
+        {
+            return _frontEnd.PageWriteBacks.PostAsync(inode.Handle);
+        }
+        inode.DeferWriteBack();
+        return default;
     }
 
     /// <summary>Applies an unlock.</summary>

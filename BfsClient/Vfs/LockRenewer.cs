@@ -43,9 +43,8 @@ internal sealed class LockRenewer(LockLeases leases, WriteBuffer writes, OpenIno
         }
         foreach (OpenInode inode in open.All.Where(n => n.Locked is not null).ToArray())
         {
-            if (inode.NeedsWriteBack)
+            if (inode.TakeDeferredWriteBack())
             {
-                inode.NeedsWriteBack = false;
                 await frontEnd.PageWriteBacks.PostAsync(inode.Handle);
             }
             await writes.FlushAsync(inode);

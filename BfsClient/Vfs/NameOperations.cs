@@ -21,7 +21,7 @@ internal sealed class NameOperations(ClientCache cache, Mutator mutator, OpenIno
         if (!linked.Failed)
         {
             // A temporary file has a name now, so its last close must not release it.
-            open.Find(link.File)?.Orphaned = false;
+            open.Find(link.File)?.NoteLinked();
         }
         return linked;
     }
@@ -42,7 +42,7 @@ internal sealed class NameOperations(ClientCache cache, Mutator mutator, OpenIno
         {
             if (open.Find(mutation.Result.Unlinked) is { } inode)
             {
-                inode.Orphaned = true;
+                inode.NoteOrphaned();
             }
             else
             {

@@ -27,12 +27,9 @@ internal sealed class OpenFiles(WriteBuffer writes, OpenInodeTable inodes, Unrep
     /// <inheritdoc cref="IFileOperations.Release"/>
     public void Release(OpenFile file)
     {
-        (file.Page, file.Readahead) = (null, null);
+        file.DropBuffers();
         writes.StartFlush(file.Inode);
-        if (file.Inode.JustOpened == file)
-        {
-            file.Inode.JustOpened = null;
-        }
+        file.Inode.ClearJustOpened(file);
         if (file.HasLocks)
         {
             work.Start(UnlockThenRemoveAsync(file));

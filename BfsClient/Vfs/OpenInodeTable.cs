@@ -43,7 +43,7 @@ internal sealed class OpenInodeTable
         if (!_inodes.TryGetValue(file.Packed, out OpenInode? inode))
         {
             inode = new OpenInode(_cached.GetOrAdd(file));
-            inode.Cached.IsInUse = true;
+            inode.Cached.Pin();
             _inodes.Add(file.Packed, inode);
         }
         return inode;
@@ -56,7 +56,7 @@ internal sealed class OpenInodeTable
     {
         if (!inode.InUse && _inodes.Remove(inode.Handle.Packed))
         {
-            inode.Cached.IsInUse = false;
+            inode.Cached.Unpin();
             if (inode.Orphaned)
             {
                 ReleaseOrphan(inode.Handle, cred);

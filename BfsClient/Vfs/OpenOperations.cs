@@ -24,7 +24,7 @@ internal sealed class OpenOperations(FileSystemOptions options, ClientCache cach
     public OpenFile OpenDirectory(in Credentials cred, FileHandle directory)
     {
         OpenFile open = files.Add(cred, directory, OpenMode.Read);
-        open.Inode.JustOpened = open;
+        open.Inode.NoteJustOpened(open);
         return open;
     }
 
@@ -59,13 +59,16 @@ internal sealed class OpenOperations(FileSystemOptions options, ClientCache cach
         OpenFile open = files.Add(create.Credentials, create.Result.Created.Handle, mode);
         // Heartbeats may have stopped while the replicas took long.
         heartbeat.Start();
-        open.Inode.Orphaned |= create.Op == FileOp.CreateUnnamed;
+        if (create.Op == FileOp.CreateUnnamed)
+        {
+            open.Inode.NoteOrphaned();
+        }
         open.Attributes = cache.Newest(create.Result.Created);
         if (create.Result.Existed)
         {
             return await OpenExistingAsync(caller, open);
         }
-        open.Inode.CreatedInEpoch = leases.DelegationEpoch() == epoch ? epoch : null;
+        open.Inode.NoteCreated(leases.DelegationEpoch() == epoch ? epoch : null);
         return open;
     }
 
@@ -83,7 +86,7 @@ internal sealed class OpenOperations(FileSystemOptions options, ClientCache cach
     public async ValueTask<OpenInode?> PinAsync(Credentials cred, FileHandle file, long removalsBefore, CallToken? call)
     {
         OpenInode inode = inodes.GetOrAdd(file);
-        inode.Pins++;
+        inode.Pin();
         await removals.WaitAsync();
         if (removals.Ended != removalsBefore && await inodeReader.OpenAsync(cred, file, withContent: false, call)
             is { Error: Errno.ESTALE } or { Failed: false, Value.Nlink: 0 })
@@ -96,7 +99,7 @@ internal sealed class OpenOperations(FileSystemOptions options, ClientCache cach
 
     public void Unpin(OpenInode inode)
     {
-        inode.Pins--;
+        inode.Unpin();
         inodes.RemoveIfUnused(inode);
     }
 

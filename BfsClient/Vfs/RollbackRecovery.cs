@@ -30,8 +30,7 @@ internal sealed class RollbackRecovery(Mutator mutator, Syncer syncer, LockLease
         }
         foreach (OpenInode inode in inodes.All)
         {
-            inode.CreatedInEpoch = null;
-            inode.Locked?.IsDelegated = false;
+            inode.NoteRollback();
         }
         leases.NoteRollback();
         PathSnapshot paths = mutator.NoteRollback();
@@ -65,9 +64,7 @@ internal sealed class RollbackRecovery(Mutator mutator, Syncer syncer, LockLease
     {
         // Through an open file, so that it is ordered with programs that lock the file meanwhile.
         OpenFile open = files.Add(self, file, OpenMode.Read);
-        LockedFile locked = open.Inode.Locked ??= new LockedFile();
-        locked.User ??= open;
-        await leases.RenewAsync(open.Inode, isRecovery: true);
+        await leases.RestoreAsync(open);
         files.Release(open);
     }
 }

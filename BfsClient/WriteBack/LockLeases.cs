@@ -94,6 +94,15 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         return status == Errno.ELOCKLOST ? Errno.Ok : status;
     }
 
+    /// <summary>Sends a file's locks, or that it has none, after a rollback.</summary>
+    /// <param name="file">Supplies the credentials if no program has locked it since it was opened.</param>
+    public ValueTask<Errno> RestoreAsync(OpenFile file)
+    {
+        LockedFile locked = file.Inode.Locked ?? file.Inode.BeginLocking(isDelegated: false, ctimeNanos: 0);
+        locked.User ??= file;
+        return RenewAsync(file.Inode, isRecovery: true);
+    }
+
     /// <summary>Sends a file's current locks, or finds that they are lost.</summary>
     /// <param name="isRecovery">A rollback may have undone their last change.</param>
     public async ValueTask<Errno> RenewAsync(OpenInode inode, bool isRecovery = false)

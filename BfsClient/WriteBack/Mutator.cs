@@ -180,9 +180,7 @@ internal sealed class Mutator
     {
         OpBuffer buffer = _rpc.Rent();
         InvokeResult result = await _rpc.InvokeAsync(mutation.Encode(buffer), readOnly: false, buffer.Body, call);
-        WireReader body = buffer.Result(result);
-        mutation.Result = result.Status == Errno.Ok ? MutationResult.Read(mutation.Op, ref body) : default;
-        Errno status = result.Status == Errno.Ok && !body.Ok ? Errno.EIO : result.Status;
+        Errno status = mutation.ReadResult(result.Status, buffer.Result(result));
         _rpc.Return(buffer);
         return (status, result.IsLeased);
     }

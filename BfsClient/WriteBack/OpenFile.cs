@@ -69,7 +69,15 @@ public sealed class OpenFile
     internal bool IsListed { get; set; }
 
     /// <summary>Null until the first read that uses readahead.</summary>
-    internal ReadaheadWindow? Readahead { get; set; }
+    internal ReadaheadWindow? Readahead { get; private set; }
+
+    internal ReadaheadWindow StartReadahead(long ttlMicros) => Readahead ??= new ReadaheadWindow(ttlMicros);
+
+    /// <summary>Frees its directory page and its readahead, which also ends that.</summary>
+    internal void DropBuffers() => (Page, Readahead) = (null, null);
+
+    /// <summary>Takes the cached attributes if they are newer than those of the open.</summary>
+    internal void RefreshAttributes() => Attributes = Inode.Cached.Newest(Attributes);
 
     /// <summary>The inode's last write error, unless it was reported through this file already.</summary>
     internal Errno TakeError()

@@ -25,18 +25,18 @@ internal sealed class OpenInode(CachedInode cached)
     public int TruncatingCount { get; private set; }
 
     /// <summary>Calls that have looked it up, and must be able to open it.</summary>
-    public int Pins { get; set; }
+    public int Pins { get; private set; }
 
     /// <summary>
     /// It was unlocked under the delegation, and pages dirtied through mappings were not written back.
     /// </summary>
-    public bool NeedsWriteBack { get; set; }
+    public bool NeedsWriteBack { get; private set; }
 
     /// <summary>It lost its last name while it was open here, and is released with its last use.</summary>
-    public bool Orphaned { get; set; }
+    public bool Orphaned { get; private set; }
 
     /// <summary>The directory's last open file, until its attributes are fetched.</summary>
-    public OpenFile? JustOpened { get; set; }
+    public OpenFile? JustOpened { get; private set; }
 
     public WriteQueue Writes { get; } = new();
 
@@ -46,16 +46,53 @@ internal sealed class OpenInode(CachedInode cached)
     /// <summary>
     /// The <see cref="LockLeases.DelegationEpoch"/> in which this mount created the file; null if it did not.
     /// </summary>
-    public long? CreatedInEpoch { get; set; }
+    public long? CreatedInEpoch { get; private set; }
 
     /// <summary>Null until it is first locked.</summary>
-    public LockedFile? Locked { get; set; }
+    public LockedFile? Locked { get; private set; }
 
     public bool InUse => OpenCount > 0 || Pins > 0 || !Writes.IsEmpty || Locked is { IsIdle: false };
 
     public void AddOpen(OpenFile file) => CountOpen(file, 1);
 
     public void RemoveOpen(OpenFile file) => CountOpen(file, -1);
+
+    public void Pin() => Pins++;
+
+    public void Unpin() => Pins--;
+
+    public void NoteOrphaned() => Orphaned = true;
+
+    public void NoteLinked() => Orphaned = false;
+
+    public void NoteCreated(long? epoch) => CreatedInEpoch = epoch;
+
+    public void NoteJustOpened(OpenFile directory) => JustOpened = directory;
+
+    /// <param name="directory">Only if it is this one; null: whichever it is.</param>
+    public void ClearJustOpened(OpenFile? directory = null) =>
+        JustOpened = directory is null || directory == JustOpened ? null : JustOpened;
+
+    /// <summary>Sets up <see cref="Locked"/> for the first lock.</summary>
+    public LockedFile BeginLocking(bool isDelegated, long ctimeNanos) =>
+        Locked = new LockedFile { IsDelegated = isDelegated, CtimeNanos = ctimeNanos };
+
+    public void DeferWriteBack() => NeedsWriteBack = true;
+
+    /// <summary>Whether a write-back was deferred; the caller takes it over.</summary>
+    public bool TakeDeferredWriteBack()
+    {
+        bool wasDeferred = NeedsWriteBack;
+        NeedsWriteBack = false;
+        return wasDeferred;
+    }
+
+    /// <summary>The delegation may be undone, so other mounts may have locked the file.</summary>
+    public void NoteRollback()
+    {
+        CreatedInEpoch = null;
+        Locked?.IsDelegated = false;
+    }
 
     /// <summary>The next close and the next fsync of each open file fail with EIO.</summary>
     public void NoteLoss()

@@ -24,7 +24,7 @@ public static partial class MutantList
         new("old-content", "after an open or a lock, content counts only if it is confirmed", OpenGuarantee,
             $"{CacheFiles}CachedInode.cs", "_revalidatedSerial = validity.Serial;", "_revalidatedSerial = 0;"),
         new("inexact-content", "an open does not fill pages from content that may lack others' writes", OpenGuarantee,
-            $"{CacheFiles}CachedInode.cs", "data.MayLackWrites |= !data.IsExact;", ""),
+            $"{CacheFiles}CachedData.cs", "MayLackWrites |= !IsExact;", ""),
         new("open-trusts-names", "an open checks the cached names that led to the file", OpenGuarantee,
             $"{FuseFiles}KernelDentries.cs", "_now < entry.CachedUntil && !IsLeased(entry)", "_now < 0"),
         new("names-expire-in-a-stall", "cached names are checked however long a call has waited", OpenGuarantee,
