@@ -17,15 +17,17 @@ internal static class SimProfiles
         BlackoutName = "blackout", GreedyName = "greedy", SlowdownName = "slowdown", SlowPrimaryName = "slow-primary",
         LateMountName = "late-mount", FullName = "full", ReplacedName = "replaced",
         RelabellerName = "relabeller", UndoneName = "undone", HopperName = "hopper", UpgradedName = "upgraded",
-        NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined", MountsName = "mounts";
+        NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined", MountsName = "mounts",
+        SlowLinksName = "slow-links";
 
     /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
-    public static IEnumerable<string> Names => All.Keys.Append(CombinedName).Append(MountsName);
+    public static IEnumerable<string> Names => [.. All.Keys, CombinedName, SlowLinksName, MountsName];
 
     /// <param name="profile">One of <see cref="Names"/>; null for the common mix.</param>
     internal static ISimulation Create(long seed, string? profile) => profile switch
     {
         CombinedName => new Combined.CombinedSimulation(seed),
+        SlowLinksName => new Combined.CombinedSimulation(seed, slowLinks: true),
         MountsName => new Mounts.MountSimulation(seed),
         _ => Simulate(seed, profile is null ? null : All[profile]),
     };

@@ -4,12 +4,19 @@ using BfsSim.Nodes;
 namespace BfsSim.Network;
 
 /// <summary>The engine's network port at one address: replicas come first, then clients.</summary>
-internal sealed class NodePort(VirtualNetwork network, SimNode self, int replicas) : INetwork
+internal sealed class NodePort(VirtualNetwork network, SimNode self, int replicas) : INetwork, ILinkMonitor
 {
     private readonly Dictionary<int, int> _clientAddress = [];
 
     /// <summary>Size of the message that the engine is handling: an answer must not be larger (pitfall 2).</summary>
     public int HandlingBytes { get; set; }
+
+    public bool MonitorsLinks => network.Links is not null;
+
+    public LinkState StateOf(ReplicaId replica) => network.Links!.StateOf(self.Address, replica.Value);
+
+    public long MicrosSinceDelivery(ReplicaId replica, int slot) =>
+        network.Links!.MicrosSinceDelivery(self.Address, replica.Value, slot);
 
     public static SourceAddress AddressOf(int node) => new((ulong)node + 1);
 

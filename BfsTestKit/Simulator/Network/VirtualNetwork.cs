@@ -43,6 +43,9 @@ internal sealed class VirtualNetwork
     public long Sent { get; private set; }
     public long Lost { get; private set; }
 
+    /// <summary>Null: links have no rate limit and no monitor. To be set before the nodes start.</summary>
+    public ILinkModel? Links { get; set; }
+
     /// <summary>From now on the network is perfect.</summary>
     public void Heal()
     {
@@ -149,7 +152,8 @@ internal sealed class VirtualNetwork
     public void Carry(int from, int to, byte[] message)
     {
         Sent++;
-        if (_cuts[(from * Nodes) + to] > 0 || (!Healed && _random.PerMille(_options.LossPerMille)))
+        if (_cuts[(from * Nodes) + to] > 0 || (!Healed && _random.PerMille(_options.LossPerMille))
+            || (Links is null ? 0 : Links.Transmit(from, to, message)) is not { } queuedMicros)
         {
             Lost++;
             return;
@@ -159,7 +163,7 @@ internal sealed class VirtualNetwork
         {
             SimulationException.Require(++InFlight <= MaxInFlight, $"more than {MaxInFlight} messages in flight");
             bool isShortcut = _strategies[from] is { HasNoDelay: true } || _strategies[to] is { HasNoDelay: true };
-            _events.Deliver(isShortcut ? 1 : Delay(), from, to, MaybeCorrupt(message));
+            _events.Deliver(queuedMicros + (isShortcut ? 1 : Delay()), from, to, MaybeCorrupt(message));
         }
     }
 

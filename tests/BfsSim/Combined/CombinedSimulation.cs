@@ -26,14 +26,15 @@ internal sealed class CombinedSimulation : ISimulation
     private readonly int _firstVersion;
     private bool _keepsBudget = true;
 
-    public CombinedSimulation(long seed)
+    /// <param name="slowLinks">Adds <see cref="SlowLinks"/> to the features that the seed enables.</param>
+    public CombinedSimulation(long seed, bool slowLinks = false)
     {
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
         _enabled = FeatureSet.Draw(_random.Fork());
         _firstVersion = _enabled.Has(Feature.VersionSwitch)
             ? _random.Choose(ProtocolVersion.Latest - 1, _random.Between(1, ProtocolVersion.Latest - 1))
             : ProtocolVersion.Latest;
-        _world = new World(DrawOptions(), _random.Fork());
+        _world = new World(slowLinks ? WithBulk(DrawOptions()) : DrawOptions(), _random.Fork(), slowLinks);
         _fleet = new Fleet(_world, _random.Fork());
         _nemesis = new Nemesis(_world, _fleet, _enabled, _random.Fork());
     }
@@ -54,6 +55,7 @@ internal sealed class CombinedSimulation : ISimulation
     {
         Found();
         _nemesis.Begin();
+        _world.SlowLinks?.Schedule(_random.Fork());
         _world.Run(_world.Options.HealMicros);
         _nemesis.End();
         long healed = _world.Events.NowMicros;
@@ -123,6 +125,10 @@ internal sealed class CombinedSimulation : ISimulation
             HealMicros = micros,
         };
     }
+
+    /// <summary>Only large operations fill a link, and only with several slots does a client hold any back.</summary>
+    private static SimOptions WithBulk(SimOptions options) =>
+        options with { LargeValuesPerMille = 600, SlotsPerClient = 2 * options.SlotsPerClient };
 
     /// <summary>Starts the cluster, which upgrades from version 0 to the version that its replicas support.</summary>
     private void Found()

@@ -26,7 +26,7 @@ internal sealed class World : IDisposable
     private readonly SimNode[] _nodes;
     private readonly ClaimChecker _claims;
 
-    public World(SimOptions options, SimRandom random)
+    public World(SimOptions options, SimRandom random, bool slowLinks)
     {
         (Options, _secret) = (options, random.NextUInt64());
         Config = options.BuildConfig(ServiceBytes + PagedState.PageBytes);
@@ -42,6 +42,7 @@ internal sealed class World : IDisposable
         {
             Said = _claims.Said,
         };
+        Network.Links = SlowLinks = slowLinks ? new SlowLinks(this) : null;
         _services = new LedgerService[options.Replicas];
         Promises = new PromiseChecker(Ledger, options.Files);
         Executions = new ExecutionChecker(Config, Machines);
@@ -70,6 +71,7 @@ internal sealed class World : IDisposable
     public ClusterConfig Config { get; }
     public EventQueue Events { get; } = new();
     public VirtualNetwork Network { get; }
+    public SlowLinks? SlowLinks { get; }
     public Machine[] Machines { get; }
     public LedgerClient[] Clients { get; }
     public ClientNode[] LyingClients { get; }

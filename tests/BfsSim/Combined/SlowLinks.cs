@@ -1,0 +1,144 @@
+using BfsCore;
+using BfsCore.Hosting.Net;
+using BfsCore.Messages;
+using BfsSim.Byzantine;
+using BfsSim.Network;
+
+namespace BfsSim.Combined;
+
+/// <summary>
+/// A model of the channels on limited links. Each node has an uplink and a downlink, which carry large messages one
+/// after the other, and let small ones overtake. A lying replica reports whatever delays others most.
+/// </summary>
+internal sealed class SlowLinks(World world) : ILinkModel
+{
+    public const string QueuedName = "slow links: messages queued";
+
+    /// <summary>What congestion control leaves in the queue of a full link.</summary>
+    private const long QueueMicros = 60_000;
+
+    /// <summary>A transport's send queue is bounded too.</summary>
+    private const long MaxBacklogMicros = 3_000_000;
+
+    private const int FastMegabits = 1_000;
+
+    private readonly Link[] _up = [.. Enumerable.Range(0, world.Network.Nodes).Select(_ => new Link())];
+    private readonly Link[] _down = [.. Enumerable.Range(0, world.Network.Nodes).Select(_ => new Link())];
+    private readonly Dictionary<(int From, int To), Path> _paths = [];
+
+    private long Now => world.Events.NowMicros;
+
+    /// <summary>Limits the links of random nodes at random times, until the faults end.</summary>
+    public void Schedule(SimRandom random)
+    {
+        for (int times = random.Between(2, 5); times > 0; times--)
+        {
+            ulong nodes = random.Choose(ulong.MaxValue, (1UL << world.Config.N) - 1, random.NextUInt64(),
+                1UL << random.Below(_up.Length));
+            Link[] links = [.. random.Choose(_up, _down, [.. _up, .. _down])
+                .Where((_, i) => (nodes >> (i % _up.Length) & 1) != 0)];
+            int megabits = random.Choose(1, 1, 5, 50);
+            long begin = random.Below(world.Options.HealMicros * 4 / 5);
+            world.Events.After(begin, () => Limit(links, world.Network.Healed ? FastMegabits : megabits));
+            world.Events.After(Math.Min(begin + random.Below(world.Options.HealMicros), world.Options.HealMicros),
+                () => Limit(links, FastMegabits));
+        }
+    }
+
+    public long? Transmit(int from, int to, byte[] message)
+    {
+        Path path = PathOf(from, to);
+        MessageTag tag = FaultyReplica.TagOf(message);
+        bool isLarge = message.Length > Bundle.MaxMessageBytes;
+        long backlog = Math.Max(_up[from].BusyUntilMicros, _down[to].BusyUntilMicros) - Now;
+        if (backlog > MaxBacklogMicros || (isLarge && from < world.Config.N && IsQueueing(from, to)
+            && tag is MessageTag.Request or MessageTag.Batch or MessageTag.Relay
+            && !path.Repairs.Admits(OutgoingPackets.NameOfLarge(message, tag), QueueMicros, Now)))
+        {
+            world.Tally.Add("slow links: messages dropped or held back");
+            return null;
+        }
+        long delay = Math.Max(_up[from].Send(message.Length, Now), _down[to].Send(message.Length, Now));
+        delay = isLarge ? delay : Math.Min(delay, QueueMicros);
+        if (isLarge)
+        {
+            path.LargeUntilMicros = Math.Max(path.LargeUntilMicros, Now + delay);
+            path.TransferMicros = Limits.MaxMessageBytes * 8L / MegabitsOf(from, to);
+        }
+        if (tag == MessageTag.Request && message.Length >= Request.HeaderBytes)
+        {
+            path.RequestsUntilMicros = Math.Max(path.RequestsUntilMicros, Now + delay);
+            path.DeliveredMicros[Request.SlotOf(message)] = Now + delay;
+        }
+        world.Tally.Add(QueuedName, delay >= QueueMicros ? 1 : 0);
+        return delay;
+    }
+
+    public LinkState StateOf(int node, int replica)
+    {
+        if (node == replica)
+        {
+            return default;
+        }
+        if (world.Machines[replica].Has(Flaws.Lies))
+        {
+            return new LinkState(BacklogBytes: 100_000, HasRequests: true, IsQueueing: true, IsReceiving: true,
+                TransferMicros: 20_000_000);
+        }
+        (Path there, Path back) = (PathOf(node, replica), PathOf(replica, node));
+        long backlogBytes = Math.Max(0, there.LargeUntilMicros - Now - QueueMicros) * MegabitsOf(node, replica) / 8;
+        return new LinkState(backlogBytes, HasRequests: Now < there.RequestsUntilMicros, IsQueueing(node, replica),
+            IsReceiving: Now < back.LargeUntilMicros, back.TransferMicros);
+    }
+
+    public long MicrosSinceDelivery(int client, int replica, int slot) => world.Machines[replica].Has(Flaws.Lies) ? 0
+        : PathOf(client, replica).DeliveredMicros.TryGetValue(slot, out long micros) ? Math.Max(0, Now - micros)
+        : long.MaxValue;
+
+    private void Limit(Link[] links, int megabits)
+    {
+        world.Note($"{links.Length} links have {megabits} Mbit/s");
+        Array.ForEach(links, link => link.Megabits = megabits);
+    }
+
+    private int MegabitsOf(int from, int to) => Math.Min(_up[from].Megabits, _down[to].Megabits);
+
+    private bool IsQueueing(int one, int other) => _up[one].IsQueueing(Now) || _down[one].IsQueueing(Now)
+        || _up[other].IsQueueing(Now) || _down[other].IsQueueing(Now);
+
+    private Path PathOf(int from, int to) =>
+        _paths.TryGetValue((from, to), out Path? path) ? path : _paths[(from, to)] = new Path();
+
+    private sealed class Link
+    {
+        private const long MinQueueMicros = 20_000;
+
+        public int Megabits { get; set; } = FastMegabits;
+
+        public long BusyUntilMicros { get; private set; }
+
+        public bool IsQueueing(long nowMicros) => BusyUntilMicros - nowMicros >= MinQueueMicros;
+
+        /// <returns>How long it takes until the last byte has passed.</returns>
+        public long Send(int bytes, long nowMicros)
+        {
+            BusyUntilMicros = Math.Max(BusyUntilMicros, nowMicros) + (bytes * 8L / Megabits);
+            return BusyUntilMicros - nowMicros;
+        }
+    }
+
+    /// <summary>One direction of a channel.</summary>
+    private sealed class Path
+    {
+        public RepairFilter Repairs { get; } = new();
+
+        /// <summary>For each slot of a client.</summary>
+        public Dictionary<int, long> DeliveredMicros { get; } = [];
+
+        public long RequestsUntilMicros { get; set; }
+
+        public long LargeUntilMicros { get; set; }
+
+        public long TransferMicros { get; set; }
+    }
+}

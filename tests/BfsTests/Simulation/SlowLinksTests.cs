@@ -1,0 +1,36 @@
+using BfsSim;
+using BfsSim.Combined;
+
+namespace BfsTests.Simulator;
+
+/// <summary>The combined simulation on links with a rate and a monitor.</summary>
+public sealed class SlowLinksTests
+{
+    private const int FixedSeeds = 24;
+
+    [Fact]
+    public void Fixed_seeds_violate_nothing_and_meet_every_feature()
+    {
+        var results = new SimResult[FixedSeeds];
+        Background.For(FixedSeeds, i => results[i] = Run(1 + i));
+        Assert.Empty(FeatureSet.All.Except(results.Where(result => result.Tally[SlowLinks.QueuedName] > 0)
+            .SelectMany(result => ((CombinedResult)result).Occurred.Members)));
+    }
+
+    [Fact]
+    public void The_same_seed_gives_the_same_trace() => Assert.Equal(Run(1).TraceHash, Run(1).TraceHash);
+
+    private static SimResult Run(long seed)
+    {
+        using var simulation = new CombinedSimulation(seed, slowLinks: true);
+        try
+        {
+            return simulation.Run();
+        }
+        catch (Exception e)
+        {
+            throw new SimulationException(
+                $"{e.Message}; again: {RunTotals.CommandFor(seed, SimProfiles.SlowLinksName)}", e);
+        }
+    }
+}
