@@ -23,6 +23,9 @@ internal sealed class ClientSlot(int n)
 
     /// <summary>The request has not been sent yet: see <see cref="RequestGate"/>.</summary>
     public bool Held { get; set; }
+
+    /// <summary>A key refresh has turned this read into a new request, with new timers.</summary>
+    public bool WasReissued { get; set; }
     public RequestKind Kind { get; set; }
     public bool ReadOnly => Kind == RequestKind.ReadOnly;
     public long Tag { get; private set; }
@@ -79,6 +82,7 @@ internal sealed class ClientSlot(int n)
         Tag = tag;
         Kind = kind;
         Attempts = 0;
+        WasReissued = false;
     }
 
     public Span<byte> RequestBuffer(int bytes) => Grow(ref _request, bytes);

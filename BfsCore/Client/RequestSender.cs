@@ -100,9 +100,11 @@ internal sealed class RequestSender
         _transit?.OnNewKeys(_clock.Micros);
         foreach (ClientSlot slot in _slots)
         {
-            if (slot is { Busy: true, ReadOnly: true, Held: false } && _links?.AreBusy == true)
+            if (slot is { Busy: true, ReadOnly: true, Held: false, WasReissued: false } && _links?.AreBusy == true)
             {
                 // As retransmissions, all these reads would be answered at once, and in full by every replica.
+                // Only once: a read that needs ordering has to reach its timeout, however busy the links seem.
+                slot.WasReissued = true;
                 Rebuild(slot);
                 _gate!.HoldAgain(slot);
             }
