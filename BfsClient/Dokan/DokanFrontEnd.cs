@@ -27,7 +27,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     /// <summary>"B:\"</summary>
     private const int LetterLength = 3;
 
-    /// <summary>What is open is named up to so many.</summary>
+    /// <summary>An error names at most this many open files.</summary>
     private const int MaxNamed = 5;
 
     /// <summary>What Windows needs to free a letter before it can be assigned again.</summary>
@@ -48,12 +48,12 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
 
     public string Failure { get; private set; } = "";
 
-    /// <summary>Told what people should know who look after the mount.</summary>
+    /// <summary>Receives messages for the operator.</summary>
     public Action<string>? Warn { get; init; }
 
     /// <summary>The front end of a relay.</summary>
-    /// <param name="user">Whom this machine's users are on the drive.</param>
-    /// <param name="warn">Told of what programs cannot be told.</param>
+    /// <param name="user">The credentials of all users of this machine.</param>
+    /// <param name="warn">Receives errors that cannot be returned to programs.</param>
     public static DokanFrontEnd Over(EventLoop loop, IFileOperations operations, Caller user, RelayOptions options,
         Action<string> warn)
     {
@@ -112,7 +112,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
         }
         else if (!_isMounting)
         {
-            // Programs have lost what they had open, and would not have the drive back before somebody mounts it.
+            // Open handles are lost, but remounting gives programs the drive back.
             IsUsable = false;
             Warn?.Invoke($"Windows gave {mountPoint} up while the machine slept; it is mounted again");
             files.CloseAll();

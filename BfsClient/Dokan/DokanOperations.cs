@@ -17,8 +17,8 @@ namespace BfsClient.Dokan;
 internal sealed record Volume(string Label, uint Serial);
 
 /// <summary>
-/// Dokan's calls, which come on threads of its own, as calls of <see cref="WindowsFileSystem"/> on the loop's thread.
-/// Whoever called waits here as long as the replicas take, and Dokan is told to be patient.
+/// Forwards Dokan's callbacks from its threads to <see cref="WindowsFileSystem"/> on the loop's thread. A callback
+/// blocks until the replicas answer, and keeps extending Dokan's timeout.
 /// </summary>
 /// <param name="mayUse">Whether the process that opens something may use the drive.</param>
 [SupportedOSPlatform("windows")]
@@ -31,7 +31,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     /// <summary>ERROR_IO_DEVICE</summary>
     private const int DeviceError = 1117;
 
-    /// <summary>Some programs, among them Windows' own, only work on what has this name.</summary>
+    /// <summary>Some programs, including Windows' own, work only on a file system of this name.</summary>
     private const string FileSystemName = "NTFS";
 
     private volatile bool _isAbandoned;
@@ -54,7 +54,9 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     /// <summary>Listings are whole before they are handed over.</summary>
     public int DirectoryListingTimeoutResetIntervalMs => 0;
 
-    /// <summary>The loop runs no more: calls fail, as Dokan's library cannot end while one waits.</summary>
+    /// <summary>
+    /// The loop has stopped: waiting calls fail, since Dokan's library cannot shut down while one blocks.
+    /// </summary>
     public void Abandon() => _isAbandoned = true;
 
     public Status CreateFile(ReadOnlyNativeMemory<char> fileNamePtr, DokanNet.FileAccess access, FileShare share,
@@ -77,7 +79,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
         }
         info.Context = opening.File;
         info.IsDirectory = opening.File.IsDirectory;
-        // How Dokan wants to hear that these have opened what was there.
+        // Dokan expects this status when these modes open an existing file.
         return opening.Existed && mode is FileMode.Create or FileMode.OpenOrCreate
             ? Status.ObjectNameCollision
             : Status.Success;
@@ -250,7 +252,9 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
         return Status.Success;
     }
 
-    /// <summary>There are none, which Windows concludes from this; with others DokanNet crashes its caller.</summary>
+    /// <summary>
+    /// This status tells Windows that there are no streams; with any other, DokanNet crashes its caller.
+    /// </summary>
     public Status FindStreams(ReadOnlyNativeMemory<char> fileNamePtr, out IEnumerable<FindFileInformation> streams,
         ref DokanFileInfo info)
     {
@@ -281,7 +285,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
         return StatusOf(answer.Status);
     }
 
-    /// <summary>Also called when the mark is taken away again, which nothing speaks against.</summary>
+    /// <summary>Also called to clear the mark, which always succeeds.</summary>
     private Status MarkForDeletion(in DokanFileInfo info) =>
         info.DeletePending ? Ask(info, files.MayDeleteAsync) : Status.Success;
 

@@ -5,13 +5,13 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Windows;
 
-/// <summary>Reads a directory whole.</summary>
+/// <summary>Reads a whole directory.</summary>
 internal static class DirectoryListing
 {
-    /// <param name="settled">Whether the attributes count: false while data written here is still on its way.</param>
+    /// <param name="settled">Whether the attributes are valid: false while this mount's writes are in flight.</param>
     public delegate void Visitor(string name, in FileAttributes attributes, bool settled);
 
-    /// <summary>Tells of all entries but "." and "..".</summary>
+    /// <summary>Visits all entries but "." and "..".</summary>
     public static async ValueTask<Errno> ReadAsync(IFileOperations files, Caller caller, FileHandle directory,
         Visitor visit)
     {

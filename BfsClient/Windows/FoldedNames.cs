@@ -5,18 +5,20 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Windows;
 
 /// <summary>
-/// Finds names by another spelling: for Windows "README" and "readme" are one name, on the drive they are two. A
-/// directory is listed for that once, and again when somebody has changed it. What this mount changes is followed here,
-/// so that making many files does not list the directory for each.
+/// Case-insensitive lookup: for Windows "README" and "readme" are one name, on the drive they are two. A directory's
+/// listing is cached until another client changes the directory. This mount's own changes update the cache, so that
+/// creating many files does not list the directory each time.
 /// </summary>
 internal sealed class FoldedNames(IFileOperations files, Caller caller, Func<long> nowMicros)
 {
     private const int MaxDirectories = 64;
 
-    /// <summary>How long a listing may be followed: others' changes between ours would not be noticed.</summary>
+    /// <summary>
+    /// How long local updates keep a listing valid: other clients' changes in between would go unnoticed.
+    /// </summary>
     private const long FollowMicros = 1_000_000;
 
-    /// <summary>A directory that takes long to list is followed for so many times as long.</summary>
+    /// <summary>A slow listing stays valid for this multiple of the time that it took.</summary>
     private const long FollowPerListing = 20;
 
     private readonly Dictionary<FileHandle, Listed> _listed = [];
@@ -96,7 +98,7 @@ internal sealed class FoldedNames(IFileOperations files, Caller caller, Func<lon
                 Names.TryAdd(folded, name);
                 return;
             }
-            // Another spelling comes to light.
+            // Another spelling of the name becomes visible.
             _outdated |= _severalSpellings.Contains(folded);
             Names.Remove(folded);
         }

@@ -3,10 +3,10 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Windows;
 
-/// <summary>What one CreateFile of Windows opened: a file, a directory, or only its attributes.</summary>
+/// <summary>The handle of one CreateFile: a file, a directory, or only its attributes.</summary>
 internal sealed class OpenedFile
 {
-    /// <summary>The way to the directory that has its name.</summary>
+    /// <summary>The route to its parent directory.</summary>
     public required Route Parent { get; set; }
 
     public required Place Place { get; set; }
@@ -38,7 +38,7 @@ internal sealed class OpenedFile
     public bool IsThroughLink => Parent.Links > 0;
 }
 
-/// <summary>What Windows shows of a file.</summary>
+/// <summary>A file's attributes as Windows shows them.</summary>
 internal readonly record struct FileDetails(System.IO.FileAttributes Attributes, DateTime Created, DateTime Accessed,
     DateTime Written, long Length, int Links, ulong Index)
 {

@@ -5,12 +5,10 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Windows;
 
-/// <summary>What a path leads to.</summary>
+/// <summary>A resolved path.</summary>
 /// <param name="Name">As it is spelled in its directory; empty for the root.</param>
-/// <param name="Entry">What has the name: a link itself, not what it leads to.</param>
-/// <param name="Way">
-/// Ends at what a link leads to; at the entry for all else, and for a link that leads nowhere.
-/// </param>
+/// <param name="Entry">The directory entry: for a link, the link itself.</param>
+/// <param name="Way">Ends at a link's target; at the entry itself for other files and for dangling links.</param>
 internal readonly record struct Place(string Name, FileAttributes Entry, Route Way)
 {
     public FileAttributes Target => Way.Here;
@@ -18,9 +16,7 @@ internal readonly record struct Place(string Name, FileAttributes Entry, Route W
     public bool IsLink => (Entry.Mode & ModeBits.TypeMask) == ModeBits.Symlink;
 }
 
-/// <summary>
-/// The directories from the root to where a path has led so far; what stands last may also be a file.
-/// </summary>
+/// <summary>The directories from the root to the current point of a path walk; the last entry may be a file.</summary>
 internal sealed class Route
 {
     private readonly List<FileAttributes> _steps;
@@ -48,8 +44,8 @@ internal sealed class Route
 }
 
 /// <summary>
-/// Follows Windows' paths on the drive, in any case. Symbolic links are followed as far as they stay on the drive:
-/// where it is mounted on other machines is not known here, so absolute ones lead nowhere.
+/// Resolves Windows paths case-insensitively. Symbolic links are followed while they stay on the drive; absolute ones
+/// dangle, since the mount points on other machines are unknown.
 /// </summary>
 internal sealed class PathWalk(IFileOperations files, Caller caller, FoldedNames folded)
 {
@@ -89,7 +85,7 @@ internal sealed class PathWalk(IFileOperations files, Caller caller, FoldedNames
         return found.Failed ? found.Error : await FollowAsync(parent, found.Value.Name, found.Value.Entry);
     }
 
-    /// <summary>Where a name leads whose attributes are known.</summary>
+    /// <summary>Resolves a name whose attributes are known.</summary>
     public async ValueTask<Place> FollowAsync(Route parent, string name, FileAttributes entry)
     {
         var way = new Route(parent);

@@ -8,10 +8,10 @@ namespace BfsClient.Windows;
 // Contents and sizes.
 internal sealed partial class WindowsFileSystem
 {
-    /// <summary>As much as may be written here and not be at the replicas.</summary>
+    /// <summary>The most written data that can be in flight to the replicas.</summary>
     private const long UnderWayBytes = 16 << 20;
 
-    /// <summary>What may be written before it is to be asked again how much room there is.</summary>
+    /// <summary>Bytes that may be written before free space is queried again.</summary>
     private long _roomBytes;
 
     /// <summary>Held from asking for a file's size until the write that depends on it is queued.</summary>
@@ -26,7 +26,7 @@ internal sealed partial class WindowsFileSystem
         : isPaging ? await PageAsync(file, OpenMode.Read, open => ReadAsync(open, offset, destination))
         : NtStatus.AccessDenied;
 
-    /// <param name="offset">Counts unless it is written to the end.</param>
+    /// <param name="offset">Ignored for an append.</param>
     /// <param name="isPaging">Windows writes whole pages of a mapped file: these never make it longer.</param>
     /// <returns>Bytes written.</returns>
     public async ValueTask<Answer<int>> WriteAsync(OpenedFile file, long offset, ReadOnlyMemory<byte> data, bool toEnd,
@@ -158,7 +158,7 @@ internal sealed partial class WindowsFileSystem
     }
 
     /// <summary>
-    /// Less than the file has cuts it off; more is a wish, which costs nothing and gets nothing ([MS-FSCC] section
+    /// An allocation below the file's size truncates it; a larger one is a hint, and is ignored ([MS-FSCC] section
     /// 2.4.4, [MS-FSA] section 2.1.5.15.1).
     /// </summary>
     public async ValueTask<NtStatus> SetAllocationAsync(OpenedFile file, long bytes)
@@ -179,8 +179,7 @@ internal sealed partial class WindowsFileSystem
     }
 
     /// <summary>
-    /// Closing a file tells Windows' programs of no error. So while there may be no room for what is on its way, each
-    /// write waits for its own result.
+    /// Closing a file cannot report an error on Windows, so writes are synchronous while space may run out.
     /// </summary>
     private async ValueTask<bool> HasRoomAsync(int bytes)
     {

@@ -9,7 +9,7 @@ internal readonly record struct FoundFile(string Name, FileDetails Details);
 // Searching, renaming, deleting.
 internal sealed partial class WindowsFileSystem
 {
-    /// <summary>What has a name of this pattern in a directory.</summary>
+    /// <summary>The entries of a directory that match a pattern.</summary>
     public async ValueTask<Answer<List<FoundFile>>> FindAsync(OpenedFile directory, string pattern)
     {
         if (!directory.IsDirectory)
@@ -20,7 +20,7 @@ internal sealed partial class WindowsFileSystem
         var found = new List<FoundFile>();
         if (!WindowsPattern.HasWildcard(pattern))
         {
-            // Windows' programs look for single files in this way all the time.
+            // Windows programs often look up single files this way.
             Outcome<Place> one = await _walk.FindAsync(route, pattern);
             if (!one.Failed)
             {
@@ -57,8 +57,8 @@ internal sealed partial class WindowsFileSystem
     }
 
     /// <summary>
-    /// Whether a file may be marked for deletion ([MS-FSA] section 2.1.5.15.3). It goes when the last handle is closed,
-    /// which can fail no more.
+    /// Whether a file may be marked for deletion ([MS-FSA] section 2.1.5.15.3). It is deleted when the last handle is
+    /// closed, which cannot report an error.
     /// </summary>
     public async ValueTask<NtStatus> MayDeleteAsync(OpenedFile file)
     {
@@ -78,7 +78,7 @@ internal sealed partial class WindowsFileSystem
     }
 
     /// <summary>Gives a file another name, perhaps in another directory ([MS-FSA] section 2.1.5.15.11).</summary>
-    /// <param name="replace">A file that has the name already is replaced, at one moment.</param>
+    /// <param name="replace">An existing file of that name is replaced atomically.</param>
     public async ValueTask<NtStatus> MoveAsync(OpenedFile file, string newPath, bool replace)
     {
         Outcome<(Route Route, string Name)> parent = await _walk.FindParentAsync(newPath);
@@ -111,7 +111,7 @@ internal sealed partial class WindowsFileSystem
         }
         else
         {
-            // Whoever looks sees the old file or the new one, also if its name was spelled in another way.
+            // The replacement is atomic even if the target is spelled in a different case.
             error = await RenameAsync(from, oldName, to, there.Value.Name, RenameFlags.None);
             if (error == Errno.Ok && there.Value.Name != name)
             {
@@ -154,7 +154,7 @@ internal sealed partial class WindowsFileSystem
         return error;
     }
 
-    /// <summary>What has the name of an open file; ENOENT if another machine has given it to another file.</summary>
+    /// <summary>Looks an open file's name up again; ENOENT if it now names another file.</summary>
     private async ValueTask<Outcome<FileAttributes>> LookupAgainAsync(OpenedFile file)
     {
         Outcome<FileAttributes> now =

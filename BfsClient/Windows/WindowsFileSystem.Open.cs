@@ -10,7 +10,7 @@ internal sealed partial class WindowsFileSystem
     private const uint NewFile = 0x1A4;
     private const uint NewDirectory = 0x1ED;
 
-    /// <summary>How often a name may come and go between looking for it and opening it.</summary>
+    /// <summary>Retries of an open whose name is created or removed concurrently.</summary>
     private const int MaxRaces = 8;
 
     /// <summary>
@@ -47,7 +47,7 @@ internal sealed partial class WindowsFileSystem
                 : deleteOnClose && isReadOnly ? new Opening(NtStatus.CannotDelete)
                 : deleteOnClose && Permissions.IsProtected(route.Here) ? new Opening(NtStatus.AccessDenied)
                 : await MakeAsync(route, name, isReadOnly, wantsDirectory);
-            // Somebody else made or removed it in between.
+            // Another client has created or removed the name since the lookup.
             bool raced = place.Failed
                 ? opening.Status == NtStatus.ObjectNameCollision && mode != FileMode.CreateNew
                 : opening.Status is NtStatus.ObjectNameNotFound or NtStatus.FileInvalid;
@@ -63,9 +63,7 @@ internal sealed partial class WindowsFileSystem
         }
     }
 
-    /// <summary>
-    /// A program has closed its handle: what it wrote goes to the replicas, and what is marked for deletion goes.
-    /// </summary>
+    /// <summary>A program has closed its handle: flushes its writes, and executes a pending deletion.</summary>
     public async ValueTask CleanupAsync(OpenedFile file, bool delete)
     {
         file.IsCleanedUp = true;
@@ -77,7 +75,7 @@ internal sealed partial class WindowsFileSystem
         }
     }
 
-    /// <summary>Windows has no more use for it.</summary>
+    /// <summary>Windows has dropped its last reference to the file.</summary>
     public void Close(OpenedFile file)
     {
         if (_open.Remove(file) && file.Data is not null)
@@ -86,7 +84,7 @@ internal sealed partial class WindowsFileSystem
         }
     }
 
-    /// <summary>Windows has lost the drive, and says no more what it has no use for.</summary>
+    /// <summary>Windows has lost the drive, and will send no more closes.</summary>
     public void CloseAll()
     {
         foreach (OpenedFile file in _open.ToArray())
@@ -113,7 +111,7 @@ internal sealed partial class WindowsFileSystem
         }
         else
         {
-            // Who makes a file that nobody may write still writes it ([MS-FSA] section 2.1.5.1.1).
+            // The creator of a read-only file may still write it ([MS-FSA] section 2.1.5.1.1).
             Outcome<OpenFile> outcome = await _files.CreateAsync(_caller, directory, WindowsName.ToBytes(name),
                 isReadOnly ? NewFile & ~FileDetails.AnyWrite : NewFile, OpenMode.ReadWrite | OpenMode.Exclusive);
             if (outcome.Failed)
@@ -185,7 +183,7 @@ internal sealed partial class WindowsFileSystem
             ModeBits.Regular =>
                 (reads && !await _permissions.MayReadAsync(file)) || (writes && !await _permissions.MayWriteAsync(file))
                     ? NtStatus.AccessDenied : NtStatus.Success,
-            // A link that leads nowhere can be renamed and deleted.
+            // A dangling link can be renamed and deleted, but not read.
             ModeBits.Symlink => NtStatus.ObjectPathNotFound,
             _ => NtStatus.AccessDenied,
         };

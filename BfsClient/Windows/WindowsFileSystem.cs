@@ -12,14 +12,13 @@ internal readonly record struct Answer<T>(NtStatus Status, T Value)
     public static implicit operator Answer<T>(T value) => new(NtStatus.Success, value);
 }
 
-/// <summary>How an opening went.</summary>
+/// <summary>The result of an open.</summary>
 /// <param name="Existed">The file was there before.</param>
 internal readonly record struct Opening(NtStatus Status, OpenedFile? File = null, bool Existed = false);
 
 /// <summary>
-/// The drive as Windows expects a file system to be, over the operations of the file protocol. Share modes, byte-range
-/// locks and the moment when a file marked for deletion goes are the business of Windows' driver. Used by the loop's
-/// thread only.
+/// Windows file system semantics on top of the file protocol. Share modes, byte-range locks and the timing of a pending
+/// deletion are left to the driver. For the loop's thread only.
 /// </summary>
 internal sealed partial class WindowsFileSystem
 {
@@ -31,7 +30,7 @@ internal sealed partial class WindowsFileSystem
     private readonly KeptWriteTimes _times;
     private readonly HashSet<OpenedFile> _open = [];
 
-    /// <param name="caller">Whom everybody on this machine is on the drive.</param>
+    /// <param name="caller">The credentials of all users of this machine.</param>
     /// <param name="nowMicros">A clock that never goes back, microseconds.</param>
     public WindowsFileSystem(IFileOperations files, Caller caller, Func<long> nowMicros)
     {
@@ -42,7 +41,7 @@ internal sealed partial class WindowsFileSystem
         _times = new KeptWriteTimes(files, caller);
     }
 
-    /// <summary>Told of what a program was not told any more: a path, and the error.</summary>
+    /// <summary>Reports a path and an error that can no longer be returned to a program.</summary>
     public Action<string, Errno>? Lost { get; init; }
 
     /// <summary>Files, not directories, that programs have open.</summary>
@@ -55,9 +54,7 @@ internal sealed partial class WindowsFileSystem
         return now.Failed ? NtStatuses.Of(now.Error) : DetailsOf(now.Value, file.Place.IsLink);
     }
 
-    /// <summary>
-    /// Zero leaves attributes as they are ([MS-FSCC] section 2.4.7). Only the one for reading is kept.
-    /// </summary>
+    /// <summary>Zero leaves the attributes unchanged ([MS-FSCC] section 2.4.7). Only read-only is stored.</summary>
     public async ValueTask<NtStatus> SetAttributesAsync(OpenedFile file, System.IO.FileAttributes attributes)
     {
         Outcome<FileAttributes> now = attributes == 0 || file.IsDirectory ? Errno.Ok
@@ -69,7 +66,7 @@ internal sealed partial class WindowsFileSystem
                 : now.Value.Mode | FileDetails.OwnerWrite);
     }
 
-    /// <summary>Times that are null stay as they are. When a file was made cannot be changed on the drive.</summary>
+    /// <summary>Null times stay unchanged. The creation time cannot be changed on the drive.</summary>
     /// <param name="keepsWriteTime">
     /// Whether later writes through this handle leave the time alone; setting it implies that.
     /// </param>
@@ -77,7 +74,7 @@ internal sealed partial class WindowsFileSystem
         bool? keepsWriteTime = null)
     {
         file.KeepsWriteTime = keepsWriteTime ?? file.KeepsWriteTime;
-        // The last call of a program that copies a file: the last one, too, that can tell it of an error.
+        // This is the last call of a file copy, and so the last chance to report a write error.
         Errno error = file.Data is null ? Errno.Ok : await _files.FlushAsync(file.Data);
         SetAttrMask mask = (accessed is null ? 0 : SetAttrMask.Atime) | (written is null ? 0 : SetAttrMask.Mtime);
         if (error != Errno.Ok || mask == 0)
@@ -111,7 +108,7 @@ internal sealed partial class WindowsFileSystem
             : await SetModeAsync(file.File, (now.Value.Mode & ~FileDetails.AnyPermission) | permissions);
     }
 
-    /// <summary>Bytes that this user may still use, that there are, and that are free.</summary>
+    /// <summary>Bytes available to this user, in total, and free.</summary>
     public async ValueTask<Answer<(long Available, long Total, long Free)>> SpaceAsync()
     {
         Outcome<DriveStatistics> now = await _files.StatfsAsync(_caller, FileHandle.Root);
@@ -130,7 +127,7 @@ internal sealed partial class WindowsFileSystem
         return NtStatuses.Of((await _files.SetAttrAsync(_caller, file, change)).Error);
     }
 
-    /// <summary>Errors on the way to a name are about the path ([MS-FSA] section 2.1.5.1).</summary>
+    /// <summary>Errors in intermediate components are path errors ([MS-FSA] section 2.1.5.1).</summary>
     private static NtStatus StatusOfPath(Errno error) => error switch
     {
         Errno.ENOENT or Errno.ENOTDIR => NtStatus.ObjectPathNotFound,
