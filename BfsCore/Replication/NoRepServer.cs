@@ -4,7 +4,7 @@ using BfsCore.State;
 
 namespace BfsCore.Replication;
 
-/// <summary>What an event loop needs of a server, replicated or not.</summary>
+/// <summary>The event loop's interface to a server, replicated or not.</summary>
 public interface IServerEngine
 {
     void Start(Instant now);
@@ -15,27 +15,25 @@ public interface IServerEngine
 
     long NextDeadlineMicros { get; }
 
-    /// <summary>Whether messages are due at any moment: others take part in what is under way.</summary>
+    /// <summary>Whether messages are expected soon, because an exchange with other replicas is in progress.</summary>
     bool ExpectsMessages { get; }
 
     /// <summary>
-    /// Bytes that the service has in use; null if it does not count them, or the state is not known at the moment.
+    /// The bytes that the service uses; null if it does not count them, or the state is currently unknown.
     /// </summary>
     long? SpaceUsed => null;
 
-    /// <summary>
-    /// The host's disk can keep a state of which the service has so many bytes in use. To be said every few seconds.
-    /// </summary>
+    /// <summary>Reports how many bytes of service state the host's disk can hold. Call it every few seconds.</summary>
     void TellSpace(long limitBytes)
     {
     }
 }
 
 /// <summary>
-/// NO-REP, the baseline of chapter 8: the same service behind one unreplicated server, with the same requests, replies
-/// and transport, and no digests, authenticators or agreement. Time comes from its own clock. It keeps the last reply
-/// of each slot, so that a request sent again is executed once. With a log it forgets as little as replicas do: each
-/// request is there when it is answered, and on the disk when its client waits for that.
+/// NO-REP, the baseline of chapter 8: the same service on one unreplicated server, with the same requests, replies and
+/// transport, but no digests, authenticators or agreement. It uses its own clock. It stores each slot's last reply, so
+/// a retransmitted request executes once. With a log it is as durable as the replicas: each request is logged before
+/// its reply, and synced first if it is a durable request.
 /// </summary>
 public sealed class NoRepServer : IServerEngine
 {
@@ -46,29 +44,29 @@ public sealed class NoRepServer : IServerEngine
     private readonly byte[] _result = new byte[Limits.MaxResultBytes];
     private readonly byte[] _message = new byte[Limits.MaxResultBytes + 4096];
     private readonly LeaseTable _leases;
-    private readonly SourceAddress[] _holders;
-    private readonly SourceAddress[] _askers;
+    private readonly SourceAddress[] _holderAddresses;
+    private readonly SourceAddress[] _replyAddresses;
     private readonly IVoteLog? _log;
 
-    /// <summary>Slots whose reply waits for the disk, with the number of the request to the log.</summary>
+    /// <summary>The slots whose replies wait for a log sync, with that sync's number.</summary>
     private readonly SortedDictionary<int, long> _durable = [];
     private long _wallNanos;
 
     /// <param name="log">
-    /// What was executed since <paramref name="pages"/> were saved, to be executed again; null if the end of the
-    /// process, or of the power, may take that.
+    /// The requests executed since <paramref name="pages"/> were saved, which are replayed; null if a crash or a power
+    /// failure may lose them.
     /// </param>
     public NoRepServer(ClusterConfig config, PagedState pages, IService service, INetwork network, IEntropy entropy,
         IVoteLog? log = null)
     {
         (_config, _service, _network) = (config, service, network);
-        _holders = new SourceAddress[config.Clients.Count];
-        _askers = new SourceAddress[config.Clients.Count * config.SlotsPerClient];
-        _leases = new LeaseTable(_holders.Length, _askers.Length, entropy, SendGrant);
+        _holderAddresses = new SourceAddress[config.Clients.Count];
+        _replyAddresses = new SourceAddress[config.Clients.Count * config.SlotsPerClient];
+        _leases = new LeaseTable(_holderAddresses.Length, _replyAddresses.Length, entropy, SendGrant);
         long tableBytes = ReplyTable.SizeFor(config);
         _replies = new ReplyTable(pages.Window(0, tableBytes), config);
         service.Open(pages.Window(tableBytes, config.ServiceStateBytes));
-        log?.Read(ExecuteAgain);
+        log?.Read(Replay);
         _log = log;
     }
 
@@ -113,7 +111,7 @@ public sealed class NoRepServer : IServerEngine
     }
 
     /// <summary>
-    /// There is nobody to agree with. What earlier builds have logged is executed again as they did it.
+    /// Upgrades at once, as no agreement is needed. Records of earlier releases still replay under their own version.
     /// </summary>
     private void UseLatestVersion()
     {
@@ -132,7 +130,7 @@ public sealed class NoRepServer : IServerEngine
     {
         _wallNanos = now.WallNanos;
         _leases.Tick(now.MonotonicMicros);
-        ReplyDurably();
+        SendDurableReplies();
         SendReadyReplies();
     }
 
@@ -140,7 +138,7 @@ public sealed class NoRepServer : IServerEngine
     {
         if (Lease.TryParse(message, out Lease lease) && _config.ClientIndex(lease.Client) is >= 0 and int holder)
         {
-            _holders[holder] = source;
+            _holderAddresses[holder] = source;
             _leases.OnLease(holder, lease);
             SendReadyReplies();
             return;
@@ -170,7 +168,7 @@ public sealed class NoRepServer : IServerEngine
         int place = (client * _config.SlotsPerClient) + request.Slot;
         int order = _replies.Compare(client, request.Slot, request.Session, request.Timestamp);
         long change = order > 0 ? ExecuteInOrder(request, client) : 0;
-        _askers[place] = source;
+        _replyAddresses[place] = source;
         if (order > 0)
         {
             _durable.Remove(place);
@@ -182,11 +180,11 @@ public sealed class NoRepServer : IServerEngine
         if (order >= 0 && (order > 0 || !_leases.IsWaiting(place)) && _leases.MayReply(place, change)
             && !_durable.ContainsKey(place))
         {
-            AnswerAgain(place);
+            SendLastReply(place);
         }
     }
 
-    /// <returns>The change that has to be known before the reply may leave.</returns>
+    /// <returns>The change whose invalidations must be acknowledged before the reply is sent.</returns>
     private long ExecuteInOrder(in Request request, int client)
     {
         if (_log is not null)
@@ -201,7 +199,7 @@ public sealed class NoRepServer : IServerEngine
         return _leases.Executed(client);
     }
 
-    private void ExecuteAgain(ReadOnlySpan<byte> record)
+    private void Replay(ReadOnlySpan<byte> record)
     {
         if (record.Length == sizeof(long))
         {
@@ -224,7 +222,7 @@ public sealed class NoRepServer : IServerEngine
         _replies.AdvanceTime(time, _config);
         int length = _service.Execute(Context(request.Client, readOnly: false), request.Operation, _result);
         _replies.Store(client, request.Slot, request.Session, request.Timestamp, default, _result.AsSpan(0, length));
-        if (_replies.Version >= 8)
+        if (_replies.Version >= ProtocolFeatures.Verifiers)
         {
             _replies.AddToVerifier(client, request.Slot, request.Session, request.Timestamp);
         }
@@ -242,7 +240,7 @@ public sealed class NoRepServer : IServerEngine
         };
     }
 
-    private void ReplyDurably()
+    private void SendDurableReplies()
     {
         if (_durable.Count == 0)
         {
@@ -255,7 +253,7 @@ public sealed class NoRepServer : IServerEngine
                 _durable.Remove(place);
                 if (!_leases.IsWaiting(place))
                 {
-                    AnswerAgain(place);
+                    SendLastReply(place);
                 }
             }
         }
@@ -267,19 +265,19 @@ public sealed class NoRepServer : IServerEngine
         {
             if (!_durable.ContainsKey(place))
             {
-                AnswerAgain(place);
+                SendLastReply(place);
             }
         }
     }
 
     /// <summary>Sends the last result of a slot.</summary>
-    private void AnswerAgain(int place)
+    private void SendLastReply(int place)
     {
         int client = place / _config.SlotsPerClient;
         int slot = place % _config.SlotsPerClient;
         (ulong session, ulong timestamp, _) = _replies.Last(client, slot);
-        Answer(_askers[place], _config.Clients[client].Id, slot, session, timestamp, _replies.VerifierOf(client, slot),
-            _replies.Result(client, slot));
+        Answer(_replyAddresses[place], _config.Clients[client].Id, slot, session, timestamp,
+            _replies.VerifierOf(client, slot), _replies.Result(client, slot));
     }
 
     private void Answer(SourceAddress to, ClientId client, int slot, ulong session, ulong timestamp, long verifier,
@@ -293,6 +291,6 @@ public sealed class NoRepServer : IServerEngine
     private void SendGrant(LeaseHolder holder, bool renews)
     {
         int size = holder.WriteGrant(_message, renews, _config.Clients[holder.Client].Id, default);
-        _network.Answer(_holders[holder.Client], _message.AsSpan(0, size));
+        _network.Answer(_holderAddresses[holder.Client], _message.AsSpan(0, size));
     }
 }

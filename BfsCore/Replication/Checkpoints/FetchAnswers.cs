@@ -5,40 +5,36 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Answers those who fetch state (§5.3.2). At once, before requests that came earlier are ordered or executed, so that
-/// a replica that is behind catches up under full load (pitfall 29), and within bounds.
+/// Serves FETCH messages (§5.3.2), rate-limited. They are answered at once, ahead of queued requests, so that a lagging
+/// replica catches up under full load (pitfall 29).
 /// </summary>
 internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMachine machine)
 {
-    /// <summary>
-    /// How long a checkpoint is kept for a replica that fetches it, after its last FETCH (pitfall 29).
-    /// </summary>
+    /// <summary>How long a checkpoint stays pinned after a replica's last FETCH for it (pitfall 29).</summary>
     private const long PinMicros = 3_000_000;
 
-    /// <summary>
-    /// Checkpoints are kept for others only while fewer than this many are held, and fewer pages copied: 256 MB.
-    /// </summary>
+    /// <summary>Pinning stops at this many held checkpoints, or this many copied pages (256 MB).</summary>
     private const int MaxPinnedCheckpoints = 16;
     private const long MaxPinnedCopies = 65_536;
 
     /// <summary>
-    /// Pages that one replica is sent in so many microseconds: 62 MB/s. One that fetches the whole state gets it from
-    /// at least two others, which together fill a link of a gigabit.
+    /// The rate limit per replica, in pages per interval: 62 MB/s. A full state transfer uses at least two sources,
+    /// which together fill a gigabit link.
     /// </summary>
-    private const int PacePages = 320;
-    private const long PaceMicros = 20_000;
+    private const int RatePages = 320;
+    private const long RateIntervalMicros = 20_000;
 
     /// <summary>
-    /// In the long run nobody needs more than the state once, and then what changes in it. For what is lost on the way,
-    /// and for who has lost everything again, there is an eighth of the pace.
+    /// In the long run a replica needs the state once, plus the changes to it. An eighth of the rate limit is allowed
+    /// on top, for lost messages and for a replica that loses its state again.
     /// </summary>
-    private const int SparePages = PacePages / 8;
+    private const int SparePages = RatePages / 8;
 
     private readonly SeqNum[] _pinned = new SeqNum[core.N];
     private readonly long[] _pinnedUntilMicros = new long[core.N];
-    private readonly AnswerBudget _pace = new(core.N, PacePages, PacePages, PaceMicros);
-    private readonly AnswerBudget _need =
-        new(core.N, Math.Max(pages.PageCount, PacePages), SparePages, PaceMicros);
+    private readonly AnswerBudget _rateLimit = new(core.N, RatePages, RatePages, RateIntervalMicros);
+    private readonly AnswerBudget _totalLimit =
+        new(core.N, Math.Max(pages.PageCount, RatePages), SparePages, RateIntervalMicros);
     private long _pagesModified;
 
     public void OnFetch(ReadOnlySpan<byte> message)
@@ -63,10 +59,11 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
 
     private void Answer(in Fetch fetch, long nowMicros)
     {
-        _need.Give(pages.PagesModified - _pagesModified);
+        _totalLimit.Give(pages.PagesModified - _pagesModified);
         _pagesModified = pages.PagesModified;
         int cost = FetchSources.CostOf(fetch.Mask);
-        if (!_pace.TrySpend(fetch.Replica, cost, nowMicros) || !_need.TrySpend(fetch.Replica, cost, nowMicros))
+        if (!_rateLimit.TrySpend(fetch.Replica, cost, nowMicros)
+            || !_totalLimit.TrySpend(fetch.Replica, cost, nowMicros))
         {
             core.Inbox.Drop(DropReason.OverBudget, fetch.Replica);
             return;
@@ -127,8 +124,7 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
     }
 
     /// <summary>
-    /// The first checkpoint to keep: the stable one, or an earlier one that a fetching replica still needs, within
-    /// bounds.
+    /// The oldest checkpoint to retain: the stable one or, within bounds, an earlier one that is pinned.
     /// </summary>
     public SeqNum KeepFrom(SeqNum stable)
     {

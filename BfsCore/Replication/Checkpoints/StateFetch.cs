@@ -5,31 +5,32 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Fetches the state of a checkpoint (§5.3.2), from all replicas that announced it, in parallel. Every answer is
-/// compared with a digest that is known, so that it does not matter who sent it.
+/// Fetches a checkpoint's state (§5.3.2) in parallel from all replicas that announced it. Every answer is verified
+/// against a known digest, so its sender need not be trusted.
 /// </summary>
 internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointVotes votes)
 {
-    /// <summary>How long an answer to a FETCH may take; doubled each time that it was asked for in vain.</summary>
+    /// <summary>The timeout of a FETCH; doubled at each retry.</summary>
     private const long FetchTimeoutMicros = 50_000;
 
-    /// <summary>On a slow link it may take as long as so many large messages do, within a bound.</summary>
+    /// <summary>On a slow link the timeout is this many transfer times of a large message, up to a bound.</summary>
     private const int TimeoutTransfers = 3;
     private const long MaxTimeoutMicros = 5_000_000;
 
-    /// <summary>There the window stops growing here, so that all of it arrives before it counts as overtaken.</summary>
+    /// <summary>The maximum window on a slow link, so that all of it arrives before it counts as overtaken.</summary>
     private const int SlowWindowPages = 120;
 
-    /// <summary>An answer that others have overtaken for so many times that long is lost.</summary>
+    /// <summary>An answer that others have overtaken for this many timeouts counts as lost.</summary>
     private const int OvertakenTimeouts = 4;
 
     /// <summary>
-    /// After so many timeouts without a right answer the checkpoint is no longer there, and a later one is fetched.
+    /// After this many timeouts without a valid answer, the checkpoint is presumed discarded, and a later one is
+    /// fetched.
     /// </summary>
     private const int StalledTimeouts = 3;
 
-    /// <summary>After so many nobody may have it any more.</summary>
-    private const int HopelessTimeouts = 60;
+    /// <summary>After this many, possibly no replica has it any more.</summary>
+    private const int GiveUpTimeouts = 60;
 
     private readonly FetchSources _sources = new(core.N);
     private readonly long[] _answeredMicros = new long[core.N];
@@ -39,15 +40,15 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
     private ulong _holders;
     private long _timeoutMicros = FetchTimeoutMicros;
 
-    /// <summary>When <see cref="Tick"/> has something to do.</summary>
+    /// <summary>When <see cref="Tick"/> is next due.</summary>
     public long DeadlineMicros { get; private set; } = long.MaxValue;
 
     /// <summary>The checkpoint that is being fetched; zero when none is.</summary>
     public SeqNum Checkpoint => _transfer?.Checkpoint ?? default;
 
     /// <summary>
-    /// Whether another checkpoint than the one that is being fetched is wanted: a later one; or, where that does not
-    /// come any more, any that others have, since a power failure may have taken it.
+    /// Whether to fetch the given checkpoint instead of the current target: it is later, or the transfer has stalled.
+    /// Then any checkpoint that others have will do, since a power failure may have destroyed the target.
     /// </summary>
     public bool IsOvertakenBy(SeqNum checkpoint, in Digest digest) => _transfer is null
         || checkpoint > _transfer.Checkpoint || (checkpoint == _transfer.Checkpoint && digest != _transfer.Root)
@@ -56,24 +57,24 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
     /// <summary>Pages that were fetched so far.</summary>
     public long Pages => _transfer?.PagesInstalled ?? 0;
 
-    /// <summary>Pages that are known to differ and have not come yet.</summary>
+    /// <summary>Pages that are known to differ and have not arrived yet.</summary>
     public long PagesMissing => _transfer?.PagesMissing ?? 0;
 
-    /// <summary>Parts of the state that have not been looked into yet: pages may be missing there too.</summary>
+    /// <summary>Partitions that have not been compared yet; more pages may be missing there.</summary>
     public long PartitionsUnknown => _transfer?.PartitionsUnknown ?? 0;
 
-    /// <summary>Nothing that is right has come for long: what the others still hold may have moved on.</summary>
+    /// <summary>No valid answer has arrived for a while: the sources may have discarded the checkpoint.</summary>
     public bool IsStalled => _transfer is not null && core.NowMicros >= DeadlineMicros
         && core.NowMicros - _lastFetchedMicros >= StalledTimeouts * _timeoutMicros;
 
-    /// <summary>Nothing that is right has come for so long that what was there before may be all there is.</summary>
+    /// <summary>No valid answer has arrived for so long that the previous state may be the only one left.</summary>
     public bool IsHopeless =>
-        _transfer is not null && core.NowMicros - _lastFetchedMicros >= HopelessTimeouts * _timeoutMicros;
+        _transfer is not null && core.NowMicros - _lastFetchedMicros >= GiveUpTimeouts * _timeoutMicros;
 
-    /// <summary>The state that was there before is to be used again.</summary>
+    /// <summary>Cancels the transfer, in order to return to the previous state.</summary>
     public void Abandon() => (_transfer, DeadlineMicros) = (null, long.MaxValue);
 
-    /// <summary>Fetches this checkpoint, instead of an earlier one if that is under way.</summary>
+    /// <summary>Starts fetching a checkpoint, replacing any transfer in progress.</summary>
     public void Begin(SeqNum checkpoint, in Digest digest)
     {
         _startMicros = _transfer is null ? core.NowMicros : _startMicros;
@@ -90,10 +91,10 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
         Array.Fill(_answeredMicros, core.NowMicros);
         core.Counters.StateTransfers++;
         DeadlineMicros = core.NowMicros + FetchTimeoutMicros;
-        AskForMore();
+        SendFetches();
     }
 
-    /// <summary>Gives up answers that are late, and asks others for them.</summary>
+    /// <summary>Times out late answers, and retries with other sources.</summary>
     public void Tick()
     {
         if (_transfer is null || core.NowMicros < DeadlineMicros)
@@ -119,13 +120,13 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
                 _transfer.GiveUp(item);
             }
         }
-        AskForMore();
+        SendFetches();
         DeadlineMicros = core.NowMicros + (FetchTimeoutMicros / 4);
     }
 
     /// <summary>
-    /// A replica answers in order, so that what it is asked waits for what it was asked before: nothing of it is late
-    /// while other answers come from it, within bounds.
+    /// A source answers in order, so a FETCH queues behind earlier ones. Within a bound, it does not time out while
+    /// other answers from that source arrive.
     /// </summary>
     private long DeadlineOf(FetchItem item)
     {
@@ -134,13 +135,13 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
         return Math.Min(since + timeout, item.AskedMicros + (OvertakenTimeouts * timeout));
     }
 
-    private void AskForMore()
+    private void SendFetches()
     {
-        NoteHolders();
+        UpdateHolders();
         while (_transfer!.Next is { } item
-            && _sources.TryChoose(_holders, item.FailedSource, out ReplicaId source, out int room))
+            && _sources.TryChoose(_holders, item.FailedSource, out ReplicaId source, out int window))
         {
-            _transfer.Ask(source, room, core.NowMicros);
+            _transfer.Ask(source, window, core.NowMicros);
             _sources.Asked(source, item.Cost);
             int size = Fetch.Write(core.Outbox.Buffer, _transfer.Checkpoint, item.Level, item.Index, item.AskedMask,
                 core.Id);
@@ -149,9 +150,9 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
     }
 
     /// <summary>
-    /// Who announced the checkpoint holds it, and keeps it for a while though it may have announced later ones.
+    /// A replica that announced the checkpoint holds it, and retains it for a while after announcing later ones.
     /// </summary>
-    private void NoteHolders()
+    private void UpdateHolders()
     {
         for (int i = 0; i < core.N; i++)
         {
@@ -188,7 +189,7 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
         _sources.Settled(item.Source, answer.Settled);
         if (answer.Wrong)
         {
-            // Anybody may have sent it. The right one may still come; if not, the source is taken for a liar.
+            // The answer is unauthenticated. A valid one may still arrive; if none does, the source counts as faulty.
             core.Inbox.Drop(DropReason.BadDigest);
             return;
         }
@@ -199,13 +200,13 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
             {
                 _sources.Answered(item.Source, fetched);
             }
-            AskForMore();
+            SendFetches();
         }
     }
 
     /// <summary>
-    /// The whole state, when it is there: then the pages are those of the checkpoint. What turns out to be damaged is
-    /// fetched once more.
+    /// Completes the transfer if all pages have arrived; they are then the checkpoint's. Pages that turn out to be
+    /// damaged are fetched again.
     /// </summary>
     public bool TryFinish(out StateTransferReport report)
     {

@@ -3,8 +3,8 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// CHECKPOINT messages above the stable one: the numbers inside the log, and for each replica the last few that it
-/// announced wherever they are, which tell a replica that it has been left behind (§5.3.2).
+/// CHECKPOINT messages above the stable checkpoint: the votes between the water marks, and each replica's latest
+/// announcements at any number, which show this replica that it has fallen behind (§5.3.2).
 /// </summary>
 public sealed class CheckpointVotes
 {
@@ -19,12 +19,12 @@ public sealed class CheckpointVotes
     private readonly int _logSize;
     private readonly int _n;
 
-    // Per replica as many announcements as there are checkpoints in a log, each at the place its number gives; a higher
-    // number takes the place of a lower one. The last one alone is not enough: of four replicas that hold one
-    // checkpoint two may have gone on to the next, and then neither has f+1 as a last one.
+    // For each replica, one announcement per checkpoint of a log, indexed by number; a higher number replaces a lower
+    // one. The latest alone would not suffice: of four replicas that hold a checkpoint, two may have moved on to the
+    // next, and then neither checkpoint is the latest of f+1.
     private readonly (SeqNum Seq, Digest Digest)[] _announced;
 
-    // In BFT-PK the signatures of these announcements; zeros where there is none.
+    // In BFT-PK, the announcements' signatures; zeros if unsigned.
     private readonly byte[] _signatures;
 
     public CheckpointVotes(ClusterConfig config)
@@ -42,22 +42,22 @@ public sealed class CheckpointVotes
     }
 
     /// <summary>
-    /// Records a vote inside the log, or the last one below it. After a power failure everywhere another state may
-    /// stand at a number: a replica's last word counts.
+    /// Records a vote inside the log, or for the last checkpoint below it. A replica's latest vote counts, because
+    /// after a power failure of all replicas the same number may have a different state.
     /// </summary>
     public void Add(SeqNum seq, ReplicaId replica, in Digest digest, SeqNum lowWaterMark,
         ReadOnlySpan<byte> signature = default)
     {
-        int place = PlaceOf(replica.Value, seq);
-        ref (SeqNum Seq, Digest Digest) last = ref _announced[place];
+        int index = IndexOf(replica.Value, seq);
+        ref (SeqNum Seq, Digest Digest) last = ref _announced[index];
         if (seq > last.Seq || (seq == last.Seq && digest != last.Digest))
         {
             last = (seq, digest);
-            SignatureAt(place).Clear();
+            SignatureAt(index).Clear();
         }
         if (last == (seq, digest) && _signatures.Length > 0)
         {
-            signature.CopyTo(SignatureAt(place));
+            signature.CopyTo(SignatureAt(index));
         }
         if (seq > lowWaterMark + _logSize)
         {
@@ -84,8 +84,8 @@ public sealed class CheckpointVotes
     }
 
     /// <summary>
-    /// The highest checkpoint above a number whose digest at least <paramref name="count"/> replicas name alike (equal
-    /// values are counted, not messages: pitfall 30).
+    /// The highest checkpoint above a number for which at least <paramref name="count"/> replicas announced the same
+    /// digest (matching values are counted, not messages: pitfall 30).
     /// </summary>
     public bool TryFindAhead(SeqNum above, int count, out SeqNum seq, out Digest digest)
     {
@@ -112,19 +112,19 @@ public sealed class CheckpointVotes
     /// <summary>Whether this checkpoint is among the replica's last announcements.</summary>
     public bool Announced(ReplicaId replica, SeqNum seq, in Digest digest)
     {
-        ref (SeqNum Seq, Digest Digest) last = ref _announced[PlaceOf(replica.Value, seq)];
+        ref (SeqNum Seq, Digest Digest) last = ref _announced[IndexOf(replica.Value, seq)];
         return last.Seq == seq && last.Digest == digest;
     }
 
     /// <summary>
-    /// Writes the certificate of a checkpoint from signed announcements (§2.3.4); false when they do not suffice.
+    /// Writes a checkpoint's certificate from signed announcements (§2.3.4); false if there are too few.
     /// </summary>
     public bool TryProve(SeqNum seq, in Digest digest, int votes, Span<byte> certificate)
     {
         int at = 0;
         for (int i = 0; i < _n && at < votes * Certificate.VoteBytes; i++)
         {
-            ReadOnlySpan<byte> signature = SignatureAt(PlaceOf(i, seq));
+            ReadOnlySpan<byte> signature = SignatureAt(IndexOf(i, seq));
             if (Announced(new ReplicaId(i), seq, digest) && signature.ContainsAnyExcept((byte)0))
             {
                 at = Certificate.WriteVote(certificate, at, new ReplicaId(i), signature);
@@ -133,11 +133,11 @@ public sealed class CheckpointVotes
         return at == votes * Certificate.VoteBytes;
     }
 
-    private Span<byte> SignatureAt(int place) =>
+    private Span<byte> SignatureAt(int index) =>
         _signatures.Length == 0
-            ? default : _signatures.AsSpan(place * MessageFormat.SignatureBytes, MessageFormat.SignatureBytes);
+            ? default : _signatures.AsSpan(index * MessageFormat.SignatureBytes, MessageFormat.SignatureBytes);
 
-    /// <summary>Forgets what the others said (§4.3.1).</summary>
+    /// <summary>Discards the other replicas' votes (§4.3.1).</summary>
     public void KeepOnly(ReplicaId replica)
     {
         foreach (Row row in _rows)
@@ -150,14 +150,14 @@ public sealed class CheckpointVotes
         }
     }
 
-    /// <summary>Forgets all announcements, this replica's too.</summary>
+    /// <summary>Discards all announcements, including this replica's.</summary>
     internal void Clear()
     {
         Array.ForEach(_rows, row => row.Votes.Clear());
         Array.Clear(_announced);
     }
 
-    private int PlaceOf(int replica, SeqNum seq) =>
+    private int IndexOf(int replica, SeqNum seq) =>
         (replica * _rows.Length) + (int)(seq.Value / _period % _rows.Length);
 
     private Row RowOf(SeqNum seq) => _rows[seq.Value / _period % _rows.Length];

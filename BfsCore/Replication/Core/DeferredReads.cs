@@ -3,7 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Read-only requests that wait for committed state (§5.1.3): one of each slot, in the order they came.
+/// Read-only requests that wait for committed state (§5.1.3): at most one per slot, in arrival order.
 /// </summary>
 internal sealed class DeferredReads(int places, RequestPool pool)
 {
@@ -14,8 +14,8 @@ internal sealed class DeferredReads(int places, RequestPool pool)
     public int Count { get; private set; }
 
     /// <param name="from">
-    /// What the state must reflect: all that had prepared when the request came. If later batches counted too, it might
-    /// wait for ever.
+    /// The last batch that had prepared when the request arrived, which the state must reflect. Waiting for later
+    /// batches too could starve the read.
     /// </param>
     public void Add(int place, StoredRequest request, SeqNum from)
     {
@@ -30,7 +30,7 @@ internal sealed class DeferredReads(int places, RequestPool pool)
         (_requests[place], _from[place]) = (request, from);
     }
 
-    /// <summary>The next that may be executed now that these have committed; whoever takes it releases it.</summary>
+    /// <summary>Dequeues the next read that the committed state can serve; the caller releases it.</summary>
     public bool TryTake(SeqNum committed, [NotNullWhen(true)] out StoredRequest? request)
     {
         for (int i = 0; i < Count; i++)

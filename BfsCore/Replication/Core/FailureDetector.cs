@@ -1,25 +1,24 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Whom this replica hears. One that does not hear 2f others cannot bring about a view change (§2.3.5) and would leave
-/// its view alone: when its links are whole again, it would be in a view that nobody else goes to, and of no use. It
-/// waits instead; correct replicas that can reach each other always send something (§5.2), so each of them hears 2f
-/// others in the end.
+/// Detects that this replica is partitioned. A replica that does not hear 2f others cannot complete a view change
+/// (§2.3.5): it would leave alone, and be useless in its own view once the partition heals. So it waits instead.
+/// Correct replicas that can reach each other always send something (§5.2), so each eventually hears 2f others.
 /// </summary>
 internal sealed class FailureDetector(ReplicaId id, int n, Quorums quorums)
 {
     private readonly long[] _heardMicros = new long[n];
 
-    // Since when it must have heard enough others; zero while nothing has been waited for in vain.
+    // Only messages after this time count; zero until the current wait has timed out.
     private long _sinceMicros;
 
-    /// <summary>It waits for others to be heard again, and blames nobody meanwhile.</summary>
-    public bool IsCutOff { get; private set; }
+    /// <summary>This replica waits to hear from its peers again, and blames no primary meanwhile.</summary>
+    public bool IsPartitioned { get; private set; }
 
     public void Heard(ReplicaId replica, long nowMicros) => _heardMicros[replica.Value] = nowMicros;
 
-    /// <summary>Whether 2f others were heard after this moment.</summary>
-    public bool HearsEnoughSince(long micros)
+    /// <summary>Whether 2f others were heard after the given time.</summary>
+    public bool HeardEnoughSince(long micros)
     {
         int count = 0;
         for (int i = 0; i < n; i++)
@@ -30,27 +29,26 @@ internal sealed class FailureDetector(ReplicaId id, int n, Quorums quorums)
     }
 
     /// <summary>
-    /// The time for the primary is up: whether too few others were heard since this moment. Then this replica goes on
-    /// waiting, and has heard enough once each of them has said something, however seldom they do when nothing comes
-    /// about.
+    /// Called at a timeout: whether too few peers were heard since the given time. If so, this replica keeps waiting.
+    /// The time then stays fixed, so one message from each peer suffices, however seldom idle peers send.
     /// </summary>
-    public bool WaitsCutOff(long sinceMicros)
+    public bool DetectPartition(long sinceMicros)
     {
         _sinceMicros = _sinceMicros == 0 ? sinceMicros : _sinceMicros;
-        return IsCutOff = !HearsEnoughSince(_sinceMicros);
+        return IsPartitioned = !HeardEnoughSince(_sinceMicros);
     }
 
-    /// <summary>Something else is waited for, which begins now.</summary>
+    /// <summary>A new wait begins.</summary>
     public void Restart() => _sinceMicros = 0;
 
-    /// <summary>Whether enough others are heard again.</summary>
+    /// <summary>Ends the partitioned state if enough peers were heard again.</summary>
     public bool TryReconnect()
     {
-        if (!IsCutOff || !HearsEnoughSince(_sinceMicros))
+        if (!IsPartitioned || !HeardEnoughSince(_sinceMicros))
         {
             return false;
         }
-        IsCutOff = false;
+        IsPartitioned = false;
         return true;
     }
 }

@@ -1,21 +1,21 @@
 namespace BfsCore.Replication;
 
-/// <summary>A log that keeps nothing: for benchmarks and for tests in which no process ends.</summary>
+/// <summary>A log that discards its records, for benchmarks and for tests without restarts.</summary>
 public sealed class ForgetfulVoteLog : IVoteLog
 {
-    private byte[] _room = new byte[4096];
+    private byte[] _buffer = new byte[4096];
     private int _reserved;
 
     public long Bytes { get; private set; }
 
     public Span<byte> Reserve(int bytes)
     {
-        if (_room.Length < bytes)
+        if (_buffer.Length < bytes)
         {
-            _room = new byte[bytes * 2];
+            _buffer = new byte[bytes * 2];
         }
         _reserved = bytes;
-        return _room.AsSpan(0, bytes);
+        return _buffer.AsSpan(0, bytes);
     }
 
     public void Append() => Bytes += _reserved;

@@ -6,36 +6,34 @@ namespace BfsCore.Replication;
 /// <summary>A request of a batch in the log.</summary>
 public struct BatchItem
 {
-    /// <summary>The client's place in the cluster file; negative when it names no client.</summary>
+    /// <summary>The client's index in the cluster file; negative if the request names no client.</summary>
     public int ClientIndex;
     public int Slot;
     public Digest Digest;
 
     /// <summary>
-    /// Where the inlined REQUEST lies in the pre-prepare message; no bytes when it travels separately.
+    /// The offset and size of the inline REQUEST in the pre-prepare; the size is zero if it is sent separately.
     /// </summary>
     public int InlineOffset;
     public int InlineBytes;
 
-    /// <summary>The request that travelled separately; null while it is missing.</summary>
+    /// <summary>The separately transmitted request; null while it is missing.</summary>
     public StoredRequest? Body;
 
     /// <summary>Condition 1 or 3 of §3.2.2 holds here.</summary>
     public bool Authentic;
 
-    /// <summary>At the primary: the backups that said they cannot authenticate it, one bit each.</summary>
+    /// <summary>At the primary: a bit for each backup that reported that it cannot authenticate the request.</summary>
     public ulong DoubtedBy;
 
-    /// <summary>At the primary: the backups that said they lack it, one bit each.</summary>
+    /// <summary>At the primary: a bit for each backup that reported the request missing.</summary>
     public ulong MissedBy;
 
     public readonly bool Present => InlineBytes > 0 || Body is not null;
 }
 
-/// <summary>
-/// One kind of vote for one sequence number: the digest each replica named first in the present view.
-/// </summary>
-/// <param name="signed">Their signatures are kept, for certificates that others believe (BFT-PK).</param>
+/// <summary>The votes of one kind for one sequence number: each replica's first digest in the current view.</summary>
+/// <param name="signed">Stores signatures too, for transferable certificates (BFT-PK).</param>
 public sealed class VoteSet(int n, bool signed = false)
 {
     private readonly Digest[] _digests = new Digest[n];
@@ -45,7 +43,7 @@ public sealed class VoteSet(int n, bool signed = false)
     public bool Has(ReplicaId replica) => (_received & (1UL << replica.Value)) != 0;
 
     /// <summary>
-    /// Records a vote; a replica's first one stands (§5.5: one message per replica, view and number).
+    /// Records a vote; only a replica's first counts (§5.5: one message per replica, view and number).
     /// </summary>
     public bool Add(ReplicaId replica, in Digest digest, ReadOnlySpan<byte> signature = default)
     {
@@ -62,25 +60,23 @@ public sealed class VoteSet(int n, bool signed = false)
         return true;
     }
 
-    /// <summary>Records a vote in the place of the replica's last one.</summary>
+    /// <summary>Records a vote, replacing the replica's previous one.</summary>
     public void Change(ReplicaId replica, in Digest digest)
     {
         _received |= 1UL << replica.Value;
         _digests[replica.Value] = digest;
     }
 
-    /// <summary>Keeps the signature of a vote that is known; none makes it known that there is none.</summary>
+    /// <summary>Stores the signature of a recorded vote; an empty one marks the vote as unsigned.</summary>
     public void Sign(ReplicaId replica, ReadOnlySpan<byte> signature)
     {
-        Span<byte> place = _signatures.AsSpan(replica.Value * MessageFormat.SignatureBytes,
+        Span<byte> target = _signatures.AsSpan(replica.Value * MessageFormat.SignatureBytes,
             MessageFormat.SignatureBytes);
-        place.Clear();
-        signature.CopyTo(place);
+        target.Clear();
+        signature.CopyTo(target);
     }
 
-    /// <summary>
-    /// The signature of a replica's vote for this digest, if there is such a vote and it came with one.
-    /// </summary>
+    /// <summary>The signature of a replica's vote for this digest, if that vote exists and was signed.</summary>
     public bool TryGetSignature(ReplicaId replica, in Digest digest, out ReadOnlySpan<byte> signature)
     {
         signature = _signatures.AsSpan(replica.Value * MessageFormat.SignatureBytes, MessageFormat.SignatureBytes);
@@ -113,9 +109,7 @@ public sealed class VoteSet(int n, bool signed = false)
         return false;
     }
 
-    /// <summary>
-    /// Whether <paramref name="quorum"/> replicas voted for one and the same digest that is not this one.
-    /// </summary>
+    /// <summary>Whether <paramref name="quorum"/> replicas agree on a digest other than this one.</summary>
     public bool HasOther(in Digest digest, int quorum)
     {
         for (ulong rest = _received; rest != 0; rest &= rest - 1)
@@ -136,13 +130,13 @@ public sealed class VoteSet(int n, bool signed = false)
 
     public void Clear() => _received = 0;
 
-    /// <summary>Forgets the votes of all others.</summary>
+    /// <summary>Discards the votes of all other replicas.</summary>
     public void KeepOnly(ReplicaId replica) => _received &= 1UL << replica.Value;
 }
 
 /// <summary>
-/// What the log holds for one sequence number (§2.3.3): the pre-prepare with its batch, votes, and how far the batch
-/// has come. Entries are reused round-robin and keep their buffers.
+/// The log's state for one sequence number (§2.3.3): the pre-prepare with its batch, the votes, and the batch's phase.
+/// Entries are reused round-robin, with their buffers.
 /// </summary>
 public sealed class LogEntry
 {
@@ -170,35 +164,35 @@ public sealed class LogEntry
     /// <summary>This replica sent a prepare, or the pre-prepare as primary: the batch pre-prepared here.</summary>
     public bool PrePrepared { get; internal set; }
 
-    /// <summary>As a backup: when it did; zero if it did not in this view.</summary>
+    /// <summary>At a backup: when the batch pre-prepared; zero if it has not in this view.</summary>
     internal long PrePreparedMicros { get; set; }
 
-    /// <summary>When it was executed here last; zero if it was not.</summary>
+    /// <summary>When the batch was last executed here; zero if never.</summary>
     internal long ExecutedMicros { get; set; }
 
-    /// <summary>As a backup: since when a request of the batch is missing here; zero if none was.</summary>
+    /// <summary>At a backup: since when a request of the batch has been missing; zero if none was.</summary>
     internal long LackingSinceMicros { get; set; }
 
     /// <summary>The prepared certificate is complete; a commit has been sent.</summary>
     public bool Prepared { get; internal set; }
 
-    /// <summary>In BFT-PK what proves that to others; made when it becomes true.</summary>
+    /// <summary>In BFT-PK, the signed prepared certificate; built when the batch prepares.</summary>
     internal byte[] Certificate { get; set; } = [];
 
     /// <summary>The committed certificate is complete.</summary>
     public bool Committed { get; internal set; }
 
     /// <summary>
-    /// Proposed anew in the same view (<see cref="Messages.PrePrepareFlags.Anew"/>): takes 2f+1 prepares.
+    /// A re-proposal in the same view (<see cref="Messages.PrePrepareFlags.Anew"/>), which needs 2f+1 prepares.
     /// </summary>
     public bool Anew { get; internal set; }
 
     /// <summary>
-    /// The pre-prepare came under keys that are no longer in use: it must come again before it counts (§4.3.1).
+    /// The pre-prepare was authenticated with stale keys: it counts only once it is received again (§4.3.1).
     /// </summary>
     internal bool Unconfirmed { get; set; }
 
-    /// <summary>At the primary: when enough backups had said that they cannot prepare it; zero for never.</summary>
+    /// <summary>At the primary: when enough backups had reported that they cannot prepare it; zero if never.</summary>
     internal long DoubtedSinceMicros { get; set; }
 
     public ReadOnlySpan<byte> PrePrepareMessage => _prePrepare.AsSpan(0, _prePrepareBytes);
@@ -215,11 +209,11 @@ public sealed class LogEntry
     internal ReadOnlySpan<byte> InlineRequest(in BatchItem item) =>
         _prePrepare.AsSpan(item.InlineOffset, item.InlineBytes);
 
-    /// <summary>The operation and identity of an item that is present.</summary>
+    /// <summary>Parses the request of an item that is present.</summary>
     internal bool TryGetRequest(in BatchItem item, MessageFormat format, out Request request) =>
         Request.TryParse(item.InlineBytes > 0 ? InlineRequest(item) : item.Body!.Message, format, out request);
 
-    /// <summary>Takes the entry for another sequence number.</summary>
+    /// <summary>Reuses the entry for another sequence number.</summary>
     internal void Reset(SeqNum seq, View view, RequestPool pool)
     {
         DropPrePrepare(pool);
@@ -275,7 +269,7 @@ public sealed class LogEntry
     }
 
     /// <summary>
-    /// The pre-prepare and the requests beside it, each with its length: what it takes to send the batch whole.
+    /// The size of the batch as one message: the pre-prepare and the separate requests, each with a length prefix.
     /// </summary>
     internal long WholeBytes
     {
@@ -290,7 +284,7 @@ public sealed class LogEntry
         }
     }
 
-    /// <summary>All requests of the batch are here.</summary>
+    /// <summary>All requests of the batch are present.</summary>
     internal bool Complete
     {
         get
@@ -324,8 +318,8 @@ public sealed class LogEntry
 }
 
 /// <summary>
-/// The message log: the numbers between the water marks, and, until their places are needed again, the L numbers below
-/// the low one, so that a replica that is a little behind can still be sent what it lacks.
+/// The message log. It holds the sequence numbers between the water marks and, until their entries are reused, the L
+/// numbers below the low one, for retransmission to replicas that are slightly behind.
 /// </summary>
 public sealed class MessageLog
 {
@@ -353,13 +347,13 @@ public sealed class MessageLog
         return entry.Seq == seq ? entry : null;
     }
 
-    /// <summary>Empties the places of all numbers up to one.</summary>
-    public void ForgetThrough(SeqNum last) => Forget(default, last);
+    /// <summary>Clears the entries up to and including a sequence number.</summary>
+    public void ForgetThrough(SeqNum last) => Clear(default, last);
 
-    /// <summary>Empties the places of all higher numbers.</summary>
-    public void ForgetAbove(SeqNum last) => Forget(last.Next, new SeqNum(long.MaxValue));
+    /// <summary>Clears the entries above a sequence number.</summary>
+    public void ForgetAbove(SeqNum last) => Clear(last.Next, new SeqNum(long.MaxValue));
 
-    private void Forget(SeqNum first, SeqNum last)
+    private void Clear(SeqNum first, SeqNum last)
     {
         foreach (LogEntry entry in _entries)
         {
@@ -370,9 +364,7 @@ public sealed class MessageLog
         }
     }
 
-    /// <summary>
-    /// The entry of a number between the water marks, emptied if its place held another number or view.
-    /// </summary>
+    /// <summary>The entry of a number between the water marks; reset if it held another number or view.</summary>
     public LogEntry GetOrAdd(SeqNum seq, View view)
     {
         LogEntry entry = _entries[seq.Value % _entries.Length];

@@ -2,9 +2,7 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>
-/// A batch whole: its pre-prepare message as first received, and the requests that travelled separately.
-/// </summary>
+/// <summary>A complete batch: its pre-prepare as first received, and the separately transmitted requests.</summary>
 public sealed record OldBatch(SeqNum Seq, Digest Digest, byte[] PrePrepare, IReadOnlyList<byte[]> Bodies)
 {
     /// <summary>As <see cref="LogEntry.WholeBytes"/>.</summary>
@@ -12,8 +10,8 @@ public sealed record OldBatch(SeqNum Seq, Digest Digest, byte[] PrePrepare, IRea
 }
 
 /// <summary>
-/// The requests behind the entries of PSet and QSet (§3.2.4): batches of earlier views that a new view may need.
-/// Bounded: numbers of the log, and f+2 batches for each.
+/// The batches of earlier views that PSet and QSet refer to (§3.2.4), which a new view may need. Bounded by f+2 batches
+/// for each sequence number of the log.
 /// </summary>
 public sealed class OldBatches(ClusterConfig config)
 {
@@ -23,7 +21,7 @@ public sealed class OldBatches(ClusterConfig config)
 
     public OldBatch? Find(SeqNum seq, in Digest digest) => _batches.GetValueOrDefault((seq.Value, digest));
 
-    /// <summary>Keeps a complete batch of the log.</summary>
+    /// <summary>Stores a log entry's batch if it is complete.</summary>
     public void Keep(LogEntry entry)
     {
         if (entry.ItemCount > 0 && entry.Complete && !_batches.ContainsKey((entry.Seq.Value, entry.Digest)))
@@ -42,8 +40,8 @@ public sealed class OldBatches(ClusterConfig config)
     }
 
     /// <summary>
-    /// Keeps a batch that another replica sent, if it is whole and has the wanted digest; then it does not matter who
-    /// sent it.
+    /// Stores a batch from another replica if it is complete and has the wanted digest, in which case the sender need
+    /// not be trusted.
     /// </summary>
     public bool TryKeep(SeqNum seq, in Digest wanted, ReadOnlySpan<byte> parts)
     {
@@ -93,7 +91,7 @@ public sealed class OldBatches(ClusterConfig config)
         return true;
     }
 
-    /// <summary>Everything up to the stable checkpoint is no longer needed.</summary>
+    /// <summary>Discards the batches up to the stable checkpoint.</summary>
     public void DiscardThrough(SeqNum stable)
     {
         if (_batches.Count == 0)
@@ -112,8 +110,7 @@ public sealed class OldBatches(ClusterConfig config)
     }
 
     /// <summary>
-    /// Lets go of batches that neither P nor Q names any more, nor may have committed: with their bounds this one is
-    /// bounded.
+    /// Discards the batches above the committed number that are in neither P nor Q, so their bounds apply here too.
     /// </summary>
     public void KeepOnly(ViewChangeSets sets, SeqNum committed)
     {
@@ -128,7 +125,7 @@ public sealed class OldBatches(ClusterConfig config)
         }
     }
 
-    /// <summary>All batches in order of number, for saving.</summary>
+    /// <summary>All batches in sequence order, for logging.</summary>
     public IEnumerable<OldBatch> All =>
 #pragma warning disable RS0030 // Sorted by the whole key.
         _batches.Values.OrderBy(b => b.Seq.Value).ThenBy(b => b.Digest.ToString(), StringComparer.Ordinal);

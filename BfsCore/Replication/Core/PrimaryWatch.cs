@@ -4,66 +4,65 @@ using System.Runtime.InteropServices;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Judges whether a primary is as fast as it could be (pitfall 9: one that delays every batch to just within the
-/// timeout). It is not when less than half gets done of what was possible, and half of the clients find that it takes
-/// longer than before. Where only demand has changed, one of the two is not so: with fewer clients less gets done, but
-/// no later; with more of them it takes longer, but more gets done. Where messages between the others take longer, what
-/// was possible before counts no more. Where the work has changed, the next primaries are no better, and after f+1 of
-/// them, one of which is correct, what was possible once is forgotten. So a wrong judgement costs a view change or two,
-/// and there is at least <see cref="GraceMicros"/> between them.
+/// Detects a primary that is slower than it could be, such as one that delays every batch to just within the timeout
+/// (pitfall 9). A primary is slow if throughput is below half of the best observed, and half of the clients see higher
+/// latency than before. A change of load meets only one condition: fewer clients lower throughput but not latency, and
+/// more clients raise both.
+///
+/// The baseline is reset when latency between the backups rises. If the workload has changed, the next primaries are no
+/// faster, and it is reset after f+1 of them, one of which is correct. So a false positive costs a view change or two,
+/// at least <see cref="GraceMicros"/> apart.
 /// </summary>
 public sealed class PrimaryWatch(int n)
 {
-    /// <summary>Length of a window in which throughput is measured at least, microseconds.</summary>
-    private const long ShortestWindowMicros = 1_000_000;
+    /// <summary>The minimum length of a throughput measurement window.</summary>
+    private const long MinWindowMicros = 1_000_000;
 
-    /// <summary>Response times in a window: over a slow network nothing at all comes about in a short one.</summary>
+    /// <summary>A window's length in response times: on a slow network a short window would be empty.</summary>
     private const int WindowResponses = 4;
 
-    /// <summary>
-    /// Requests in a window: fewer may come about by chance. It goes on until there are so many, but not for ever.
-    /// </summary>
+    /// <summary>A window with fewer requests is noise. It is extended until it has this many, up to a bound.</summary>
     private const int WindowRequests = 32;
-    private const int LongestWindow = 16;
+    private const int MaxWindowFactor = 16;
 
-    /// <summary>What a new view is given before it is judged, microseconds; more if windows are longer.</summary>
-    public const long GraceMicros = GraceWindows * ShortestWindowMicros;
+    /// <summary>The grace period of a new view, in microseconds; longer if windows are longer.</summary>
+    public const long GraceMicros = GraceWindows * MinWindowMicros;
     private const int GraceWindows = 5;
 
     /// <summary>
-    /// So many windows in a row have to be slow: lost messages and new keys hold up a primary once in a while.
+    /// The consecutive slow windows required: message loss and key refreshes occasionally delay any primary.
     /// </summary>
     private const int SlowWindows = 3;
 
-    /// <summary>From so many bytes on a request takes its time by their number, and else by itself.</summary>
+    /// <summary>Requests of at least this size are measured in bytes; smaller ones are counted.</summary>
     private const int LargeBytes = 8 << 10;
 
-    /// <summary>What was possible, in parts: so finely speed is compared.</summary>
-    private const long Whole = 1 << 10;
+    /// <summary>The fixed-point scale of throughput ratios.</summary>
+    private const long Scale = 1 << 10;
 
     /// <summary>
-    /// A client finds that something is wrong when it complained twice in a window, and not at once: a message may be
-    /// lost, or a process stand still. Its requests must have waited for the primary for half of the window, all
-    /// together: who asks for little has little done.
+    /// A client counts as delayed after two complaints in a window, some time apart: one may be due to a lost message
+    /// or a stalled process. Its requests must also have waited for the primary for half of the window in total:
+    /// otherwise its low throughput is due to low demand.
     /// </summary>
     private const int Complaints = 2;
     private const long ComplaintMicros = 200_000;
 
     /// <summary>
-    /// Round trips that are longer than they were by this, and twice as long, are those of a slower network: less may
-    /// come of busy machines.
+    /// The network counts as slower once round trips have doubled and grown by this much more. Busy machines can cause
+    /// a smaller increase.
     /// </summary>
     private const long SlowerNetworkMicros = 5_000;
 
-    // Whoever had something executed in this window, or complained.
+    // The clients that had a request executed in this window, or complained.
     private readonly Dictionary<int, Client> _clients = [];
 
-    // The most small requests and the most bytes of large ones a second in a window, the round trips of then, and the
-    // primaries, one bit each, that were found too slow since one was not.
+    // The baseline: the best rates of small requests and of large requests' bytes, and the round-trip time then. And a
+    // bit for each primary that was found slow since the last that was not.
     private long _bestSmall;
     private long _bestBytes;
     private long _roundTripMicros;
-    private ulong _slow;
+    private ulong _slowPrimaries;
     private int _slowWindows;
     private View _view;
     private long _enteredMicros;
@@ -73,20 +72,20 @@ public sealed class PrimaryWatch(int n)
     private int _requests;
 
     /// <summary>
-    /// How long messages to others than this primary and back take; it must not be able to change that.
+    /// The round-trip time to replicas other than the given primary, which must not be able to influence it.
     /// </summary>
     public Func<ReplicaId, long> RoundTripMicros { get; init; } = _ => 0;
 
     /// <summary>
-    /// How long a window is while requests take so long; what a slow primary can add to it is bounded.
+    /// The window length for a response time. Bounded, so that a slow primary cannot stretch it at will.
     /// </summary>
     public static long WindowMicros(long responseMicros) =>
-        Math.Clamp(WindowResponses * responseMicros, ShortestWindowMicros, GraceMicros);
+        Math.Clamp(WindowResponses * responseMicros, MinWindowMicros, GraceMicros);
 
-    /// <summary>A request of an unspecified client was executed.</summary>
+    /// <summary>Records an executed request of an unspecified client.</summary>
     public void Executed(int operationBytes) => Executed(operationBytes, 0);
 
-    /// <summary>A request of a batch was executed.</summary>
+    /// <summary>Records an executed request.</summary>
     public void Executed(int operationBytes, int client = 0)
     {
         _requests++;
@@ -101,11 +100,11 @@ public sealed class PrimaryWatch(int n)
         CollectionsMarshal.GetValueRefOrAddDefault(_clients, client, out _).Requests++;
     }
 
-    /// <summary>A client sent a request to all replicas, since it waits for longer than usual.</summary>
+    /// <summary>Records a complaint: a client multicast its request because the reply is overdue.</summary>
     public void Complained(int client, long nowMicros) => Complained(client, nowMicros, ComplaintMicros);
 
-    /// <param name="client">As above.</param>
-    /// <param name="nowMicros">As above.</param>
+    /// <param name="client">The client's index.</param>
+    /// <param name="nowMicros">The monotonic time.</param>
     /// <param name="waitedMicros">How long this replica has seen the request wait for the primary.</param>
     public void Complained(int client, long nowMicros, long waitedMicros)
     {
@@ -124,30 +123,30 @@ public sealed class PrimaryWatch(int n)
         StartWindow(nowMicros);
     }
 
-    /// <summary>What came about in this window says nothing of the primary.</summary>
+    /// <summary>Discards the current window, which does not reflect the primary's speed.</summary>
     public void Disregard(long nowMicros) => StartWindow(nowMicros);
 
-    /// <summary>Time has passed.</summary>
-    /// <param name="waiting">Whether this replica waits for the primary, and is not the primary itself.</param>
-    /// <param name="othersLeft">Whether another replica has left this view: then more is required.</param>
-    /// <param name="responseMicros">How long a request takes, usually.</param>
+    /// <summary>Evaluates the current window if it has ended.</summary>
+    /// <param name="waiting">Whether this replica is a backup that waits for the primary.</param>
+    /// <param name="othersLeft">Whether another replica has left this view, which raises the threshold.</param>
+    /// <param name="responseMicros">The average response time.</param>
     /// <returns>True when the primary was too slow in the window that has ended.</returns>
     public bool IsTooSlow(long nowMicros, bool waiting, bool othersLeft, long responseMicros)
     {
         long length = nowMicros - _windowStartMicros;
-        long least = WindowMicros(responseMicros);
-        if (length < least || (_requests < WindowRequests && length < LongestWindow * least))
+        long minLength = WindowMicros(responseMicros);
+        if (length < minLength || (_requests < WindowRequests && length < MaxWindowFactor * minLength))
         {
             return false;
         }
-        bool counts = waiting && _requests >= WindowRequests && nowMicros - _enteredMicros >= GraceWindows * least;
-        bool unhappy = MostAreUnhappy(length);
+        bool counts = waiting && _requests >= WindowRequests && nowMicros - _enteredMicros >= GraceWindows * minLength;
+        bool delayed = MostAreDelayed(length);
         long small = _small * 1_000_000L / length, bytes = _bytes * 1_000_000 / length;
         StartWindow(nowMicros);
         long roundTripMicros = RoundTripMicros(_view.Primary(n));
         if (roundTripMicros > (2 * _roundTripMicros) + SlowerNetworkMicros)
         {
-            // This window may have begun before that.
+            // This window may have begun before the network slowed down.
             (_bestSmall, _bestBytes, _roundTripMicros, _slowWindows) = (0, 0, roundTripMicros, 0);
             return false;
         }
@@ -160,30 +159,30 @@ public sealed class PrimaryWatch(int n)
         {
             return false;
         }
-        if (!unhappy || 8 * PartOfPossible(small, bytes) >= (othersLeft ? 5 : 4) * Whole)
+        if (!delayed || 8 * RelativeThroughput(small, bytes) >= (othersLeft ? 5 : 4) * Scale)
         {
-            (_slow, _slowWindows) = (0, 0);
+            (_slowPrimaries, _slowWindows) = (0, 0);
             return false;
         }
         if (++_slowWindows < SlowWindows)
         {
             return false;
         }
-        _slow |= 1UL << _view.Primary(n).Value;
-        if (BitOperations.PopCount(_slow) <= (n - 1) / 3)
+        _slowPrimaries |= 1UL << _view.Primary(n).Value;
+        if (BitOperations.PopCount(_slowPrimaries) <= (n - 1) / 3)
         {
             return true;
         }
-        (_bestSmall, _bestBytes, _slow) = (small, bytes, 0);
+        (_bestSmall, _bestBytes, _slowPrimaries) = (small, bytes, 0);
         return false;
     }
 
     /// <summary>
-    /// Small requests take their time, and so do the bytes of large ones, on each network another one: what gets done
-    /// of both together is compared with what did of each.
+    /// Throughput relative to the baseline. The cost of a request and that of a byte differ between networks, so each
+    /// rate is divided by its own best, and the fractions are added.
     /// </summary>
-    private long PartOfPossible(long small, long bytes) =>
-        (small * Whole / Math.Max(_bestSmall, 1)) + (bytes * Whole / Math.Max(_bestBytes, 1));
+    private long RelativeThroughput(long small, long bytes) =>
+        (small * Scale / Math.Max(_bestSmall, 1)) + (bytes * Scale / Math.Max(_bestBytes, 1));
 
     private void StartWindow(long nowMicros)
     {
@@ -192,17 +191,17 @@ public sealed class PrimaryWatch(int n)
         (_bytes, _small, _requests) = (0, 0, 0);
     }
 
-    private bool MostAreUnhappy(long windowMicros)
+    private bool MostAreDelayed(long windowMicros)
     {
-        int unhappy = 0;
+        int delayed = 0;
 #pragma warning disable RS0030 // A count does not depend on the order.
         foreach (Client client in _clients.Values)
 #pragma warning restore RS0030
         {
-            unhappy += client.Complaints >= Complaints
+            delayed += client.Complaints >= Complaints
                 && client.WaitedMicros / client.Complaints * client.Requests >= windowMicros / 2 ? 1 : 0;
         }
-        return unhappy > 0 && 2 * unhappy >= _clients.Count;
+        return delayed > 0 && 2 * delayed >= _clients.Count;
     }
 
     private struct Client

@@ -22,13 +22,12 @@ public enum DropReason
     OverBudget,
     BadCertificate,
 
-    /// <summary>A read of what others who have kept it do not know yet.</summary>
+    /// <summary>A read that would show a change with an unacknowledged invalidation, or that hit damage.</summary>
     NotKnown,
 }
 
 /// <summary>
-/// What a replica has done since it started. Tests assert on them, because the algorithm masks faults (§10 of the
-/// design).
+/// Counts since the replica started. Tests assert on them, because the algorithm masks faults (§10 of the design).
 /// </summary>
 public sealed class ReplicaCounters
 {
@@ -37,11 +36,11 @@ public sealed class ReplicaCounters
     public long RequestsExecuted { get; internal set; }
     public long ReadOnlyExecuted { get; internal set; }
 
-    /// <summary>Those of them in a state whose last batch had not committed.</summary>
+    /// <summary>Read-only requests executed while the last batch was tentative.</summary>
     public long ReadTentatively { get; internal set; }
 
     /// <summary>
-    /// Blocks of 4 KB in the results of read-only operations whose digests the tree had, and those that were hashed.
+    /// The 4 KB blocks in read-only results whose digests came from the Merkle tree, and those that were hashed.
     /// </summary>
     public long ReadBlocksKnown { get; internal set; }
     public long ReadBlocksHashed { get; internal set; }
@@ -50,23 +49,21 @@ public sealed class ReplicaCounters
     public long Retransmitted { get; internal set; }
     public long Rollbacks { get; internal set; }
 
-    /// <summary>Signatures of requests that were checked: none in the normal case.</summary>
+    /// <summary>Request signatures verified: none in the normal case.</summary>
     public long SignaturesChecked { get; internal set; }
 
     /// <summary>How often a client was asked to sign.</summary>
     public long SignaturesDemanded { get; internal set; }
     public long ClientsSuspected { get; internal set; }
 
-    /// <summary>Batches executed because f+1 others said that they had committed.</summary>
+    /// <summary>Batches executed because f+1 other replicas reported them committed.</summary>
     public long Learned { get; internal set; }
 
-    /// <summary>Batches that this replica, as primary, replaced within its view.</summary>
+    /// <summary>Batches that this replica, as primary, re-proposed within its view.</summary>
     public long ProposedAnew { get; internal set; }
     public long ViewChanges { get; internal set; }
 
-    /// <summary>
-    /// How often session keys were chosen: at the start, every T_k, and when another replica recovers.
-    /// </summary>
+    /// <summary>Session key refreshes: at startup, every T_k, and when another replica recovers.</summary>
     public long KeysChosen { get; internal set; }
 
     /// <summary>Recovery requests executed that had an effect.</summary>
@@ -76,15 +73,15 @@ public sealed class ReplicaCounters
     /// <summary>Pages fetched from others because they differed.</summary>
     public long PagesFetched { get; internal set; }
 
-    /// <summary>Pages set to zeros because they are at the others, which need not be fetched for that.</summary>
+    /// <summary>
+    /// Pages that a state transfer zeroed instead of fetching, because they are zero in the checkpoint.
+    /// </summary>
     public long PagesCleared { get; internal set; }
 
-    /// <summary>Pages in memory that were found not to be what their digests said.</summary>
+    /// <summary>Pages in memory that did not match their digests.</summary>
     public long PagesDamaged { get; internal set; }
 
-    /// <summary>
-    /// Pages that were compared with their digests in the background, and how often that came to the end.
-    /// </summary>
+    /// <summary>Pages that scrubbing has checked, and its completed passes.</summary>
     public long PagesScrubbed { get; internal set; }
     public long ScrubPasses { get; internal set; }
     public long PagesSent { get; internal set; }
@@ -94,14 +91,14 @@ public sealed class ReplicaCounters
     internal void Count(DropReason reason) => _drops[(int)reason]++;
 }
 
-/// <summary>Told what a replica does, for the simulator's checkers.</summary>
+/// <summary>Observes a replica, for the simulator's checkers.</summary>
 public interface IReplicaObserver
 {
-    /// <summary>The certificate that a batch prepared is complete here (§2.3.3).</summary>
+    /// <summary>A batch's prepared certificate is complete at this replica (§2.3.3).</summary>
     void OnPrepared(ReplicaId replica, View view, SeqNum seq, Digest batch) { }
 
     /// <summary>
-    /// The state is again that of a checkpoint; what was executed after it is executed again or fetched.
+    /// The state was rolled back to a checkpoint; later batches are re-executed, or their state is fetched.
     /// </summary>
     void OnRolledBack(ReplicaId replica, SeqNum checkpoint) { }
 

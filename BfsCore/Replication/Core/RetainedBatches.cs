@@ -3,25 +3,25 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// What the log of a replica says committed, and what it has not executed again: after a power failure the others may
-/// have lost it, and then it may never have been (docs/protocol.md, "After a power failure").
+/// Batches that the vote log records as committed, but that were not re-executed: after a power failure the other
+/// replicas may have lost them, and a new view may then drop them (docs/protocol.md, "After a power failure").
 /// </summary>
 internal sealed class RetainedBatches
 {
     private readonly SortedDictionary<long, ViewChangeEntry> _batches = [];
     private readonly SortedDictionary<long, Digest> _checkpoints = [];
 
-    /// <summary>The last number; zero when there is none.</summary>
+    /// <summary>The highest sequence number; zero if there is none.</summary>
     public SeqNum Last => _batches.Count > 0 ? new(_batches.Last().Key) : default;
 
-    /// <summary>In order of number, each with the view in which this replica learned of it.</summary>
+    /// <summary>In sequence order, each with the view in which this replica learned of it.</summary>
     public IEnumerable<ViewChangeEntry> Batches => _batches.Values;
 
-    /// <summary>The states after some of them, in order of number.</summary>
+    /// <summary>The checkpoints that these batches produce, in sequence order.</summary>
     public IEnumerable<ViewChangeEntry> Checkpoints =>
         _checkpoints.Select(c => new ViewChangeEntry(new SeqNum(c.Key), c.Value, default));
 
-    /// <summary>Takes over all that another one has.</summary>
+    /// <summary>Moves all entries of another instance into this one.</summary>
     public void Take(RetainedBatches from)
     {
         foreach (ViewChangeEntry batch in from.Batches)
@@ -51,8 +51,7 @@ internal sealed class RetainedBatches
         _checkpoints.TryGetValue(checkpoint.Value, out Digest own) && own == state;
 
     /// <summary>
-    /// Lets go of what a new view has decided otherwise: from the first number on at which it has something else, or
-    /// nothing.
+    /// Discards the batches from the first number at which a new view has a different batch, or none.
     /// </summary>
     public void HoldTo(in NewView newView)
     {

@@ -1,13 +1,13 @@
 namespace BfsCore.Replication;
 
-/// <summary>How long messages between this replica and others take.</summary>
+/// <summary>Round-trip times between this replica and its peers.</summary>
 internal sealed class RoundTrips(ReplicaId id, ClusterConfig config, INetwork network)
 {
     private readonly long[] _micros = new long[config.N];
 
     /// <summary>
-    /// Of the f nearest replicas but the primary the furthest. If the primary lies, one of these is correct: it and
-    /// those that help it cannot make the network look slower than it is.
+    /// The round-trip time to the f-th nearest replica other than the primary. If the primary is faulty, one of those f
+    /// is correct, so the primary and its accomplices cannot make the network look slower than it is.
     /// </summary>
     public long Beside(ReplicaId primary)
     {

@@ -5,8 +5,8 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// A request that a replica keeps: the whole message in a pooled buffer, shared by the client's slot and by the log
-/// entries whose batch names it, and returned to the pool when the last of them lets go.
+/// A request held by a replica: the whole message in a pooled, reference-counted buffer, shared by the client's slot
+/// and the log entries whose batches contain it.
 /// </summary>
 public sealed class StoredRequest
 {
@@ -29,34 +29,34 @@ public sealed class StoredRequest
     public Digest Digest { get; internal set; }
     public int OperationBytes { get; internal set; }
 
-    /// <summary>Condition 1 of §3.2.2 held: the MAC for this replica was right.</summary>
+    /// <summary>Condition 1 of §3.2.2 held: the MAC for this replica was valid.</summary>
     public bool Authentic { get; internal set; }
 
-    /// <summary>A signature came with it; whether it is right is checked when that matters.</summary>
+    /// <summary>The request carries a signature, which is verified only when needed.</summary>
     public bool Signed { get; internal set; }
 
-    /// <summary>The signature was checked and is right: no correct replica can refuse this request.</summary>
+    /// <summary>The signature was verified: no correct replica can reject this request.</summary>
     public bool Proven { get; internal set; }
 
-    /// <summary>Waits among the requests of suspected clients.</summary>
+    /// <summary>The request is in the queue of suspected clients.</summary>
     internal bool OfSuspect { get; set; }
 
-    /// <summary>The client sent it again: the reply is to be in full (§5.1.1).</summary>
+    /// <summary>The client retransmitted the request, and gets the full reply (§5.1.1).</summary>
     public bool WantsFullReply { get; internal set; }
 
-    /// <summary>In a batch whose pre-prepare this replica, as primary, has sent in the present view.</summary>
+    /// <summary>The request is in a batch that this replica, as primary, has proposed in the current view.</summary>
     public bool Ordered { get; internal set; }
 
-    /// <summary>Place in the order of arrival: buffers are used again, this number is not.</summary>
+    /// <summary>The arrival number. It identifies the request, since buffers are reused.</summary>
     internal long Arrival { get; set; }
 
     /// <summary>When it was queued, on the monotonic clock.</summary>
     internal long ArrivedMicros { get; set; }
 
-    /// <summary>The primary does not order it before, as others may not have it yet; zero: at once.</summary>
+    /// <summary>The primary delays the request until then, as backups may not have it yet; zero: no delay.</summary>
     internal long OrderableMicros { get; set; }
 
-    /// <summary>When it was last passed on to the primary.</summary>
+    /// <summary>When it was last forwarded to the primary.</summary>
     internal long RelayedMicros { get; set; }
     internal StoredRequest? Next { get; set; }
     internal StoredRequest? Previous { get; set; }
@@ -66,7 +66,7 @@ public sealed class StoredRequest
 
     public ReadOnlySpan<byte> Operation => Buffer.AsSpan(Request.HeaderBytes, OperationBytes);
 
-    internal void KeepBlocks(ReadOnlySpan<Digest> blocks)
+    internal void SetBlocks(ReadOnlySpan<Digest> blocks)
     {
         if (Blocks.Length < blocks.Length)
         {
@@ -78,30 +78,29 @@ public sealed class StoredRequest
 }
 
 /// <summary>
-/// Buffers for requests, in sizes of which four lie between a power of two and the next; steady state allocates
-/// nothing. A log holds thousands of requests: in buffers of the largest size, those of 4 KB would take as much memory
-/// as the drive has in use.
+/// A pool of request buffers, with four size classes per power of two; the steady state allocates nothing. A log holds
+/// thousands of requests: in maximum-size buffers, 4 KB requests would take as much memory as the drive's data.
 /// </summary>
 public sealed class RequestPool(MessageFormat format)
 {
-    private const int SmallestBits = 9;
+    private const int MinBits = 9;
 
-    /// <summary>What is kept for later; more than the log of a busy replica lets go of at a checkpoint.</summary>
-    private const long MaxSpareBytes = 128L << 20;
+    /// <summary>The limit on free buffers; more than a busy replica's log releases at a checkpoint.</summary>
+    private const long MaxFreeBytes = 128L << 20;
 
-    private readonly Stack<StoredRequest>[] _spare = [.. Enumerable
+    private readonly Stack<StoredRequest>[] _free = [.. Enumerable
         .Range(0, ClassOf(Request.SizeFor(Limits.MaxOperationBytes, format) + Request.SignatureBytes) + 1)
         .Select(_ => new Stack<StoredRequest>())];
 
-    private long _spareBytes;
+    private long _freeBytes;
 
-    /// <summary>Buffers in use, bytes.</summary>
+    /// <summary>The total size of the buffers in use.</summary>
     public long InUseBytes { get; private set; }
 
-    /// <summary>Keeps a copy of a request; the caller holds one reference.</summary>
+    /// <summary>Stores a copy of a request; the caller holds one reference.</summary>
     public StoredRequest Keep(in Request request, int clientIndex, bool authentic, bool proven = false)
     {
-        // With room for its signature: the signed copy of it may take its place.
+        // Leaves room for a signature: a signed copy may replace this one.
         StoredRequest stored = Take(ClassOf(Request.SizeFor(request.OperationBytes, format) + Request.SignatureBytes));
         Fill(stored, request, proven);
         stored.ClientIndex = clientIndex;
@@ -120,7 +119,7 @@ public sealed class RequestPool(MessageFormat format)
         return stored;
     }
 
-    /// <summary>The same request came again, signed this time: keeps that copy of it instead.</summary>
+    /// <summary>Replaces a stored request with a signed copy of it.</summary>
     public static void Replace(StoredRequest stored, in Request request, bool proven)
     {
         BfsAssert.That(stored.Digest == request.Digest && request.Signed && !stored.Proven);
@@ -131,7 +130,7 @@ public sealed class RequestPool(MessageFormat format)
     {
         request.Message.CopyTo(stored.Buffer);
         stored.SizeBytes = request.Message.Length;
-        stored.KeepBlocks(request.Blocks);
+        stored.SetBlocks(request.Blocks);
         stored.Signed = request.Signed || proven;
         stored.Proven = proven;
     }
@@ -146,10 +145,10 @@ public sealed class RequestPool(MessageFormat format)
             BfsAssert.That(!request.Queued);
             int bytes = request.Buffer.Length;
             InUseBytes -= bytes;
-            if (_spareBytes + bytes <= MaxSpareBytes)
+            if (_freeBytes + bytes <= MaxFreeBytes)
             {
-                _spareBytes += bytes;
-                _spare[ClassOf(bytes)].Push(request);
+                _freeBytes += bytes;
+                _free[ClassOf(bytes)].Push(request);
             }
         }
     }
@@ -158,21 +157,21 @@ public sealed class RequestPool(MessageFormat format)
     {
         int bytes = BytesOf(sizeClass);
         InUseBytes += bytes;
-        if (!_spare[sizeClass].TryPop(out StoredRequest? stored))
+        if (!_free[sizeClass].TryPop(out StoredRequest? stored))
         {
             return new StoredRequest(GC.AllocateUninitializedArray<byte>(bytes));
         }
-        _spareBytes -= bytes;
+        _freeBytes -= bytes;
         return stored;
     }
 
-    /// <summary>The class of the smallest buffers that so many bytes fit in.</summary>
+    /// <summary>The smallest size class that holds the given size.</summary>
     private static int ClassOf(int bytes)
     {
-        int last = Math.Max(bytes - 1, 1 << SmallestBits);
+        int last = Math.Max(bytes - 1, 1 << MinBits);
         int bits = BitOperations.Log2((uint)last);
-        return ((bits - SmallestBits) * 4) + ((last >> (bits - 2)) & 3);
+        return ((bits - MinBits) * 4) + ((last >> (bits - 2)) & 3);
     }
 
-    private static int BytesOf(int sizeClass) => (5 + (sizeClass & 3)) << (SmallestBits - 2 + (sizeClass >> 2));
+    private static int BytesOf(int sizeClass) => (5 + (sizeClass & 3)) << (MinBits - 2 + (sizeClass >> 2));
 }

@@ -2,9 +2,7 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>
-/// What a VIEW-CHANGE message says: h, C, P and Q of §3.2.4, the sets in ascending order of number.
-/// </summary>
+/// <summary>The content of a VIEW-CHANGE: h, C, P and Q of §3.2.4, each set in ascending sequence order.</summary>
 public sealed record ViewChangeFacts(ReplicaId Replica, SeqNum StableCheckpoint,
     IReadOnlyList<ViewChangeEntry> Checkpoints,
     IReadOnlyList<ViewChangeEntry> Prepared, IReadOnlyList<ViewChangeEntry> PrePrepared)
@@ -32,25 +30,25 @@ public sealed record ViewChangeFacts(ReplicaId Replica, SeqNum StableCheckpoint,
     /// <summary>The P entry for a number, if there is one.</summary>
     public bool TryGetPrepared(SeqNum seq, out ViewChangeEntry entry)
     {
-        int at = FirstFrom(Prepared, seq);
+        int at = LowerBound(Prepared, seq);
         bool found = at < Prepared.Count && Prepared[at].Seq == seq;
         entry = found ? Prepared[at] : default;
         return found;
     }
 
-    /// <summary>What Q names for a number.</summary>
+    /// <summary>The Q entries for a number.</summary>
     public IEnumerable<ViewChangeEntry> PrePreparedAt(SeqNum seq)
     {
-        for (int i = FirstFrom(PrePrepared, seq); i < PrePrepared.Count && PrePrepared[i].Seq == seq; i++)
+        for (int i = LowerBound(PrePrepared, seq); i < PrePrepared.Count && PrePrepared[i].Seq == seq; i++)
         {
             yield return PrePrepared[i];
         }
     }
 
-    /// <summary>Whether Q names that batch, in that view or a later one.</summary>
+    /// <summary>Whether Q contains the batch, with its view or a later one.</summary>
     public bool SaysPrePrepared(in ViewChangeEntry batch)
     {
-        for (int i = FirstFrom(PrePrepared, batch.Seq); i < PrePrepared.Count && PrePrepared[i].Seq == batch.Seq; i++)
+        for (int i = LowerBound(PrePrepared, batch.Seq); i < PrePrepared.Count && PrePrepared[i].Seq == batch.Seq; i++)
         {
             if (PrePrepared[i].Digest == batch.Digest && PrePrepared[i].View >= batch.View)
             {
@@ -61,9 +59,10 @@ public sealed record ViewChangeFacts(ReplicaId Replica, SeqNum StableCheckpoint,
     }
 
     /// <summary>
-    /// Where the entries of a number begin, or would: the decision asks for each number of the log, several times.
+    /// The index of the first entry at or above a number. A binary search, because the decision procedure looks up each
+    /// number of the log several times.
     /// </summary>
-    private static int FirstFrom(IReadOnlyList<ViewChangeEntry> entries, SeqNum seq)
+    private static int LowerBound(IReadOnlyList<ViewChangeEntry> entries, SeqNum seq)
     {
         (int low, int high) = (0, entries.Count);
         while (low < high)

@@ -3,18 +3,18 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// PSet and QSet (§3.2.4, Figure 3-2): what prepared and what pre-prepared here in earlier views, for the numbers of
-/// the log. In order of number, so that they can be sent as they are.
+/// PSet and QSet (§3.2.4, Figure 3-2): the batches that prepared and that pre-prepared here in earlier views, for the
+/// numbers of the log. Sorted by sequence number, as in a VIEW-CHANGE.
 /// </summary>
 public sealed class ViewChangeSets(int f)
 {
     private readonly SortedDictionary<long, ViewChangeEntry> _prepared = [];
     private readonly SortedDictionary<long, List<ViewChangeEntry>> _prePrepared = [];
 
-    // In BFT-PK, what proves the entries of P.
+    // In BFT-PK, the certificates of P's entries.
     private readonly SortedDictionary<long, byte[]> _certificates = [];
 
-    /// <summary>Takes over what the log says of a view that is being left.</summary>
+    /// <summary>Adds a log entry of the view that is being left.</summary>
     public void Add(LogEntry entry)
     {
         var found = new ViewChangeEntry(entry.Seq, entry.Digest, entry.View);
@@ -26,7 +26,7 @@ public sealed class ViewChangeSets(int f)
         AddPrePrepared(found);
     }
 
-    /// <summary>Keeps what proves the entry of P for a number.</summary>
+    /// <summary>Stores the certificate of P's entry for a number.</summary>
     public void Certify(SeqNum seq, byte[] certificate)
     {
         if (certificate.Length > 0)
@@ -37,7 +37,7 @@ public sealed class ViewChangeSets(int f)
 
     public byte[] CertificateOf(SeqNum seq) => _certificates[seq.Value];
 
-    /// <summary>Adds to Q alone.</summary>
+    /// <summary>Adds to Q only.</summary>
     public void AddPrePrepared(ViewChangeEntry found)
     {
         if (!_prePrepared.TryGetValue(found.Seq.Value, out List<ViewChangeEntry>? known))
@@ -48,14 +48,14 @@ public sealed class ViewChangeSets(int f)
         known.Add(found);
         if (known.Count > f + 2)
         {
-            // Forgets the one of the lowest view: f+1 correct replicas know that it did not commit up to there.
+            // Evicts the entry with the lowest view: f+1 correct replicas know that it did not commit up to that view.
             known.Remove(known.MinBy(q => q.View.Value));
         }
     }
 
     /// <summary>
-    /// That a batch above a number prepared is from now on no more than that it pre-prepared. Of what pre-prepared
-    /// there up to that view, it is all that is left.
+    /// Demotes the batches above a number from prepared to pre-prepared. Each also removes from Q the other batches of
+    /// its number up to its view.
     /// </summary>
     public void WeakenAbove(SeqNum seq)
     {
@@ -66,10 +66,8 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
-    /// <summary>
-    /// A batch that committed: no other can have its number, in any view up to the one that is named.
-    /// </summary>
-    /// <param name="binds">It is in P too.</param>
+    /// <summary>Adds a committed batch: no other batch can have its number in any view up to the given one.</summary>
+    /// <param name="binds">Adds it to P as well as to Q.</param>
     public void AddCommitted(in ViewChangeEntry batch, bool binds)
     {
         _prePrepared[batch.Seq.Value] = [batch];
@@ -79,8 +77,11 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
-    /// <summary>The same; P names no other batch there, and this one with no earlier view than the mark.</summary>
-    /// <param name="durableIn">The view in which a quorum was known to have it on its disks; null if in none.</param>
+    /// <summary>
+    /// Adds a committed batch. P then has no other batch at its number, and has this one with a view no earlier than
+    /// that of the durability mark.
+    /// </summary>
+    /// <param name="durableIn">The view in which the batch was known to be quorum-durable; null if none.</param>
     internal void AddCommitted(in ViewChangeEntry batch, View? durableIn)
     {
         AddCommitted(batch, binds: false);
@@ -97,8 +98,9 @@ public sealed class ViewChangeSets(int f)
     }
 
     /// <summary>
-    /// Removes from P what a new view has gone on without: it did not commit, or was undone. After a cold restart
-    /// nobody else may have it in Q, and with one replica missing it would keep every later view from being decided.
+    /// Removes from P the batches that a new view omits: they did not commit, or were rolled back. After a cold restart
+    /// no other replica may have such a batch in Q, and with one replica down it would block every later view's
+    /// decision.
     /// </summary>
     internal void HoldTo(in NewView newView)
     {
@@ -112,7 +114,7 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
-    /// <summary>What this replica's own VIEW-CHANGE said, when it is read back after a restart.</summary>
+    /// <summary>Restores the sets from this replica's logged VIEW-CHANGE after a restart.</summary>
     public void Replace(ViewChangeFacts facts)
     {
         _prepared.Clear();
@@ -132,9 +134,7 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
-    /// <summary>
-    /// Everything up to the stable checkpoint is no longer needed. Allocates nothing while there is nothing.
-    /// </summary>
+    /// <summary>Discards the entries up to the stable checkpoint. Does not allocate while the sets are empty.</summary>
     public void DiscardThrough(SeqNum stable)
     {
         Discard(_prepared, stable.Value);
@@ -155,7 +155,7 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
-    /// <summary>Forgets everything above a number; whether there was anything.</summary>
+    /// <summary>Discards the entries above a number; returns whether there were any.</summary>
     public bool DiscardAbove(SeqNum bound)
     {
         int before = _prepared.Count + _prePrepared.Count;
@@ -170,7 +170,7 @@ public sealed class ViewChangeSets(int f)
         return _prepared.Count + _prePrepared.Count < before;
     }
 
-    /// <summary>Whether P or Q names the batch.</summary>
+    /// <summary>Whether P or Q contains the batch.</summary>
     public bool Names(SeqNum seq, Digest digest) =>
         (_prepared.TryGetValue(seq.Value, out ViewChangeEntry p) && p.Digest == digest)
         || (_prePrepared.TryGetValue(seq.Value, out List<ViewChangeEntry>? known)

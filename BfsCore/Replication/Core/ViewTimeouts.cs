@@ -1,141 +1,141 @@
 namespace BfsCore.Replication;
 
-/// <summary>How things stand in the view, for the <see cref="ViewTimeouts"/>.</summary>
+/// <summary>The state of the current view, as input to <see cref="ViewTimeouts"/>.</summary>
 /// <param name="IsActive">The view has been entered.</param>
-/// <param name="BatchInFlight">The number of the batch that is to commit next; zero when there is none.</param>
-/// <param name="FirstRequest">The arrival of the request that the primary is held to; zero when none waits.</param>
+/// <param name="BatchInFlight">The sequence number of the next batch to commit; zero if there is none.</param>
+/// <param name="FirstRequest">The arrival number of the request that the primary must order; zero if none.</param>
 /// <param name="AnotherHasLeft">Another replica is in a later view, not far ahead.</param>
 /// <param name="IsBehind">A correct replica has committed more than this one.</param>
 internal readonly record struct ViewProgress(bool IsActive, bool IsPrimary, bool StateIsWhole, long BatchInFlight,
     long FirstRequest, bool AnotherHasLeft, bool IsBehind);
 
 /// <summary>
-/// All timers of views. It is told what is heard, executed and entered, and says why to leave the view: what must come
-/// about takes too long (§2.3.5), the primary is slower than it could be (pitfall 9), or somebody has left alone.
+/// The view-change timers. They decide when to leave a view: progress has timed out (§2.3.5), the primary is slower
+/// than it could be (pitfall 9), or another replica has left alone.
 /// </summary>
-/// <param name="roundTrips">What the network does, which is no fault of the primary.</param>
-/// <param name="links">While this replica's own link is congested, it waits longer for what may be queued.</param>
+/// <param name="roundTrips">Network latency, for which the primary is not blamed.</param>
+/// <param name="links">Timeouts are extended while this replica's link is congested: messages may be queued.</param>
 internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrips roundTrips, LinkSurvey? links)
 {
     /// <summary>
-    /// The timeout doubles with each view that brings nothing, up to this many times the configured one (pitfall 20).
+    /// The timeout doubles with each view without progress, up to this multiple of the configured one (pitfall 20).
     /// </summary>
     private const int MaxTimeouts = 8;
     private const int MaxTimeoutDoublings = 5;
 
-    /// <summary>Response times that a request may take before its primary is suspected.</summary>
+    /// <summary>The timeout of a request, in average response times.</summary>
     private const int TimeoutResponses = 64;
 
-    /// <summary>
-    /// So many times as long as this replica's own disk takes it waits for others, as theirs may be as slow.
-    /// </summary>
+    /// <summary>The minimum timeout, in local disk sync times: the other replicas' disks may be as slow.</summary>
     private const int TimeoutSyncs = 4;
 
-    /// <summary>Bounded, in configured timeouts: a faulty primary can fill the link itself.</summary>
-    private const int FullLinkTimeouts = 4;
+    /// <summary>
+    /// The extension for a congested link, in configured timeouts. Bounded, because a faulty primary can cause the
+    /// congestion.
+    /// </summary>
+    private const int CongestionTimeouts = 4;
 
-    /// <summary>A replica that comes to its own timer this late, microseconds, was held up itself.</summary>
-    private const long HeldUpMicros = 20_000;
+    /// <summary>A timer that fires this late shows that this process was stalled.</summary>
+    private const long StallMicros = 20_000;
 
     /// <summary>
-    /// How long another must have been away alone before this one follows, in configured timeouts: it may come back by
-    /// ordinary means.
+    /// The delay before following a replica that left alone, in configured timeouts: it may return by itself.
     /// </summary>
-    private const int AwayTimeouts = 4;
+    private const int FollowDelayTimeouts = 4;
 
-    /// <summary>Between two times that this replica follows, in configured timeouts.</summary>
-    private const int RestTimeouts = 32;
+    /// <summary>The minimum interval between two such view changes, in configured timeouts.</summary>
+    private const int CooldownTimeouts = 32;
 
     private readonly FailureDetector _detector = new(id, config.N, config.Quorums);
     private readonly PrimaryWatch _watch = new(config.N) { RoundTripMicros = roundTrips.Beside };
-    private readonly long _longestTimeoutMicros = config.ViewChangeTimeoutMillis * 1000L;
+    private readonly long _configuredMicros = config.ViewChangeTimeoutMillis * 1000L;
     private long _deadlineMicros = long.MaxValue;
     private Wait _batchWait;
     private Wait _requestWait;
-    private bool _extended;
+    private bool _stallExtended;
     private int _timeoutDoublings;
     private SeqNum _rotatedAt;
     private long _followMicros = long.MaxValue;
-    private long _restUntilMicros;
+    private long _cooldownUntilMicros;
 
-    // How long this replica's disk takes, since when it is busy, and until when what is due is therefore waited for.
+    // The local disk's sync time, the start of the sync in flight, and the deadline after extensions.
     private long _syncMicros;
     private long? _syncSinceMicros;
-    private long _disksUntilMicros;
+    private long _extendedUntilMicros;
 
-    // What is usual; until that is known, the longest that is allowed.
+    // The average response time; it starts at the value that gives the longest timeout.
     private long _responseMicros = config.ViewChangeTimeoutMillis * 1000L / TimeoutResponses;
 
     /// <summary>
-    /// Something that has to come about in this view, and until when. There are two: that the batch under way commits
-    /// (when it was executed tentatively its requests have left the queue, but clients may still lack replies), and
-    /// that the first request which no replica can refuse is executed, however many others are meanwhile (pitfall 10).
+    /// An event that must occur in this view, and its deadline. There are two. The batch in flight must commit: after
+    /// tentative execution its requests have left the queue, but clients may still lack replies. And the first request
+    /// that no replica can reject must execute, however many others execute meanwhile (pitfall 10).
     /// </summary>
     private struct Wait
     {
-        public long What;
+        public long Target;
         public long DeadlineMicros;
     }
 
-    /// <summary>When <see cref="Tick"/> has something to do.</summary>
-    public long DeadlineMicros => Math.Min(Math.Max(_deadlineMicros, _disksUntilMicros), _followMicros);
+    /// <summary>When <see cref="Tick"/> is next due.</summary>
+    public long DeadlineMicros => Math.Min(Math.Max(_deadlineMicros, _extendedUntilMicros), _followMicros);
 
     /// <summary>
-    /// From measured response times, between a quarter and the whole of the configured timeout; doubled for each view
-    /// that brought nothing.
+    /// The timeout, derived from measured response times: between a quarter and all of the configured timeout, and
+    /// doubled for each view without progress.
     /// </summary>
     private long TimeoutMicros
     {
         get
         {
             long first =
-                Math.Clamp(_responseMicros * TimeoutResponses, _longestTimeoutMicros / 4, _longestTimeoutMicros);
-            return Math.Min(first << _timeoutDoublings, MaxTimeouts * _longestTimeoutMicros);
+                Math.Clamp(_responseMicros * TimeoutResponses, _configuredMicros / 4, _configuredMicros);
+            return Math.Min(first << _timeoutDoublings, MaxTimeouts * _configuredMicros);
         }
     }
 
-    /// <summary>Something authentic came from another replica.</summary>
+    /// <summary>Records an authenticated message from another replica.</summary>
     public void Heard(ReplicaId replica, long nowMicros) => _detector.Heard(replica, nowMicros);
 
-    /// <summary>A request that had waited here was executed: what is usual now, as a moving average.</summary>
+    /// <summary>Adds an executed request's queueing time to the moving average of response times.</summary>
     public void Answered(long waitedMicros) => _responseMicros += (waitedMicros - _responseMicros) / 16;
 
-    /// <summary>A request of a batch was executed.</summary>
+    /// <summary>Records the execution of an ordered request.</summary>
     public void Executed(int client, int operationBytes) => _watch.Executed(operationBytes, client);
 
-    /// <summary>A client waits for longer than usual, it says; so long for the primary, as this replica saw.</summary>
+    /// <summary>Records a client's complaint, and how long this replica saw its request wait for the primary.</summary>
     public void Complained(int client, long nowMicros, long waitedMicros) =>
         _watch.Complained(client, nowMicros, waitedMicros);
 
-    /// <summary>Something new has committed in this view: its primary deserves trust again.</summary>
+    /// <summary>A new batch has committed in this view: resets the backoff.</summary>
     public void Committed() => _timeoutDoublings = 0;
 
     /// <summary>
-    /// This replica was catching up, or nothing could be ordered: what came about says nothing of the primary.
+    /// Discards the current throughput sample: this replica was catching up, or nothing could be ordered.
     /// </summary>
     public void Disregard(long nowMicros) => _watch.Disregard(nowMicros);
 
-    /// <summary>The log is on its way to this replica's disk.</summary>
+    /// <summary>A sync of the log has started.</summary>
     public void SyncBegan(long nowMicros) => _syncSinceMicros = nowMicros;
 
-    /// <summary>It is there. One that was fast does not show that the next will be.</summary>
+    /// <summary>The sync has completed. The estimate decays slowly: one fast sync does not predict the next.</summary>
     public void SyncEnded(long nowMicros)
     {
         _syncMicros = Math.Max(nowMicros - (_syncSinceMicros ?? nowMicros), _syncMicros - (_syncMicros / 8));
         _syncSinceMicros = null;
     }
 
-    /// <summary>How much longer than usual is waited for others because of the disks.</summary>
-    private long ForDisksMicros(long nowMicros)
+    /// <summary>The timeout's extension for slow disks.</summary>
+    private long DiskExtensionMicros(long nowMicros)
     {
         long sync = Math.Max(_syncMicros, nowMicros - (_syncSinceMicros ?? nowMicros));
-        return Math.Max(0, Math.Min(TimeoutSyncs * sync, MaxTimeouts * _longestTimeoutMicros) - TimeoutMicros);
+        return Math.Max(0, Math.Min(TimeoutSyncs * sync, MaxTimeouts * _configuredMicros) - TimeoutMicros);
     }
 
-    /// <summary>The view was left: nothing is waited for until 2f+1 have left it.</summary>
+    /// <summary>Stops the timer until 2f+1 replicas have left the view.</summary>
     public void Leave() => _deadlineMicros = long.MaxValue;
 
-    /// <summary>2f+1 have left for this view or a later one: the new view is due (§2.3.5).</summary>
+    /// <summary>2f+1 replicas have moved to this view or a later one: starts the NEW-VIEW timer (§2.3.5).</summary>
     public void ExpectNewView(long nowMicros) =>
         _deadlineMicros = _deadlineMicros == long.MaxValue ? nowMicros + TimeoutMicros : _deadlineMicros;
 
@@ -147,8 +147,8 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrip
     }
 
     /// <summary>
-    /// Views change regularly (pitfall 9), so that no primary stays for ever: all leave when the same batch has
-    /// committed, so that nobody leaves alone. Batches are executed again after a rollback; that counts once.
+    /// Views rotate periodically, so that no primary stays forever (pitfall 9). All replicas leave at the same
+    /// committed batch, so none leaves alone. A batch that is re-executed after a rollback counts once.
     /// </summary>
     public bool IsRotationDue(SeqNum committed)
     {
@@ -161,15 +161,15 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrip
         return true;
     }
 
-    /// <summary>Time has passed.</summary>
-    /// <param name="firstIsProven">Asked before the primary is blamed for the first waiting request.</param>
-    /// <param name="anotherFirst">The primary is now held to another request than before.</param>
+    /// <summary>Advances the timers.</summary>
+    /// <param name="firstIsProven">Checked before the primary is blamed for the first waiting request.</param>
+    /// <param name="anotherFirst">The request timer now runs for a different request.</param>
     /// <returns>Why to leave the view, or <see cref="ViewChangeReason.None"/>.</returns>
     public ViewChangeReason Tick(in ViewProgress progress, long nowMicros, Func<bool> firstIsProven,
         out bool anotherFirst)
     {
         anotherFirst = false;
-        _disksUntilMicros = 0;
+        _extendedUntilMicros = 0;
         if (FollowsLoneLeaver(progress, nowMicros))
         {
             return ViewChangeReason.AnotherLeft;
@@ -181,13 +181,13 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrip
                 progress.IsPrimary || !progress.StateIsWhole ? 0 : progress.FirstRequest, progress, nowMicros);
             if (_detector.TryReconnect())
             {
-                // They have the usual time to tell what came about meanwhile.
+                // The peers get a full timeout to retransmit what this replica missed.
                 Restart(ref _batchWait, nowMicros);
                 Restart(ref _requestWait, nowMicros);
             }
             _deadlineMicros = Math.Min(_batchWait.DeadlineMicros, _requestWait.DeadlineMicros);
         }
-        if (IsTimeUp(progress, nowMicros, firstIsProven))
+        if (HasTimedOut(progress, nowMicros, firstIsProven))
         {
             _timeoutDoublings = Math.Min(_timeoutDoublings + 1, MaxTimeoutDoublings);
             return progress.IsActive ? ViewChangeReason.Timeout : ViewChangeReason.BadNewView;
@@ -195,44 +195,44 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrip
         return PrimaryIsTooSlow(progress, nowMicros) ? ViewChangeReason.SlowPrimary : ViewChangeReason.None;
     }
 
-    private bool IsTimeUp(in ViewProgress progress, long nowMicros, Func<bool> firstIsProven)
+    private bool HasTimedOut(in ViewProgress progress, long nowMicros, Func<bool> firstIsProven)
     {
         if (nowMicros < _deadlineMicros)
         {
             return false;
         }
-        _disksUntilMicros = _deadlineMicros + Math.Max(ForDisksMicros(nowMicros),
-            links is { AreQueueing: true } ? FullLinkTimeouts * _longestTimeoutMicros : 0);
-        long late = nowMicros - _disksUntilMicros;
+        _extendedUntilMicros = _deadlineMicros + Math.Max(DiskExtensionMicros(nowMicros),
+            links is { AreQueueing: true } ? CongestionTimeouts * _configuredMicros : 0);
+        long late = nowMicros - _extendedUntilMicros;
         if (!progress.IsActive || late < 0)
         {
             return late >= 0;
         }
-        if (late > HeldUpMicros && !_extended)
+        if (late > StallMicros && !_stallExtended)
         {
-            // This process stood still, and what the primary sent meanwhile has not been read yet.
+            // This process was stalled, and has not yet read what the primary sent meanwhile.
             _deadlineMicros = nowMicros + Math.Min(late, TimeoutMicros);
             _batchWait.DeadlineMicros = Math.Max(_batchWait.DeadlineMicros, _deadlineMicros);
             _requestWait.DeadlineMicros = Math.Max(_requestWait.DeadlineMicros, _deadlineMicros);
-            _extended = true;
+            _stallExtended = true;
             return false;
         }
         if (progress.IsBehind)
         {
-            // The group goes on: what is missing here comes from the others, and then the primary has its time again.
+            // The others are making progress: catch up from them, and give the primary a new timeout.
             Restart(ref _batchWait, nowMicros);
             Restart(ref _requestWait, nowMicros);
             _deadlineMicros = Math.Min(_batchWait.DeadlineMicros, _requestWait.DeadlineMicros);
             return false;
         }
-        // They may have been heard until its links broke, just after the wait began. Replicas that wait speak again
-        // within three times the time that they have waited.
-        if (_detector.WaitsCutOff(nowMicros - (TimeoutMicros * 2 / 3)))
+        // The links may have failed just after the wait began, so only recent messages count. Waiting replicas send
+        // again within three times the time that they have waited.
+        if (_detector.DetectPartition(nowMicros - (TimeoutMicros * 2 / 3)))
         {
             _deadlineMicros = _batchWait.DeadlineMicros = _requestWait.DeadlineMicros = long.MaxValue;
             return false;
         }
-        // A client's forgery is no fault of the primary. The next request gets its own time.
+        // The primary is not blamed for a client's forgery. The next request gets its own timeout.
         return nowMicros >= _batchWait.DeadlineMicros || firstIsProven();
     }
 
@@ -241,35 +241,35 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrip
             _responseMicros);
 
     /// <summary>
-    /// Goes on waiting for the same thing, or begins to for another one (then true); zero is nothing.
+    /// Sets the awaited event (zero: none). Returns true, and restarts the timer, if it is a new one.
     /// </summary>
-    private bool WaitFor(ref Wait wait, long what, in ViewProgress progress, long nowMicros)
+    private bool WaitFor(ref Wait wait, long target, in ViewProgress progress, long nowMicros)
     {
-        bool another = what != wait.What && what != 0;
-        if (what == 0)
+        bool changed = target != wait.Target && target != 0;
+        if (target == 0)
         {
             wait.DeadlineMicros = long.MaxValue;
         }
-        else if (another)
+        else if (changed)
         {
-            _extended = false;
+            _stallExtended = false;
             _detector.Restart();
-            // Backups go first: they can replace a primary, it can only resign.
+            // Backups time out first: they can replace a primary, which itself can only resign.
             wait.DeadlineMicros = nowMicros + (progress.IsPrimary ? 2 * TimeoutMicros : TimeoutMicros);
         }
-        wait.What = what;
-        return another;
+        wait.Target = target;
+        return changed;
     }
 
     private void Restart(ref Wait wait, long nowMicros) =>
-        wait.DeadlineMicros = wait.What == 0 ? long.MaxValue : nowMicros + TimeoutMicros;
+        wait.DeadlineMicros = wait.Target == 0 ? long.MaxValue : nowMicros + TimeoutMicros;
 
     /// <summary>
-    /// Following one that left its view alone. A replica that was slow itself may take its primary for slow, and leave
-    /// a view that nobody else sees a reason to leave; by §2.3.5 it stays out of agreement until f+1 others leave too,
-    /// and the group meanwhile tolerates one fault less. Any replica may leave its view at any time, so the others go
-    /// with it, after some time and seldom: a liar that leaves again and again costs one view change in <see
-    /// cref="RestTimeouts"/> timeouts.
+    /// Whether to follow a replica that left the view alone. A slow replica may blame the primary and leave a view that
+    /// the others have no reason to leave. By §2.3.5 it stays out of agreement until f+1 others leave too, and
+    /// meanwhile the cluster tolerates one fault less. Leaving a view is always safe, so the others follow, after a
+    /// delay and rate-limited: a faulty replica that keeps leaving costs one view change per
+    /// <see cref="CooldownTimeouts"/> timeouts.
     /// </summary>
     private bool FollowsLoneLeaver(in ViewProgress progress, long nowMicros)
     {
@@ -283,13 +283,13 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrip
             _followMicros = long.MaxValue;
             if (progress.AnotherHasLeft)
             {
-                _restUntilMicros = nowMicros + (RestTimeouts * _longestTimeoutMicros);
+                _cooldownUntilMicros = nowMicros + (CooldownTimeouts * _configuredMicros);
                 return true;
             }
         }
         else if (progress.AnotherHasLeft && _followMicros == long.MaxValue)
         {
-            _followMicros = Math.Max(nowMicros + (AwayTimeouts * _longestTimeoutMicros), _restUntilMicros);
+            _followMicros = Math.Max(nowMicros + (FollowDelayTimeouts * _configuredMicros), _cooldownUntilMicros);
         }
         return false;
     }

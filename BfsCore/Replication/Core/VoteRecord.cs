@@ -3,54 +3,55 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>What a record of the write-ahead log says. The numbers are on disk: never change them.</summary>
+/// <summary>The types of write-ahead log records. The numbers are on disk: never change them.</summary>
 internal enum VoteRecordKind : byte
 {
-    /// <summary>First in a generation: the stable checkpoint that it starts from, and the view.</summary>
+    /// <summary>The first record of a generation: its initial stable checkpoint and view.</summary>
     Base = 1,
 
     /// <summary>A batch pre-prepared here; the batch follows.</summary>
     PrePrepared = 2,
 
-    /// <summary>It prepared here.</summary>
+    /// <summary>A batch prepared here.</summary>
     Prepared = 3,
 
-    /// <summary>It committed, and all before it.</summary>
+    /// <summary>A batch committed, as did all before it.</summary>
     Committed = 4,
 
     /// <summary>A checkpoint is stable.</summary>
     Stable = 5,
 
-    /// <summary>This replica left for a view; its VIEW-CHANGE follows, which holds its P and Q.</summary>
+    /// <summary>This replica started a view change; its VIEW-CHANGE follows, with its P and Q.</summary>
     Left = 6,
 
-    /// <summary>It entered the view; the NEW-VIEW and the VIEW-CHANGEs of the others follow.</summary>
+    /// <summary>This replica entered the view; the NEW-VIEW and the others' VIEW-CHANGEs follow.</summary>
     Entered = 7,
 
-    /// <summary>A batch that P or Q names; the batch follows.</summary>
+    /// <summary>A batch in P or Q; the batch follows.</summary>
     OldBatch = 8,
 
     /// <summary>
-    /// Votes up to this number may be lost (zero: not known yet how far); nothing is voted for until it is stable.
+    /// Votes up to this number may be lost (zero: the bound is not known yet); no voting until it is stable.
     /// </summary>
     NonVoting = 9,
 
     /// <summary>The replica has resumed voting.</summary>
     Voting = 10,
 
-    /// <summary>It went back to this view in a recovery (§4.3.2).</summary>
+    /// <summary>The replica went back to this view in a recovery (§4.3.2).</summary>
     Retreated = 11,
 
     /// <summary>
-    /// As <see cref="Left"/>, but it was not sent: the VIEW-CHANGE is written again later, from the P and Q that this
-    /// one holds.
+    /// As <see cref="Left"/>, but the VIEW-CHANGE was not sent: it is rebuilt later from this record's P and Q.
     /// </summary>
     HeldBack = 12,
 
-    /// <summary>The digest of the state after a batch that committed, which others may have been told.</summary>
+    /// <summary>The state digest after a committed batch, which may have been announced.</summary>
     Checkpoint = 13,
 
-    /// <summary>2f+1 replicas have all through this number on their disks. The last such record counts.</summary>
+    /// <summary>
+    /// A durability mark: 2f+1 replicas have all batches through this number on disk. The last mark counts.
+    /// </summary>
     Durable = 14,
 
     /// <summary>
@@ -59,27 +60,25 @@ internal enum VoteRecordKind : byte
     /// </summary>
     ColdRestart = 15,
 
-    /// <summary>It had committed before the power failed, and the others may have lost it.</summary>
+    /// <summary>A batch that committed before a power failure, and that the others may have lost.</summary>
     Retained = 16,
 
-    /// <summary>
-    /// This checkpoint is provisional: a later view may still discard it. With zero none is any more.
-    /// </summary>
+    /// <summary>This checkpoint is provisional: a later view may still discard it. Zero ends that state.</summary>
     Provisional = 17,
 
-    /// <summary>The others went on without what had committed here above this number.</summary>
+    /// <summary>The others continued without the batches that had committed here above this number.</summary>
     Undone = 18,
 
-    /// <summary>A member change, which the image or a later batch may name; it follows.</summary>
+    /// <summary>A member change that the image or a later batch may refer to; the change follows.</summary>
     Member = 19,
 
-    /// <summary>The replica began this log without one, and has not voted since.</summary>
+    /// <summary>The replica started this log without an earlier one, and has not voted since.</summary>
     Blank = 20,
 
     /// <summary>The non-voting replica has learned through which number it must not vote.</summary>
     NonVotingThrough = 21,
 
-    /// <summary>The last view that it entered, in a log that begins between two views.</summary>
+    /// <summary>The last view entered, in a log that begins during a view change.</summary>
     LastEntered = 22,
 }
 
@@ -102,7 +101,7 @@ internal readonly ref struct VoteRecord
     public Digest Digest => Digest.Read(_record[24..]);
     public ReadOnlySpan<byte> Parts => _record[HeaderBytes..];
 
-    /// <summary>The first part, if it has this size; else nothing.</summary>
+    /// <summary>The first part, if it has this size; otherwise empty.</summary>
     public byte[] Proof(int sizeBytes)
     {
         ReadOnlySpan<byte> parts = Parts;

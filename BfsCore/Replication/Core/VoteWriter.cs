@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// <summary>Encodes the records of the write-ahead log: see <see cref="VoteRecord"/>.</summary>
 internal sealed class VoteWriter(IVoteLog log)
 {
-    /// <param name="certificate">What proves it: a certificate of BFT-PK, or a signed change.</param>
+    /// <param name="certificate">The record's proof: a BFT-PK certificate, or a signed member change.</param>
     public void Mark(VoteRecordKind kind, SeqNum seq, View view, in Digest digest,
         ReadOnlySpan<byte> certificate = default)
     {
@@ -18,7 +18,7 @@ internal sealed class VoteWriter(IVoteLog log)
         log.Append();
     }
 
-    /// <summary>A batch whole, and what it is to this replica in the view.</summary>
+    /// <summary>Logs a complete batch; the kind gives its role in the view.</summary>
     public void Batch(VoteRecordKind kind, View view, LogEntry entry)
     {
         ReadOnlySpan<byte> prePrepare = entry.PrePrepareMessage;
@@ -53,7 +53,7 @@ internal sealed class VoteWriter(IVoteLog log)
         log.Append();
     }
 
-    /// <summary>Messages that a view was left or entered with.</summary>
+    /// <summary>Logs the messages with which a view was left or entered.</summary>
     public void Messages(VoteRecordKind kind, SeqNum stable, View view, IReadOnlyList<byte[]> messages)
     {
         int size = VoteRecord.HeaderBytes;

@@ -1,58 +1,58 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// How far the disks are. What 2f+1 replicas have on theirs outlasts a power failure of all; but after one a replica
-/// can hold to that only if it remembers that they had it, or if all of them did (docs/protocol.md, "What is on the
-/// disks").
+/// Tracks what each replica has on disk. Batches on 2f+1 disks survive a power failure of all replicas; but afterwards
+/// a replica can rely on that only if it logged a durability mark, or if all replicas had them (docs/protocol.md, "What
+/// is on the disks").
 /// </summary>
 internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLog log)
 {
-    /// <summary>What each replica said of its disk in this view.</summary>
+    /// <summary>Each replica's reported disk progress in this view.</summary>
     private readonly SeqNum[] _claims = new SeqNum[config.N];
 
-    private readonly bool _waits = config.Durability == Durability.Disk;
+    private readonly bool _syncsToDisk = config.Durability == Durability.Disk;
 
-    /// <summary>The request to the log that is under way, and what is on the disk once it is fulfilled.</summary>
+    /// <summary>The log sync in flight, and what will be on disk when it completes.</summary>
     private (long Number, SeqNum Committed, SeqNum Marked, bool HasView)? _sync;
 
-    /// <summary>The first and the last number that somebody waits for, and that no request to the log covers.</summary>
+    /// <summary>The first and last awaited numbers that no sync covers.</summary>
     private (SeqNum First, SeqNum Last) _wanted;
 
-    /// <summary>All that committed through this number is on this replica's disk.</summary>
+    /// <summary>All batches committed through this number are on this replica's disk.</summary>
     public SeqNum Own { get; private set; }
 
-    /// <summary>Marked on this replica's disk: 2f+1 have all through this number on theirs.</summary>
+    /// <summary>The durability mark on this replica's disk: 2f+1 replicas have synced through this number.</summary>
     public SeqNum Marked { get; private set; }
 
-    /// <summary>No power failure takes what committed through this number.</summary>
+    /// <summary>The batches committed through this number survive any power failure.</summary>
     public SeqNum Durable { get; private set; }
 
-    /// <summary>2f+1 replicas, this one among them perhaps, say that they have all through this number.</summary>
+    /// <summary>2f+1 replicas, possibly including this one, report having synced through this number.</summary>
     public SeqNum Quorum => Nth(config.Quorum);
 
-    /// <summary>The log on the disk says that the present view was entered.</summary>
+    /// <summary>The synced log records that the current view was entered.</summary>
     public bool HasView { get; private set; } = true;
 
     public bool IsSyncing => _sync is not null;
 
     private SeqNum Covered => _sync is { } sync && sync.Committed > Own ? sync.Committed : Own;
 
-    /// <summary>The replica starts with this on its disk.</summary>
+    /// <summary>Sets the progress found on disk at startup.</summary>
     public void Begin(SeqNum committed, SeqNum marked) =>
         (Own, Marked, Durable, _claims[self.Value]) = (committed, marked, marked, committed);
 
-    /// <summary>What was found in the log at the start turns out to have committed.</summary>
+    /// <summary>Batches found in the log at startup have turned out to be committed.</summary>
     public void Confirm(SeqNum committed) =>
         Own = _claims[self.Value] = committed > Own ? committed : Own;
 
-    /// <summary>What committed above this number is no longer what the others have.</summary>
+    /// <summary>Rolls back: the batches committed above this number differ from the other replicas'.</summary>
     public void GoBack(SeqNum committed)
     {
         Own = _claims[self.Value] = committed < Own ? committed : Own;
         _sync = _sync is { } sync && sync.Committed > committed ? sync with { Committed = committed } : _sync;
     }
 
-    /// <summary>Nothing is known of the others' disks above this number any more.</summary>
+    /// <summary>Discards what is known of the other replicas' disks above this number.</summary>
     public void ForgetDurableAbove(SeqNum seq)
     {
         Durable = seq < Durable ? seq : Durable;
@@ -60,7 +60,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         _sync = _sync is { } sync && sync.Marked > seq ? sync with { Marked = seq } : _sync;
     }
 
-    /// <summary>Somebody waits until all through this number is on the disk.</summary>
+    /// <summary>Registers a waiter for the batches through this number to reach the disk.</summary>
     public void Want(SeqNum seq)
     {
         SeqNum covered = Covered;
@@ -71,28 +71,25 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         }
     }
 
-    /// <summary>
-    /// Whether it is time to bring the log to the disk: what somebody waits for has committed. Before that a write
-    /// would be in vain.
-    /// </summary>
+    /// <summary>Whether to sync the log now: an awaited batch has committed. An earlier sync would be wasted.</summary>
     public bool IsDue(SeqNum committed) => !HasView || (_wanted.Last > Covered && _wanted.First <= committed);
 
-    /// <summary>Brings the log to the disk; nothing if that is under way.</summary>
-    /// <param name="marked">The last number that the log says 2f+1 replicas have.</param>
+    /// <summary>Starts a log sync, unless one is in flight.</summary>
+    /// <param name="marked">The last durability mark in the log.</param>
     public void Sync(SeqNum committed, SeqNum marked)
     {
         if (_sync is null)
         {
-            _sync = (_waits ? log.RequestSync() : 0, committed, marked, true);
-            // Of what is wanted between the two it is not known: it comes with the last.
+            _sync = (_syncsToDisk ? log.RequestSync() : 0, committed, marked, true);
+            // Awaited numbers between the first and the last are not tracked: they are synced with the last.
             _wanted.First = _wanted.First <= committed ? _wanted.Last : _wanted.First;
         }
     }
 
-    /// <summary>Whether the disk has got further.</summary>
+    /// <summary>Completes the sync in flight, if the disk has finished it.</summary>
     public bool TryEndSync()
     {
-        if (_sync is not { } sync || (_waits && log.Synced < sync.Number))
+        if (_sync is not { } sync || (_syncsToDisk && log.Synced < sync.Number))
         {
             return false;
         }
@@ -103,7 +100,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         return true;
     }
 
-    /// <summary>What another replica says of its disk.</summary>
+    /// <summary>Records another replica's disk progress.</summary>
     public void Claim(ReplicaId replica, SeqNum committed)
     {
         if (committed > _claims[replica.Value])
@@ -113,7 +110,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         }
     }
 
-    /// <summary>Who has not said that it has all through a number, one bit for each.</summary>
+    /// <summary>A bit for each replica that has not reported syncing through a number.</summary>
     public ulong Lacking(SeqNum seq)
     {
         ulong lacking = 0;
@@ -124,7 +121,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         return lacking;
     }
 
-    /// <summary>The next view may begin with less than this one had: claims and marks count no more.</summary>
+    /// <summary>Discards reports and marks, because the next view may start with fewer batches.</summary>
     public void LeaveView()
     {
         Array.Clear(_claims);
@@ -142,12 +139,12 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     private void UpdateDurable()
     {
         SeqNum all = Nth(_claims.Length);
-        SeqNum durable = !_waits ? Own : all > Marked ? all : Marked;
+        SeqNum durable = !_syncsToDisk ? Own : all > Marked ? all : Marked;
         durable = durable > Own ? Own : durable;
         Durable = durable > Durable ? durable : Durable;
     }
 
-    /// <summary>The highest number that so many claim to have.</summary>
+    /// <summary>The highest number that the given count of replicas report having synced.</summary>
     private SeqNum Nth(int count)
     {
         SeqNum highest = default;

@@ -1,8 +1,8 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// What others say has committed, for the numbers after the last that committed here. f+1 equal claims have one of a
-/// correct replica among them, so the batch did commit.
+/// Other replicas' reports of committed batches above the last that committed here. f+1 matching claims include a
+/// correct replica's, so the batch did commit.
 /// </summary>
 public sealed class CommittedClaims
 {
@@ -23,7 +23,7 @@ public sealed class CommittedClaims
 
     private readonly Row[] _rows;
 
-    /// <param name="window">How many numbers beyond the last committed one are remembered.</param>
+    /// <param name="window">How many numbers above the last committed one are tracked.</param>
     public CommittedClaims(int n, int window)
     {
         _rows = new Row[window];
@@ -34,7 +34,7 @@ public sealed class CommittedClaims
     }
 
     /// <summary>
-    /// Records a claim for a number in (committed, committed + window]; a replica's first one stands.
+    /// Records a claim for a number in (committed, committed + window]; only a replica's first counts.
     /// </summary>
     public void Add(SeqNum seq, ReplicaId replica, in Digest digest, SeqNum committed) =>
         Add(seq, replica, digest, committed, entered: default);
@@ -56,7 +56,7 @@ public sealed class CommittedClaims
         row.Latest[replica.Value] = (digest, entered);
     }
 
-    /// <summary>How many replicas have claimed a batch after they entered a view, or a later one.</summary>
+    /// <summary>How many replicas claimed a batch after entering the given view or a later one.</summary>
     internal int CountSince(SeqNum seq, Digest digest, View view)
     {
         Row row = _rows[seq.Value % _rows.Length];
@@ -76,7 +76,7 @@ public sealed class CommittedClaims
         }
     }
 
-    /// <summary>The digest that at least <paramref name="count"/> replicas name alike.</summary>
+    /// <summary>The digest on which at least <paramref name="count"/> replicas agree.</summary>
     public bool TryFind(SeqNum seq, int count, out Digest digest)
     {
         Row row = _rows[seq.Value % _rows.Length];

@@ -1,7 +1,7 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Replies to a recovery request: where each replica executed it, and in which view it was then (§4.3.2).
+/// The replies to a recovery request: the sequence number and view in which each replica executed it (§4.3.2).
 /// </summary>
 public sealed class RecoveryReplies(int n)
 {
@@ -12,7 +12,7 @@ public sealed class RecoveryReplies(int n)
     public void Clear() => _received = 0;
 
     /// <summary>
-    /// A later reply of the same replica replaces its first: it may have rolled a tentative execution back.
+    /// A replica's later reply replaces its earlier one: it may have rolled back a tentative execution.
     /// </summary>
     public void Add(ReplicaId replica, SeqNum seq, View view)
     {
@@ -20,7 +20,7 @@ public sealed class RecoveryReplies(int n)
         (_seq[replica.Value], _view[replica.Value]) = (seq, view);
     }
 
-    /// <summary>The number that so many replicas name alike.</summary>
+    /// <summary>The sequence number on which the given count of replicas agree.</summary>
     public bool TryFind(int count, out SeqNum seq)
     {
         for (int i = 0; i < n; i++)
@@ -35,11 +35,11 @@ public sealed class RecoveryReplies(int n)
         return false;
     }
 
-    /// <summary>How many of those who named the number, one left out, had reached the view.</summary>
+    /// <summary>How many replicas that reported the number, excluding one, had reached the view.</summary>
     public int CountFrom(View view, ReplicaId except, SeqNum seq) =>
         Count(seq, view) - (Counts(except.Value, seq, view) ? 1 : 0);
 
-    /// <summary>The median of the views of those who named the number; of an even count the lower one.</summary>
+    /// <summary>The lower median of the views of the replicas that reported the number.</summary>
     public View Median(SeqNum seq)
     {
         View[] views = [.. Enumerable.Range(0, n).Where(i => Counts(i, seq, default)).Select(i => _view[i]).Order()];

@@ -4,10 +4,10 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The estimation of §4.3.2: from what the others say of their checkpoints and of what prepared there, a number that no
-/// stable checkpoint this replica may once have had is above. A recovering replica adds its own values, as in the
-/// thesis; one that may have lost its log does not: its own are what may be lost; so a liar can keep it silent, but not
-/// make it speak too early.
+/// The estimation protocol of §4.3.2: derives, from the other replicas' checkpoints and prepared numbers, an upper
+/// bound on any stable checkpoint that this replica may have had. A recovering replica adds its own values, as in the
+/// thesis. One that may have lost its log does not, since those values may be lost; so a faulty replica can keep it
+/// non-voting, but cannot make it vote too early.
 /// </summary>
 public sealed class StableEstimate(int n, int f, ReplicaId self)
 {
@@ -15,9 +15,9 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
     private readonly SeqNum[] _checkpoint = new SeqNum[n];
     private readonly SeqNum[] _prepared = new SeqNum[n];
     private ulong _answered;
-    private ulong _silent;
+    private ulong _nonVoting;
     private ulong _blank;
-    private ulong _remembering;
+    private ulong _voting;
     private ulong _withoutHistory;
     private ulong _withoutLog;
 
@@ -32,8 +32,8 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
         _checkpoint[j] = first || checkpoint < _checkpoint[j] ? checkpoint : _checkpoint[j];
         _prepared[j] = first || prepared > _prepared[j] ? prepared : _prepared[j];
         _answered |= bit;
-        _silent = silent ? _silent | bit : _silent & ~bit;
-        _remembering = silent ? _remembering & ~bit : _remembering | bit;
+        _nonVoting = silent ? _nonVoting | bit : _nonVoting & ~bit;
+        _voting = silent ? _voting & ~bit : _voting | bit;
         _blank = checkpoint.Value == 0 && prepared.Value == 0 && view.Value == 0 ? _blank | bit : _blank & ~bit;
         _withoutHistory = checkpoint.Value == 0 && prepared.Value == 0 ? _withoutHistory | bit : _withoutHistory & ~bit;
     }
@@ -41,33 +41,33 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
     internal void Add(in ReplyStable reply)
     {
         ulong bit = 1UL << reply.Replica.Value;
-        // What it said while it was blank bounds nothing.
+        // The values that it reported while blank are no bound.
         _answered &= ~(_withoutLog & bit);
         Add(reply.Replica, reply.Checkpoint, reply.Prepared, reply.View, reply.Silent);
         _withoutLog = reply.Blank ? _withoutLog | bit : _withoutLog & ~bit;
     }
 
     /// <summary>
-    /// The question goes out once more. Who has forgotten its votes must say so in the same round as others: replicas
-    /// that were faulty one after the other are never more than f.
+    /// Starts a new round of queries. Reports of lost votes count only within one round: replicas that were faulty at
+    /// different times must not add up to more than f.
     /// </summary>
-    public void BeginRound() => _silent = _blank = _remembering = _withoutHistory = 0;
+    public void BeginRound() => _nonVoting = _blank = _voting = _withoutHistory = 0;
 
     /// <summary>
-    /// Whether 2f others have forgotten nothing. With fewer more than f may have forgotten, and what a liar and those
-    /// who have say of their checkpoints bounds nothing.
+    /// Whether 2f others have lost no votes. Otherwise more than f replicas may have, and the checkpoints that they and
+    /// a faulty replica report are no bound.
     /// </summary>
-    public bool MostRemember => BitOperations.PopCount(_remembering) >= _quorums.RestOfQuorum;
+    public bool MostRemember => BitOperations.PopCount(_voting) >= _quorums.RestOfQuorum;
 
     /// <summary>
-    /// Whether nobody needs this replica's silence: 2f others are silent too, so that more than f would have forgotten
-    /// their votes (a power failure of all, or the first start of a cluster), and no quorum is left to contradict; or
-    /// nobody has done anything yet.
+    /// Whether staying non-voting serves no purpose. Either 2f others are non-voting too, so that more than f may have
+    /// lost votes (a power failure of all, or a cluster's first start) and no quorum is left to contradict; or no
+    /// replica has any history.
     /// </summary>
     public bool IsPointless => MostForgot || NoneHasHistory;
 
-    /// <summary>2f others may have lost the end of their logs, and no more than that.</summary>
-    internal bool MostForgot => BitOperations.PopCount(_silent & ~_withoutLog) >= _quorums.RestOfQuorum;
+    /// <summary>2f others may have lost the tail of their logs, but no more.</summary>
+    internal bool MostForgot => BitOperations.PopCount(_nonVoting & ~_withoutLog) >= _quorums.RestOfQuorum;
 
     /// <summary>All others have answered, and nothing has prepared at any of them.</summary>
     internal bool NoneHasHistory => BitOperations.PopCount(_withoutHistory & ~(1UL << self.Value)) == n - 1;
@@ -75,11 +75,11 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
     /// <summary>One of the others has lost its whole log, or never had one.</summary>
     internal bool AnyIsBlank => _withoutLog != 0;
 
-    /// <summary>Nobody who answered has done anything yet.</summary>
+    /// <summary>No replica that answered has any history.</summary>
     public bool AllAreBlank => _blank == _answered;
 
     /// <summary>
-    /// c_M: a checkpoint that one replica names, that 2f others do not exceed, and that f others have prepared up to.
+    /// c_M: a checkpoint that one replica reports, that 2f others do not exceed, and that f others have prepared up to.
     /// </summary>
     public bool TryFind(out SeqNum checkpoint)
     {

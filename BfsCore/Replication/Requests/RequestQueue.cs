@@ -1,10 +1,10 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Requests waiting for execution, first come first served (§2.3.5 fairness, §5.5). The primary takes them into batches
-/// from the front, but may pass over those of a client that has its share of the batch already.
+/// The FIFO queue of requests that await execution (§2.3.5 fairness, §5.5). The primary batches them from the front,
+/// but may skip those of a client that already has its share of the batch.
 /// </summary>
-/// <param name="firstArrival">Where numbers of arrival begin, so that two queues' differ.</param>
+/// <param name="firstArrival">The base of the arrival numbers, so that those of two queues differ.</param>
 public sealed class RequestQueue(long firstArrival = 0)
 {
     private StoredRequest? _last;
@@ -15,10 +15,10 @@ public sealed class RequestQueue(long firstArrival = 0)
     public StoredRequest? FirstUnordered { get; private set; }
     public int Count { get; private set; }
 
-    /// <summary>How many are in no batch yet.</summary>
+    /// <summary>How many requests are not yet in a batch.</summary>
     public int UnorderedCount { get; private set; }
 
-    /// <summary>The first that came with a signature.</summary>
+    /// <summary>The first signed request.</summary>
     public StoredRequest? FirstSigned
     {
         get
@@ -54,10 +54,10 @@ public sealed class RequestQueue(long firstArrival = 0)
         _signed += request.Signed ? 1 : 0;
     }
 
-    /// <summary>Whether a waiting request counts as signed has changed.</summary>
+    /// <summary>Updates the count after a queued request's signed flag has changed.</summary>
     public void NoteSigned(bool signed) => _signed += signed ? 1 : -1;
 
-    /// <summary>An unordered request goes into a batch.</summary>
+    /// <summary>Marks a request as added to a batch.</summary>
     public void MarkOrdered(StoredRequest request)
     {
         BfsAssert.That(request.Queued && !request.Ordered);
@@ -74,7 +74,7 @@ public sealed class RequestQueue(long firstArrival = 0)
         }
     }
 
-    /// <summary>A new view orders everything that waits anew; what was executed meanwhile is recognised then.</summary>
+    /// <summary>Marks all requests unordered, for a new view. Those already executed are detected later.</summary>
     public void ForgetOrder()
     {
         for (StoredRequest? request = First; request is not null; request = request.Next)

@@ -3,25 +3,25 @@ using System.Runtime.InteropServices;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The three agreed times of a batch (docs/protocol.md, "Time"), in nanoseconds. Each follows from those of the batch
-/// before and the time that the primary proposed.
+/// The three agreed times of a batch (docs/protocol.md, "Time"), in nanoseconds. Each is derived from the previous
+/// batch's times and the primary's proposal.
 /// </summary>
-/// <param name="Logical">Increases strictly (§5.4), so it stands still after the clocks are set back.</param>
+/// <param name="Logical">Strictly increasing (§5.4), so it nearly stops after the clocks are set back.</param>
 /// <param name="Clock">For dates: it follows the clocks back when they are corrected.</param>
 /// <param name="Elapsed">For timeouts.</param>
 [StructLayout(LayoutKind.Sequential)]
 internal readonly record struct BatchTime(long Logical, long Clock, long Elapsed)
 {
-    /// <summary>An outage, or a clock that is set forward, counts for no more than this towards a timeout.</summary>
+    /// <summary>The most that an outage, or a clock that is set forward, counts towards a timeout.</summary>
     public const long MaxStepNanos = 10_000_000_000;
 
     /// <summary>
-    /// Proposals that correct replicas accept at one moment differ by at most this many times the allowed skew. A
-    /// smaller step back is waited out: a primary could otherwise make time elapse by proposing back and forth.
+    /// Proposals that correct replicas accept at one moment differ by at most this multiple of the allowed skew. A
+    /// smaller step back is ignored: otherwise a primary could make time elapse by proposing back and forth.
     /// </summary>
     private const int SkewsOfCorrection = 3;
 
-    /// <param name="version">The protocol version that the next batch is executed by.</param>
+    /// <param name="version">The protocol version under which the next batch executes.</param>
     public BatchTime Next(long proposed, int version, ClusterConfig config)
     {
         long logical = Math.Max(proposed, Logical + 1);

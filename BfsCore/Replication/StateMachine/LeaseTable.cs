@@ -4,62 +4,60 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// What a server promised to tell clients (Gray and Cheriton, SOSP 1989). Who has a lease may keep results until it is
-/// told that a part of the state has changed on which they rest. Until it says that this has reached it, or its lease
-/// ends, no reply leaves here that shows the change. So a result that was kept is as good as one that is asked for
-/// (docs/protocol.md, "Leases").
+/// A server's leases (Gray and Cheriton, SOSP 1989). A lease holder may cache a result until a part of the state on
+/// which it depends is invalidated. No reply that shows a change is sent until the holder has acknowledged the
+/// invalidation or its lease has expired. So a cached result is as current as a new read (docs/protocol.md, "Leases").
 /// </summary>
-/// <param name="places">Slots of all clients.</param>
-/// <param name="send">Sends a GRANT; whether it grants what was asked for last.</param>
+/// <param name="places">The number of slots of all clients.</param>
+/// <param name="send">Sends a GRANT; the flag says whether it grants the client's last request.</param>
 internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Action<LeaseHolder, bool> send)
 {
-    /// <summary>How long a lease lasts from the moment that it is asked for, microseconds.</summary>
+    /// <summary>The lease term, counted from the client's request.</summary>
     public const long TermMicros = Lease.TermMicros;
 
     private const long ResendMicros = 10_000;
 
     /// <summary>
-    /// A client that took note of nothing until its lease ended gets none for so long; four times as long each time.
+    /// How long a client is refused leases after one expired unacknowledged; the time quadruples with each repeat.
     /// </summary>
     private const long RefusalMicros = 8 * TermMicros;
 
-    /// <summary>So a liar holds up the others for less than a hundredth of the time.</summary>
-    private const long LongestRefusalMicros = 16 * RefusalMicros;
+    /// <summary>With this bound, a faulty client delays the others for less than 1% of the time.</summary>
+    private const long MaxRefusalMicros = 16 * RefusalMicros;
 
     /// <summary>
-    /// Who made the others wait longer gets no more time either, all its delays together; less what is forgotten.
+    /// A lease is not renewed once its client's accumulated delays of others, after decay, exceed this.
     /// </summary>
-    private const long PatienceMicros = TermMicros / 4;
+    private const long DelayBudgetMicros = TermMicros / 4;
 
-    /// <summary>One part in so many of time that passes is forgotten.</summary>
-    private const int ForgottenParts = 16;
+    /// <summary>Accumulated delay decays by the elapsed time divided by this.</summary>
+    private const int DecayDivisor = 16;
 
-    private readonly LeaseHolder?[] _ofClient = new LeaseHolder?[clients];
+    private readonly LeaseHolder?[] _byClient = new LeaseHolder?[clients];
     private readonly List<LeaseHolder> _holders = [];
     private readonly long[] _refusedUntilMicros = new long[clients];
 
-    // The last one, until the client has made up for it.
+    // Each client's last refusal time, until a good lease resets it.
     private readonly long[] _refusalMicros = new long[clients];
 
-    // How long others have waited for each client, and when that was last brought up to date.
+    // Each client's accumulated delay of others, and when it was last updated.
     private readonly (long Micros, long AtMicros)[] _delays = new (long, long)[clients];
     private readonly TouchedParts _parts = new();
 
-    // Of each slot one more than the change that its reply waits for; 0: it does not wait.
+    // For each slot, 1 + the change that its reply waits for; 0 if it does not wait.
     private readonly long[] _waitsFor = new long[places];
     private readonly List<int> _waiting = [];
     private long _changes;
 
-    // What was touched together with, or after, something that a client has not taken note of: the change that it must
-    // know first.
+    // The parts touched with or after an unacknowledged change, each with the change that must be acknowledged first.
     private readonly Dictionary<int, long> _unsettled = [];
 
-    // Of the last change after which anything may be different.
+    // The last change that may have affected any part.
     private long _everything;
     private long _nowMicros;
     private long _quietUntilMicros;
 
-    /// <summary>Where the next execution is to name what it touches; null while nobody has a lease.</summary>
+    /// <summary>Where the next execution records the parts that it touches; null while there are no leases.</summary>
     public TouchedParts? Parts
     {
         get
@@ -69,7 +67,7 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         }
     }
 
-    /// <summary>When <see cref="Tick"/> is wanted at the latest.</summary>
+    /// <summary>When <see cref="Tick"/> is next due.</summary>
     public long NextDeadlineMicros
     {
         get
@@ -77,35 +75,34 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             long next = _waiting.Count > 0 && _quietUntilMicros > _nowMicros ? _quietUntilMicros : long.MaxValue;
             foreach (LeaseHolder holder in _holders)
             {
-                next = holder.KnowsAll ? next : Math.Min(next, Math.Min(holder.ResendMicros, holder.UntilMicros));
+                next = holder.IsAcknowledged ? next : Math.Min(next, Math.Min(holder.ResendMicros, holder.UntilMicros));
             }
             return next;
         }
     }
 
     /// <summary>
-    /// This server may have forgotten what it promised before it started: it answers nobody until all of that has
-    /// ended.
+    /// Withholds all replies for one lease term: this server may have lost leases that it granted before it started.
     /// </summary>
     public void BeQuietSince(long startMicros) => _quietUntilMicros = startMicros + TermMicros;
 
-    /// <summary>Anything in the state may be different from now on.</summary>
+    /// <summary>Invalidates all parts.</summary>
     public void EverythingChanges()
     {
         _everything = ++_changes;
         foreach (LeaseHolder holder in _holders)
         {
-            Tell(holder, LeaseHolder.Everything);
+            Invalidate(holder, LeaseHolder.Everything);
         }
     }
 
     /// <summary>
-    /// A client asks for a lease, or for more time, and says what has reached it. The message is authentic.
+    /// Handles an authenticated LEASE, which requests or renews a lease and acknowledges invalidations.
     /// </summary>
-    /// <param name="grants">Whether it gets any.</param>
+    /// <param name="grants">Whether a lease may be granted or renewed.</param>
     public void OnLease(int client, in Lease lease, bool grants = true)
     {
-        LeaseHolder holder = _ofClient[client] ??= new LeaseHolder(client);
+        LeaseHolder holder = _byClient[client] ??= new LeaseHolder(client);
         bool isNew = !_holders.Contains(holder);
         if (!isNew && lease.AskedMicros <= holder.AskedMicros)
         {
@@ -118,26 +115,26 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
                 return;
             }
             _holders.Add(holder);
-            holder.Begin(NewLife(), _nowMicros);
+            holder.Begin(NewIncarnation(), _nowMicros);
             holder.UntilMicros = long.MaxValue;
         }
-        else if (holder.Life == lease.Life)
+        else if (holder.Incarnation == lease.Life)
         {
-            bool knewAll = holder.KnowsAll;
-            holder.Knows(lease.Told);
-            if (!knewAll)
+            bool wasAcknowledged = holder.IsAcknowledged;
+            holder.Acknowledge(lease.Told);
+            if (!wasAcknowledged)
             {
-                holder.IsSlow |= DelaysTooMuch(holder);
+                holder.IsSlow |= ExceedsDelayBudget(holder);
             }
-            holder.UntilMicros = grants && holder.KnowsAll && !holder.IsSlow ? long.MaxValue : holder.UntilMicros;
+            holder.UntilMicros = grants && holder.IsAcknowledged && !holder.IsSlow ? long.MaxValue : holder.UntilMicros;
         }
-        else if (!holder.IsToldAll)
+        else if (!holder.IsAllInvalidated)
         {
-            // What it has kept rests on other promises than these, and it gets no more time until it knows. Replies go
-            // on waiting for it.
-            holder.Life = NewLife();
+            // The client's cache depends on another incarnation's promises. The lease is not renewed until it
+            // acknowledges the invalidation, and replies keep waiting for it.
+            holder.Incarnation = NewIncarnation();
             _changes++;
-            Tell(holder, LeaseHolder.Everything);
+            Invalidate(holder, LeaseHolder.Everything);
         }
         holder.AskedMicros = lease.AskedMicros;
         holder.ResendMicros = _nowMicros + ResendMicros;
@@ -145,14 +142,14 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     }
 
     /// <summary>
-    /// An operation has been executed that named what it touched in <see cref="Parts"/>: others are told what changed
-    /// of what they may have kept.
+    /// Processes the <see cref="Parts"/> that an executed operation touched: invalidates the changed ones at the other
+    /// clients that may have cached them.
     /// </summary>
-    /// <returns>The last change that has to be known before the reply may leave; 0: none.</returns>
+    /// <returns>The last change that must be acknowledged before the reply is sent; 0 if none.</returns>
     public long Executed(int client)
     {
         _changes += _parts.AnyChanged ? 1 : 0;
-        bool settled = true, told = false;
+        bool settled = true, invalidated = false;
         foreach (LeaseHolder holder in _holders)
         {
             if (holder.Client == client)
@@ -161,23 +158,23 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             }
             else if (_parts.AnyChanged)
             {
-                TellChanges(holder);
+                InvalidateChanged(holder);
             }
-            settled &= holder.KnowsAll;
-            // Who has not taken note that everything changed may have kept what is promised no longer.
-            told |= _parts.AnyChanged && (holder.IsToldAll || holder.LastTold == _changes);
+            settled &= holder.IsAcknowledged;
+            // Until it acknowledges a full invalidation, a client may still cache parts that are no longer promised.
+            invalidated |= _parts.AnyChanged && (holder.IsAllInvalidated || holder.LastPending == _changes);
         }
         if (settled)
         {
             _unsettled.Clear();
             return 0;
         }
-        return Settle(told || _parts.IsAll ? _changes : 0);
+        return Settle(invalidated || _parts.IsAll ? _changes : 0);
     }
 
     /// <summary>
-    /// An operation may show one part as a change left it that somebody does not know of in another part. What it says
-    /// must wait, and so must all that comes after it in the order.
+    /// Propagates dependencies: an operation may see, in one part, a change whose invalidation of another part is
+    /// unacknowledged. Its reply must wait, and so must those of all later operations that depend on it.
     /// </summary>
     private long Settle(long last)
     {
@@ -208,43 +205,43 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         }
     }
 
-    private void TellChanges(LeaseHolder holder)
+    private void InvalidateChanged(LeaseHolder holder)
     {
         if (_parts.IsAll)
         {
-            Tell(holder, LeaseHolder.Everything);
+            Invalidate(holder, LeaseHolder.Everything);
             return;
         }
         foreach (uint touched in _parts.Touched)
         {
             if ((touched & 1) != 0 && holder.IsPromised((int)(touched >> 1)))
             {
-                Tell(holder, (int)(touched >> 1));
+                Invalidate(holder, (int)(touched >> 1));
             }
         }
     }
 
-    /// <summary>It goes out at the end of this wake-up, with whatever else changes until then.</summary>
-    private void Tell(LeaseHolder holder, int part)
+    /// <summary>Queues an invalidation. It is sent at the end of this wake-up, coalesced with later ones.</summary>
+    private void Invalidate(LeaseHolder holder, int part)
     {
-        holder.ToldMicros = holder.KnowsAll ? _nowMicros : holder.ToldMicros;
-        holder.Tell(_changes, part);
+        holder.PendingSinceMicros = holder.IsAcknowledged ? _nowMicros : holder.PendingSinceMicros;
+        holder.Invalidate(_changes, part);
         holder.ResendMicros = _nowMicros;
     }
 
-    /// <summary>Whether nothing may be answered yet that shows this change; or nothing at all.</summary>
+    /// <summary>Whether a reply that shows this change must wait; all replies do during the quiet period.</summary>
     public bool MustWait(long change)
     {
         bool must = _nowMicros < _quietUntilMicros;
         foreach (LeaseHolder holder in _holders)
         {
-            must |= holder.FirstUnknown <= Math.Max(change, _everything);
+            must |= holder.FirstPending <= Math.Max(change, _everything);
         }
         return must;
     }
 
     /// <summary>
-    /// Whether the reply of a slot may leave, which shows this change; if not, it waits until the change is known.
+    /// Whether a slot's reply that shows this change may be sent; if not, it waits for the acknowledgments.
     /// </summary>
     public bool MayReply(int place, long change)
     {
@@ -263,7 +260,7 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
 
     public bool IsWaiting(int place) => _waitsFor[place] != 0;
 
-    /// <summary>A slot whose reply need not wait any longer.</summary>
+    /// <summary>Dequeues a slot whose reply may now be sent.</summary>
     public bool TryTakeReady(out int place)
     {
         for (int i = 0; i < _waiting.Count; i++)
@@ -280,21 +277,21 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         return false;
     }
 
-    /// <summary>Time passes: leases end, and what nobody took note of is said again.</summary>
+    /// <summary>Expires leases, and retransmits unacknowledged invalidations.</summary>
     public void Tick(long nowMicros)
     {
         _nowMicros = nowMicros;
         for (int i = _holders.Count - 1; i >= 0; i--)
         {
             LeaseHolder holder = _holders[i];
-            // The LEASE came before this moment, whenever exactly.
+            // The LEASE arrived before this tick, so this expiry is conservative.
             holder.UntilMicros = Math.Min(holder.UntilMicros, nowMicros + TermMicros);
             if (nowMicros >= holder.UntilMicros)
             {
                 _holders.RemoveAt(i);
-                NoteEnd(holder);
+                OnExpired(holder);
             }
-            else if (!holder.KnowsAll && nowMicros >= holder.ResendMicros)
+            else if (!holder.IsAcknowledged && nowMicros >= holder.ResendMicros)
             {
                 holder.ResendMicros = nowMicros + ResendMicros;
                 send(holder, false);
@@ -302,38 +299,38 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         }
     }
 
-    /// <summary>It has taken note of something, after some time in which others may have waited for it.</summary>
-    private bool DelaysTooMuch(LeaseHolder holder)
+    /// <summary>Accounts for an acknowledgment's delay; returns whether the client has exceeded its budget.</summary>
+    private bool ExceedsDelayBudget(LeaseHolder holder)
     {
         ref (long Micros, long AtMicros) delays = ref _delays[holder.Client];
-        long waited = _nowMicros - holder.ToldMicros;
-        long before = Math.Max(0, delays.Micros - ((_nowMicros - delays.AtMicros) / ForgottenParts));
-        if (holder.KnowsAll)
+        long waited = _nowMicros - holder.PendingSinceMicros;
+        long before = Math.Max(0, delays.Micros - ((_nowMicros - delays.AtMicros) / DecayDivisor));
+        if (holder.IsAcknowledged)
         {
             delays = (before + waited, _nowMicros);
         }
-        return before + waited > PatienceMicros;
+        return before + waited > DelayBudgetMicros;
     }
 
-    private void NoteEnd(LeaseHolder holder)
+    private void OnExpired(LeaseHolder holder)
     {
         ref long refusal = ref _refusalMicros[holder.Client];
-        if (!holder.KnowsAll || holder.IsSlow)
+        if (!holder.IsAcknowledged || holder.IsSlow)
         {
-            refusal = Math.Clamp(4 * refusal, RefusalMicros, LongestRefusalMicros);
+            refusal = Math.Clamp(4 * refusal, RefusalMicros, MaxRefusalMicros);
             _refusedUntilMicros[holder.Client] = _nowMicros + refusal;
         }
         else if (_nowMicros - holder.BeganMicros >= refusal)
         {
-            // A lease that ends well makes up for a failure when it has lasted as long as the refusal.
+            // A lease that ends cleanly resets the backoff if it lasted as long as the last refusal.
             refusal = 0;
         }
     }
 
-    private ulong NewLife()
+    private ulong NewIncarnation()
     {
-        Span<byte> life = stackalloc byte[sizeof(ulong)];
-        entropy.Fill(life);
-        return BinaryPrimitives.ReadUInt64LittleEndian(life) | 1;
+        Span<byte> bytes = stackalloc byte[sizeof(ulong)];
+        entropy.Fill(bytes);
+        return BinaryPrimitives.ReadUInt64LittleEndian(bytes) | 1;
     }
 }

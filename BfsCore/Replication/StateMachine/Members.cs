@@ -1,8 +1,8 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The members that the replicated state names, by the digest of the last change executed in it: each change names the
-/// one before. Execution waits while a change of that chain is unknown here.
+/// The members according to the replicated state, which holds the digest of the last executed change; each change holds
+/// the digest of its predecessor. Execution waits while a change of that chain is missing here.
 /// </summary>
 internal sealed class Members
 {
@@ -10,8 +10,8 @@ internal sealed class Members
     private readonly Dictionary<Digest, MemberChange> _byDigest = [];
     private readonly List<MemberChange> _known = [];
 
-    /// <summary>The last change that the state names.</summary>
-    private Digest _named;
+    /// <summary>The digest of the last change, according to the state.</summary>
+    private Digest _lastInState;
 
     public Members(ClusterConfig config)
     {
@@ -25,10 +25,10 @@ internal sealed class Members
     /// <summary>The members as of <see cref="Last"/>.</summary>
     public ClusterConfig InForce { get; private set; }
 
-    /// <summary>The last change that they include: the one that the state names, unless one is missing.</summary>
+    /// <summary>The last change in force: the state's last change, unless one is missing.</summary>
     public Digest Last { get; private set; }
 
-    /// <summary>Every change that is known here, in force or not.</summary>
+    /// <summary>All known changes, in force or not.</summary>
     public IReadOnlyList<MemberChange> Known => _known;
 
     /// <summary>The change that is missing; zeros if none is.</summary>
@@ -40,15 +40,15 @@ internal sealed class Members
         {
             _known.Add(change);
         }
-        Follow(_named);
+        Follow(_lastInState);
     }
 
     public MemberChange? Find(in Digest change) => _byDigest.GetValueOrDefault(change);
 
-    /// <summary>The state has become one whose last change is this.</summary>
+    /// <summary>Updates the members to a state whose last change has this digest.</summary>
     public void Follow(in Digest last)
     {
-        (_named, Missing) = (last, default);
+        (_lastInState, Missing) = (last, default);
         if (last == Last)
         {
             return;

@@ -5,14 +5,13 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The library's own pages of the replicated state: agreed time, and for every slot of every client its last executed
-/// request and the result (§2.3.3, §5.5). Under the Merkle root, so that exactly-once execution survives state transfer
-/// and rollback (pitfalls 6 and 26).
+/// The library's own pages of the replicated state: agreed time, and each client slot's last executed request and
+/// result (§2.3.3, §5.5). They are under the Merkle root, so exactly-once execution survives state transfer and
+/// rollback (pitfalls 6 and 26).
 ///
-/// Page 0 holds agreed time and version, the last recovery of each replica, what its disk can take, and the last change
-/// of members; then one record of 512 bytes per slot, with short results inside; then one area of 64 KB per slot for
-/// long results, which takes no space until used. No result reaches the end of an area: the ends of a client's first
-/// two hold its verifiers.
+/// Page 0 holds agreed time, the version, each replica's last recovery and space limit, and the last member change.
+/// Then comes a 512-byte record per slot, with short results inline; then a sparse 64 KB area per slot for long
+/// results. No result fills an area: the ends of a client's first two areas hold its verifiers.
 /// </summary>
 public sealed class ReplyTable
 {
@@ -43,25 +42,25 @@ public sealed class ReplyTable
     }
 
     /// <summary>
-    /// The last recovery of a replica (§4.3.2); part of the state, so that who fetches it knows too (pitfall 41).
+    /// A replica's last recovery (§4.3.2). It is part of the state, so a state transfer carries it (pitfall 41).
     /// </summary>
-    /// <param name="Counter">Of its recovery request; 0 when there was none.</param>
+    /// <param name="Counter">The recovery request's counter; 0 if there was none.</param>
     /// <param name="Seq">n_R: the batch in which the request was executed.</param>
-    /// <param name="Point">H: the checkpoint at which it is recovered.</param>
+    /// <param name="Point">H: the recovery point.</param>
     /// <param name="TimeNanos">Agreed time of that batch.</param>
     [StructLayout(LayoutKind.Sequential)]
     public readonly record struct Recovery(ulong Counter, long Seq, long Point, long TimeNanos);
 
-    /// <summary>What a replica said last of its host's disk.</summary>
-    /// <param name="Counter">Of the request in which it did; 0 when it never did.</param>
-    /// <param name="LimitBytes">So much of the service's state may be in use.</param>
+    /// <summary>A replica's last report of its disk space.</summary>
+    /// <param name="Counter">The counter of the reporting request; 0 if there was none.</param>
+    /// <param name="LimitBytes">How much of the service's state may be in use.</param>
     [StructLayout(LayoutKind.Sequential)]
     public readonly record struct Space(ulong Counter, long LimitBytes);
 
-    /// <summary>The last change of the members that was executed.</summary>
-    /// <param name="Number">0: there was none.</param>
-    /// <param name="Seq">The batch in which it was.</param>
-    /// <param name="Digest">Of the change.</param>
+    /// <summary>The last executed member change.</summary>
+    /// <param name="Number">The change's number; 0 if there was none.</param>
+    /// <param name="Seq">The batch in which it was executed.</param>
+    /// <param name="Digest">The change's digest.</param>
     [StructLayout(LayoutKind.Sequential)]
     public readonly record struct MemberState(long Number, long Seq, Digest Digest);
 
@@ -69,7 +68,7 @@ public sealed class ReplyTable
     [StructLayout(LayoutKind.Sequential)]
     private readonly record struct SessionVerifier(ulong Session, long Value);
 
-    /// <summary>Verifiers of slots that fit behind a result, after a <see cref="SessionVerifier"/>.</summary>
+    /// <summary>How many slot verifiers fit after the largest result and a <see cref="SessionVerifier"/>.</summary>
     private const int VerifiersPerArea = (OverflowBytes - Limits.MaxResultBytes - 16) / sizeof(long);
 
     private const int RecoveriesAt = 64;
@@ -94,7 +93,7 @@ public sealed class ReplyTable
         BfsAssert.That(region.SizeBytes >= SizeFor(config));
     }
 
-    /// <summary>Bytes of state that the table takes, whole pages.</summary>
+    /// <summary>The table's size in bytes, a whole number of pages.</summary>
     public static long SizeFor(ClusterConfig config) =>
         OverflowStart(config) + ((long)config.Clients.Count * config.SlotsPerClient * OverflowBytes);
 
@@ -123,20 +122,20 @@ public sealed class ReplyTable
         }
     }
 
-    /// <summary>A batch begins, with the time that was proposed for it.</summary>
+    /// <summary>Advances the agreed times at the start of a batch, given its proposed time.</summary>
     internal BatchTime AdvanceTime(long proposedNanos, ClusterConfig config)
     {
         BatchTime time = Time.Next(proposedNanos, (int)Version, config);
         ref Header header = ref _region.Modify<Header>(0);
         header.LastTimeNanos = time.Logical;
-        if (Version >= 8)
+        if (Version >= ProtocolFeatures.SeparateClocks)
         {
             (header.ClockNanos, header.ElapsedNanos) = (time.Clock, time.Elapsed);
         }
         return time;
     }
 
-    /// <summary>The version that the replicas use from the next batch on; zero at first.</summary>
+    /// <summary>The protocol version from the next batch on; initially zero.</summary>
     public long Version
     {
         get => _region.Get<Header>(0).Version;
@@ -160,7 +159,7 @@ public sealed class ReplyTable
         set => _region.Modify<MemberState>(MembersAt) = value;
     }
 
-    /// <summary>Another replica takes the place of this one, and counts its requests anew.</summary>
+    /// <summary>Resets a replaced replica's request counters: its successor starts from zero.</summary>
     public void ForgetRequestsOf(ReplicaId replica)
     {
         StoreRecovery(replica, LastRecovery(replica) with { Counter = 0 });
@@ -168,8 +167,8 @@ public sealed class ReplyTable
     }
 
     /// <summary>
-    /// How much of the service's state may be in use: the (f+1)-th smallest of what the replicas said, so that one of
-    /// those with so little room is correct; null if more than 2f of them never said anything.
+    /// How much of the service's state may be in use: the (f+1)-th smallest reported limit, so that a correct replica
+    /// has at most that much space; null if more than 2f replicas have never reported.
     /// </summary>
     public long? SpaceLimit
     {
@@ -188,15 +187,15 @@ public sealed class ReplyTable
     }
 
     /// <summary>
-    /// How a request compares with the slot's last executed one: negative if it is older, zero if it is that one,
-    /// positive if it is new. A new session starts over (pitfall 3), and begins in slot 0: what was asked for in an
-    /// earlier one and kept back is old in all slots.
+    /// Compares a request with the slot's last executed one: negative if it is older, zero if it is the same, positive
+    /// if it is new. A new session restarts the timestamps (pitfall 3) and begins in slot 0, so delayed requests of
+    /// earlier sessions are stale in all slots.
     /// </summary>
     public int Compare(int client, int slot, ulong session, ulong timestamp)
     {
         if (client >= _clients)
         {
-            // Its requests have rising counters, and one follows the other.
+            // A replica's requests are sequential, with increasing counters.
             var replica = new ReplicaId(client - _clients);
             return timestamp.CompareTo(Math.Max(LastRecovery(replica).Counter, SpaceOf(replica).Counter));
         }
@@ -232,10 +231,10 @@ public sealed class ReplyTable
         record.Timestamp = timestamp;
         record.ResultBytes = result.Length;
         record.ResultDigest = resultDigest;
-        Span<byte> place = result.Length <= InlineResultBytes
+        Span<byte> target = result.Length <= InlineResultBytes
             ? _region.Modify(at + RecordHeaderBytes, result.Length)
             : _region.Modify(OverflowAt(client, slot), result.Length);
-        result.CopyTo(place);
+        result.CopyTo(target);
     }
 
     /// <summary>The <see cref="Verifier"/> after the slot's last executed request.</summary>

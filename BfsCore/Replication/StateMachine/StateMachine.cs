@@ -9,16 +9,16 @@ internal enum StateCondition
 {
     Whole = 0,
 
-    /// <summary>It is damaged, or not what a quorum has at the same number.</summary>
+    /// <summary>The state is damaged, or differs from a quorum's at the same number.</summary>
     Diverged = 1,
 
-    /// <summary>Another state is being fetched in its place.</summary>
+    /// <summary>A state transfer is replacing the state.</summary>
     Fetching = 2,
 }
 
 /// <summary>
-/// The replicated state and how far it has come: executes batches in their order, one of them tentatively (§5.1.2), and
-/// goes back to a checkpoint when that, or what it rests on, turns out to be wrong.
+/// The replicated state and its execution progress. Executes batches in order, at most one of them tentatively
+/// (§5.1.2), and rolls back to a checkpoint if that batch or the underlying state turns out to be wrong.
 /// </summary>
 internal sealed class StateMachine
 {
@@ -33,22 +33,22 @@ internal sealed class StateMachine
     private readonly byte[] _result = new byte[Limits.MaxResultBytes];
     private readonly ResultPages _resultPages;
 
-    // Per slot the batch in which its last request was executed here.
+    // For each slot, the batch in which its last request was executed here.
     private readonly long[] _executedIn;
 
     /// <summary>The last checkpoint that this process did not execute itself: its image, or a fetched state.</summary>
     private SeqNum _inherited;
 
-    // The last batches that committed here, by number modulo 2L, which is how far back the log may still have them.
+    // The latest committed batches, indexed by number modulo 2L, which is as far back as the log reaches.
     private readonly (SeqNum Seq, Digest Digest)[] _committed;
     private StateCondition _condition;
     private bool _isOpen;
 
-    /// <summary>What the present batch is executed by: the version that was in force before it.</summary>
+    /// <summary>The current batch's protocol version: the one in force before the batch.</summary>
     private int _version;
     private BatchTime _time;
 
-    /// <param name="leases">Says where the service names what it touches.</param>
+    /// <param name="leases">Collects the parts that the service touches.</param>
     /// <param name="supported">The latest version that can be executed here.</param>
     public StateMachine(ReplicaId id, ClusterConfig config, PagedState pages, IService service, LeaseTable leases,
         Members members, IReplicaObserver? observer, int supported)
@@ -73,44 +73,43 @@ internal sealed class StateMachine
     /// <summary>The last batch executed and known to have committed.</summary>
     public SeqNum LastCommitted { get; private set; }
 
-    /// <summary>The last batch may still be undone.</summary>
+    /// <summary>The last batch may still be rolled back.</summary>
     public bool IsTentative => LastExecuted > LastCommitted;
 
     /// <summary>
-    /// The view of the batch that was last executed tentatively: its replies are of that view, though the replica has
-    /// left it.
+    /// The view of the last tentatively executed batch. Its replies carry that view even after a view change.
     /// </summary>
     public View TentativeView { get; private set; }
 
-    /// <summary>The state is damaged, or not what a quorum has at the same number.</summary>
+    /// <summary>The state is damaged, or differs from a quorum's at the same number.</summary>
     public bool Diverged => (_condition & StateCondition.Diverged) != 0;
 
-    /// <summary>Another state is being fetched in its place.</summary>
+    /// <summary>A state transfer is replacing the state.</summary>
     public bool IsBeingReplaced => (_condition & StateCondition.Fetching) != 0;
 
-    /// <summary>Whether the state is that of some number: neither being replaced nor in doubt.</summary>
+    /// <summary>Whether the state is valid for some sequence number: neither being replaced nor diverged.</summary>
     public bool IsWhole => _condition == StateCondition.Whole;
 
     /// <summary>
-    /// Whether batches and reads can be executed: the state is whole, and all member changes that it names are known.
+    /// Whether batches and reads can execute: the state is whole, and all of its member changes are known.
     /// </summary>
     public bool IsReady => IsWhole && _members.Missing.IsZero;
 
     /// <summary>
-    /// The highest number that prepared here: it may have committed elsewhere, and clients may have read what it left.
-    /// With f liars and a replica that is behind, 2f+1 would contradict them if this one answered from a state before
-    /// it. That holds over rollbacks and restarts.
+    /// The highest number that prepared here. It may have committed elsewhere, and clients may have read its effects.
+    /// If this replica answered from an earlier state, then with f faulty replicas and a lagging one, 2f+1 replies
+    /// could contradict those reads. The bound survives rollbacks and restarts.
     /// </summary>
     public SeqNum ReadsFrom { get; private set; }
 
-    /// <summary>The same of what has prepared since this replica started.</summary>
+    /// <summary>The same bound, counting only batches that prepared since this replica started.</summary>
     private SeqNum _readsFromOwn;
 
     public void MarkDiverged() => _condition |= StateCondition.Diverged;
 
     public void BeginReplacement() => _condition |= StateCondition.Fetching;
 
-    /// <summary>What the state says; the default while it is not whole, or if a page that is read is damaged.</summary>
+    /// <summary>Reads the state; returns the default if it is not whole, or if the read hits a damaged page.</summary>
     public T? TryRead<T>(Func<StateMachine, T> read)
     {
         try
@@ -133,18 +132,18 @@ internal sealed class StateMachine
         RaiseReadsFrom(seq);
     }
 
-    /// <summary>What committed anywhere is in the new view, or below where it starts (§3.2.4).</summary>
+    /// <summary>Caps the read bound: every committed batch is in the new view, or below its start (§3.2.4).</summary>
     public void ExpectNothingAbove(SeqNum last)
     {
         ReadsFrom = ReadsFrom > last ? last : ReadsFrom;
         _readsFromOwn = _readsFromOwn > last ? last : _readsFromOwn;
     }
 
-    /// <summary>What was executed here before the replica started means nothing to anybody.</summary>
+    /// <summary>Drops the part of the read bound that dates from before this replica started.</summary>
     public void ForgetReadsBeforeStart() => ReadsFrom = _readsFromOwn;
 
     /// <summary>
-    /// The service may look at the state, for the first time if the image that the replica started from was damaged.
+    /// Marks the state whole and passes it to the service, for the first time if the initial image was damaged.
     /// </summary>
     public void BecomeWhole()
     {
@@ -152,7 +151,9 @@ internal sealed class StateMachine
         OpenService();
     }
 
-    /// <summary>The service looks at a state that it does not know, if that is not damaged on disk.</summary>
+    /// <summary>
+    /// Opens the service, or tells it that the state was replaced. A damaged page marks the state diverged.
+    /// </summary>
     private void OpenService()
     {
         try
@@ -179,8 +180,8 @@ internal sealed class StateMachine
     }
 
     /// <summary>
-    /// Back to a checkpoint that is held: what follows it is executed again, or fetched. The service is told now, or
-    /// when the state is whole again.
+    /// Rolls back to a held checkpoint; later batches are re-executed, or their state is fetched. The service is
+    /// notified now, or when the state is whole again.
     /// </summary>
     public void RollBack(SeqNum checkpoint)
     {
@@ -195,8 +196,8 @@ internal sealed class StateMachine
     }
 
     /// <summary>
-    /// The state claims to be of a checkpoint that nobody can have: whatever it is, all of it is compared with the
-    /// others'. What it had executed may be an attacker's doing, and binds nobody.
+    /// Handles a state that claims an impossible checkpoint: all of it is compared with the other replicas' state. Its
+    /// execution history may be an attacker's, so it does not raise the read bound.
     /// </summary>
     public void Distrust()
     {
@@ -209,10 +210,10 @@ internal sealed class StateMachine
         _observer?.OnRolledBack(_id, default);
     }
 
-    /// <summary>The pages are those of a checkpoint that was fetched.</summary>
+    /// <summary>Continues from a fetched checkpoint, whose pages are installed.</summary>
     public void ContinueFrom(SeqNum checkpoint) => _inherited = LastExecuted = LastCommitted = checkpoint;
 
-    /// <summary>The last checkpoint that is held and not above a number.</summary>
+    /// <summary>The last held checkpoint that is not above a number.</summary>
     public SeqNum LastCheckpointThrough(SeqNum seq, SeqNum stable)
     {
         SeqNum last = stable;
@@ -223,7 +224,7 @@ internal sealed class StateMachine
         return last;
     }
 
-    /// <exception cref="UnknownVersionException">What follows this state is not executed here.</exception>
+    /// <exception cref="UnknownVersionException">This build cannot execute the state's protocol version.</exception>
     private void RequireKnownVersion()
     {
         if (Replies.Version > _supported)
@@ -232,7 +233,7 @@ internal sealed class StateMachine
         }
     }
 
-    /// <summary>Begins the next batch, be it live, replayed from the log or learned from others.</summary>
+    /// <summary>Begins the next batch, whether live, replayed from the log or learned from others.</summary>
     /// <returns>Its agreed wall-clock time.</returns>
     public long Begin(LogEntry entry, bool tentative)
     {
@@ -245,16 +246,16 @@ internal sealed class StateMachine
     }
 
     /// <summary>
-    /// Whether a replica's request of the present batch is from the machine that has its place in this state. Its
-    /// predecessor may have got one ordered before its key was retired.
+    /// Whether a replica's request in the current batch is from its current incarnation. A predecessor may have had a
+    /// request ordered before its key was retired.
     /// </summary>
     public bool IsOfMember(ReplicaId replica, in Request request) =>
         _version < ProtocolFeatures.Incarnations || request.Session == Peers.Incarnation(_members.InForce, replica);
 
-    /// <summary>Executes a request of the present batch and keeps its result for whoever asks again.</summary>
-    /// <returns>The result, until the next execution.</returns>
+    /// <summary>Executes a request of the current batch, and stores its result for retransmissions.</summary>
+    /// <returns>The result, valid until the next execution.</returns>
     /// <exception cref="DamagedStateException">
-    /// It rests on pages that are damaged on disk: the whole batch is to be undone.
+    /// The request read a page that is damaged on disk: the whole batch must be rolled back.
     /// </exception>
     public ReadOnlySpan<byte> Execute(int client, in Request request, out Digest digest)
     {
@@ -272,15 +273,13 @@ internal sealed class StateMachine
         return result;
     }
 
-    /// <summary>
-    /// Whether the service has something to do that nobody asked for. Earlier builds know nothing of it.
-    /// </summary>
+    /// <summary>Whether the service has background work. Earlier protocol versions have none.</summary>
     public bool HasBackgroundWork => HasBackgroundWorkIn((int)Replies.Version);
 
     private bool HasBackgroundWorkIn(int version) => version >= ProtocolFeatures.BackgroundWork
         && _service.HasChoresIn(new ExecutionContext { Version = version, Clients = _members.InForce.Clients });
 
-    /// <summary>Has the service do some of that, if the present batch is executed by a version that knows it.</summary>
+    /// <summary>Runs a step of background work, if the current batch's version supports it.</summary>
     /// <returns>Whether it did any.</returns>
     /// <exception cref="DamagedStateException">As for <see cref="Execute"/>.</exception>
     public bool DoBackgroundWork()
@@ -313,16 +312,16 @@ internal sealed class StateMachine
     }
 
     /// <summary>
-    /// What the last reply of a slot rests on is of this number at the latest: it was executed there, or came with an
-    /// image or a fetched state.
+    /// The last batch on which a slot's last reply can depend: the one that executed it, or the checkpoint of the image
+    /// or fetched state that contained it.
     /// </summary>
     public SeqNum ExecutedThrough(int place) => new(Math.Max(_executedIn[place], _inherited.Value));
 
-    /// <summary>Whether the last reply of a slot may still be undone.</summary>
+    /// <summary>Whether a slot's last reply may still be rolled back.</summary>
     public bool IsTentativeReply(int client, int slot) =>
         _executedIn[(client * _config.SlotsPerClient) + slot] > LastCommitted.Value;
 
-    /// <summary>Bytes of its state that the service has in use, if it counts them.</summary>
+    /// <summary>The bytes of state that the service uses, if it counts them.</summary>
     public long? SpaceUsed => _service.SpaceUsed;
 
     public bool IsReadOnly(in Request request) => _service.IsReadOnly(request.Operation);
@@ -353,7 +352,7 @@ internal sealed class StateMachine
         }
     }
 
-    /// <param name="whole">The result is sent, not its digest alone: then the pages in it are copied.</param>
+    /// <param name="whole">The full result is sent, not just its digest, so its pages are copied.</param>
     public ReadOnlySpan<byte> CompleteRead(int length, bool whole, ReplicaCounters counters, out Digest digest)
     {
         Span<byte> result = _result.AsSpan(0, length);
@@ -362,9 +361,8 @@ internal sealed class StateMachine
         return result;
     }
 
-    /// <summary>The batch that was executed last has committed.</summary>
-    /// <exception cref="UnknownVersionException">In it the others went over to a version that is not known
-    /// here.</exception>
+    /// <summary>The last executed batch has committed.</summary>
+    /// <exception cref="UnknownVersionException">The batch upgraded to a version that this build lacks.</exception>
     public void Commit(SeqNum seq, in Digest digest)
     {
         LastCommitted = seq;
@@ -372,14 +370,14 @@ internal sealed class StateMachine
         RequireKnownVersion();
     }
 
-    /// <summary>What committed at a number, if that is not too long ago.</summary>
+    /// <summary>The digest of a recently committed batch.</summary>
     public bool TryFindCommitted(SeqNum seq, out Digest digest)
     {
         (SeqNum found, digest) = _committed[seq.Value % _committed.Length];
         return found == seq && seq.Value > 0;
     }
 
-    /// <summary>Others are not told any more what committed at these numbers.</summary>
+    /// <summary>Stops reporting the batches at these numbers to other replicas as committed.</summary>
     public void ForgetCommitted(SeqNum from, SeqNum through)
     {
         foreach (ref (SeqNum Seq, Digest Digest) committed in _committed.AsSpan())

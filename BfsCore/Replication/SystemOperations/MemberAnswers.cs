@@ -3,15 +3,15 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>Answers MEMBER-QUERY, with the proof that the asker can check.</summary>
+/// <summary>Answers MEMBER-QUERY, with a proof that the sender can verify.</summary>
 internal sealed class MemberAnswers(ReplicaId id, ClusterConfig config, ReplicaKeys keys, Outbox outbox)
 {
     private readonly byte[] _signature = new byte[MemberMessage.SignatureBytes];
 
-    /// <summary>The change that <see cref="_signature"/> vouches for: a flood of queries costs no signatures.</summary>
+    /// <summary>The change that <see cref="_signature"/> is cached for: a flood of queries costs no signing.</summary>
     private Digest? _signed;
 
-    /// <param name="query">Well-formed.</param>
+    /// <param name="query">A well-formed query.</param>
     /// <param name="last">The last durable change; null if there is none.</param>
     /// <param name="wanted">The change that the query asks for; null if it is unknown here.</param>
     public void Answer(ReadOnlySpan<byte> query, SourceAddress source, MemberChange? last, MemberChange? wanted)
@@ -30,13 +30,13 @@ internal sealed class MemberAnswers(ReplicaId id, ClusterConfig config, ReplicaK
 
     private void AddMac(ReadOnlySpan<byte> query, SourceAddress source, Span<byte> answer)
     {
-        int asker = MemberQuery.AskerOf(query);
-        if (asker < config.N)
+        int sender = MemberQuery.AskerOf(query);
+        if (sender < config.N)
         {
-            keys.AuthenticateTo(new ReplicaId(asker), answer[..MemberMessage.HeaderBytes],
+            keys.AuthenticateTo(new ReplicaId(sender), answer[..MemberMessage.HeaderBytes],
                 answer[^MessageHeader.TagBytes..]);
         }
-        else if (config.ClientIndex(new ClientId(asker)) is var client and >= 0 && keys.VerifyFromClient(client,
+        else if (config.ClientIndex(new ClientId(sender)) is var client and >= 0 && keys.VerifyFromClient(client,
             query[..MemberQuery.HeaderBytes], query.Slice(MemberQuery.HeaderBytes, MessageHeader.TagBytes)))
         {
             keys.ConfirmAddress(client, MemberQuery.SerialOf(query), source);

@@ -4,33 +4,33 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Leads a replica with a new disk, or one that was away, to the present members. It cannot wait for the state to name
-/// them: it gets no state from replicas whose keys it does not know.
+/// Discovers the current members for a replica that has a new disk or was offline. It cannot learn them from the state,
+/// since it cannot fetch state from replicas whose keys it does not know.
 /// </summary>
 internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, ReplicaKeys keys, Outbox outbox)
 {
-    private const long AskIntervalMicros = 500_000;
+    private const long QueryIntervalMicros = 500_000;
 
     private MemberChain _chain = new(members);
-    private long _askedMicros = -AskIntervalMicros;
+    private long _queriedMicros = -QueryIntervalMicros;
 
-    /// <summary>The replica has applied a change, or refused a chain that was found here.</summary>
+    /// <summary>Restarts after the replica has applied a change, or rejected a discovered chain.</summary>
     public void Reset(ClusterConfig applied) => _chain = new MemberChain(applied);
 
-    /// <summary>Asks while a replica cannot be authenticated: it may be one that has been replaced.</summary>
+    /// <summary>Polls while some replica fails authentication: it may have been replaced.</summary>
     public void Tick(long nowMicros)
     {
-        if (nowMicros - _askedMicros >= AskIntervalMicros && keys.TakeReplicaTrouble()
+        if (nowMicros - _queriedMicros >= QueryIntervalMicros && keys.TakeReplicaTrouble()
             && !_chain.Members.Administrator.IsEmpty)
         {
-            _askedMicros = nowMicros;
+            _queriedMicros = nowMicros;
             Query(default);
             _chain.Missing.ForEach(Query);
         }
     }
 
-    /// <summary>A MEMBER message in the name of a replica.</summary>
-    /// <returns>The whole chain, if more of it is confirmed now; else nothing.</returns>
+    /// <summary>Handles a MEMBER message that claims to be from a replica.</summary>
+    /// <returns>The whole chain, if more of it is now confirmed; otherwise empty.</returns>
     public IReadOnlyList<MemberChange> Hear(in MemberMessage message, long nowMicros)
     {
         bool isAuthentic = keys.VerifyFrom(message.Replica, message.Header, message.Mac);

@@ -42,12 +42,12 @@ public static class NewViewDecision
     }
 
     /// <summary>
-    /// The highest number that some message's P names: above it everything is null and need not be said (pitfall 16).
-    /// At most L above the checkpoint, as in the figure: a liar's own h may be anywhere, and nothing committed higher
-    /// (f+1 correct replicas would have their h above the checkpoint, and it could not have been chosen).
+    /// The highest number in any message's P: above it all batches are null and are omitted (pitfall 16). At most L
+    /// above the checkpoint, as in the figure: a faulty replica's h may be anywhere, and nothing committed higher (f+1
+    /// correct replicas would have their h above the checkpoint, which could then not have been chosen).
     /// </summary>
     /// <param name="f">
-    /// What f+1 messages say pre-prepared counts too (<see cref="TryFindVouched"/>); by default nothing does.
+    /// Batches in the Q of f+1 messages count too (<see cref="TryFindVouched"/>); by default none do.
     /// </param>
     public static SeqNum HighestUseful(IReadOnlyList<ViewChangeFacts> s, SeqNum checkpoint, int logSize,
         int f = int.MaxValue)
@@ -93,9 +93,10 @@ public static class NewViewDecision
     }
 
     /// <summary>
-    /// Where nothing binds (B), what f+1 say pre-prepared there is kept: one of them is correct, so its requests are
-    /// authentic. After a power failure of all it may be what a client was told is durable (docs/protocol.md, "After a
-    /// power failure"). Of several the one that pre-prepared in the latest view, as f+1 say.
+    /// Where condition B would allow null, a batch that f+1 messages report as pre-prepared is chosen: one sender is
+    /// correct, so its requests are authentic. After a power failure of all replicas, a client may have been told that
+    /// it is durable (docs/protocol.md, "After a power failure"). Among several, the one with the latest view that f+1
+    /// messages support wins.
     /// </summary>
     public static bool TryFindVouched(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, out Digest digest)
     {

@@ -1,29 +1,27 @@
 namespace BfsCore.Replication;
 
-/// <summary>
-/// How a new view follows from the set S of view-changes that it rests on: always a pure function of S.
-/// </summary>
+/// <summary>Derives a new view from its set S of view-changes; always a pure function of S.</summary>
 public interface INewViewRule
 {
     /// <summary>The checkpoint to start from.</summary>
     bool TryChooseCheckpoint(IReadOnlyList<ViewChangeFacts> s, out SeqNum seq, out Digest digest);
 
-    /// <summary>What the primary selects for a number, when it has the batch; false while it cannot.</summary>
+    /// <summary>The primary's choice for a number; false while it cannot choose, or lacks the batch.</summary>
     bool TryChoose(IReadOnlyList<ViewChangeFacts> s, SeqNum seq, Func<SeqNum, Digest, bool> hasBatch,
         out Digest digest);
 
-    /// <summary>The batch that it would select, though it may be missing here.</summary>
+    /// <summary>The batch that the primary would choose, even if it is missing here.</summary>
     bool TryFindWanted(IReadOnlyList<ViewChangeFacts> s, SeqNum seq, out Digest digest);
 
     /// <summary>Whether S supports a decision.</summary>
     bool Supports(IReadOnlyList<ViewChangeFacts> s, SeqNum seq, in Digest digest);
 
-    /// <summary>The last number that S says anything of; above it everything is null.</summary>
+    /// <summary>The highest number that S constrains; above it all batches are null.</summary>
     SeqNum HighestUseful(IReadOnlyList<ViewChangeFacts> s, SeqNum checkpoint, int logSize) =>
         NewViewDecision.HighestUseful(s, checkpoint, logSize);
 }
 
-/// <summary>View-changes under MACs, which say what their senders claim: Figure 3-3.</summary>
+/// <summary>The rule for view-changes with MACs, whose contents are unproven claims: Figure 3-3.</summary>
 public sealed class ClaimsRule(int f) : INewViewRule
 {
     public bool TryChooseCheckpoint(IReadOnlyList<ViewChangeFacts> s, out SeqNum seq, out Digest digest) =>
@@ -78,7 +76,7 @@ public sealed class CertificatesRule : INewViewRule
     public bool Supports(IReadOnlyList<ViewChangeFacts> s, SeqNum seq, in Digest digest) => Latest(s, seq) == digest;
 
     /// <summary>
-    /// Two certificates of one number and view name one batch, so that the order of S does not matter.
+    /// Two certificates for the same number and view have the same batch, so the order of S does not matter.
     /// </summary>
     private static Digest Latest(IReadOnlyList<ViewChangeFacts> s, SeqNum seq)
     {

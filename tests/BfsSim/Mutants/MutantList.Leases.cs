@@ -9,7 +9,7 @@ public static partial class MutantList
     [
         new("lease-wait", "no reply shows a change before those know who may have kept what was there",
             "protocol.md, Leases", Engine("StateMachine/LeaseTable"),
-            "holder.FirstUnknown <= Math.Max(change, _everything)", "holder.FirstUnknown < 0"),
+            "holder.FirstPending <= Math.Max(change, _everything)", "holder.FirstPending < 0"),
         new("lease-reads", "nor does a read", "protocol.md, Leases", Engine("Clients/ReadOnlyRequests"),
             "leases.MustWait(leases.Executed(client))", "leases.MustWait(leases.Executed(client) * 0)"),
         new("lease-restart", "a replica that may have forgotten promises answers when they have ended",
@@ -25,7 +25,8 @@ public static partial class MutantList
             Survives = "as lease-restart",
         },
         new("lease-anew", "a lease that is asked for anew releases no reply", "protocol.md, Leases",
-            Engine("StateMachine/LeaseTable"), "holder.Life = NewLife();", "holder.Begin(NewLife());")
+            Engine("StateMachine/LeaseTable"), "holder.Incarnation = NewIncarnation();",
+            "holder.Begin(NewIncarnation(), _nowMicros);")
         {
             Survives = "takes a client that begins anew while a reply waits for it; LeaseTableTests sees it",
         },

@@ -56,15 +56,15 @@ public static partial class MutantList
             Stops = true,
         },
         new("lease-delays", "what others wait for the holder of a lease adds up", "protocol.md, Leases",
-            Engine("StateMachine/LeaseTable"), "return before + waited > PatienceMicros;",
-            "return waited > PatienceMicros;")
+            Engine("StateMachine/LeaseTable"), "return before + waited > DelayBudgetMicros;",
+            "return waited > DelayBudgetMicros;")
         {
             Profile = SimProfiles.SlowdownName,
             Seeds = 40,
             Stops = true,
         },
         new("slow-primary", "a primary that is slower than others could be is replaced", "pitfall 9",
-            Engine("Core/PrimaryWatch"), "if (BitOperations.PopCount(_slow) <= (n - 1) / 3)", "if (n < 0)")
+            Engine("Core/PrimaryWatch"), "if (BitOperations.PopCount(_slowPrimaries) <= (n - 1) / 3)", "if (n < 0)")
         {
             Profile = SimProfiles.SlowPrimaryName,
             Seeds = 20,

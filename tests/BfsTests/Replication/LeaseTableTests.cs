@@ -15,7 +15,7 @@ public sealed class LeaseTableTests
     public LeaseTableTests()
     {
         _table = new LeaseTable(clients: 2, places: 2, new TestEntropy(1), (holder, renews) =>
-            _sent.Add((holder.Life, holder.LastTold, renews)));
+            _sent.Add((holder.Incarnation, holder.LastPending, renews)));
         _table.Tick(1_000);
         Ask(asked: 10, life: 0);
     }
