@@ -8,7 +8,7 @@ using static BfsTests.Replication.AdministeredCluster;
 
 namespace BfsTests.Replication;
 
-/// <summary>Clients and replicas that missed changes of the members find the present ones.</summary>
+/// <summary>Clients and replicas that missed member changes discover the current members.</summary>
 public sealed class AbsentMemberTests : IDisposable
 {
     private const int Absent = 1;
@@ -37,7 +37,7 @@ public sealed class AbsentMemberTests : IDisposable
         Wire.Filter = (_, _, _) => true;
     }
 
-    /// <summary>An answer of a replica to the absent client, under its MAC.</summary>
+    /// <summary>A replica's answer to the absent client, with its MAC.</summary>
     private byte[] Answer(int replica, MemberChange change)
     {
         byte[] message = new byte[MemberMessage.MaxBytes];
@@ -65,7 +65,7 @@ public sealed class AbsentMemberTests : IDisposable
         Assert.Equal(_cluster.Changes.Select(c => c.Digest), _learned.Select(c => c.Digest));
     }
 
-    /// <summary>Three retired machines answer at once, the one correct replica of old late.</summary>
+    /// <summary>Three retired machines answer at once; the one correct original replica answers late.</summary>
     [Fact]
     public void Retired_keys_are_no_quorum_for_a_client_that_was_away()
     {
@@ -140,7 +140,7 @@ public sealed class AbsentMemberTests : IDisposable
         Assert.Equal(replaced, _cluster.MemberFiles[0].Count);
     }
 
-    /// <summary>Mounts of earlier builds kept only the changes of replicas.</summary>
+    /// <summary>Mounts of earlier releases stored only the replica changes.</summary>
     [Fact]
     public void A_replica_fills_a_gap_in_its_member_files()
     {
@@ -156,7 +156,7 @@ public sealed class AbsentMemberTests : IDisposable
         Assert.True(_cluster.Replicas[2].Keys.KnowsClient(Spare), _cluster.ToString());
     }
 
-    /// <summary>Machines that still have their keys, and an empty state without any change of the members.</summary>
+    /// <summary>Retired machines that still have their keys, and an empty state without member changes.</summary>
     private sealed class RetiredReplicas : INetwork, IDisposable
     {
         private readonly ClusterConfig _config;

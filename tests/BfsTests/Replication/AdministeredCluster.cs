@@ -20,7 +20,7 @@ internal sealed class AdministeredCluster : IDisposable
     private readonly SimDisk[] _images = [new(), new(), new(), new()];
     private ClientInfo _newcomer = null!;
 
-    /// <param name="speaks">The version that all replicas speak and use; by default the latest.</param>
+    /// <param name="speaks">The version that all replicas support and use; by default the latest.</param>
     public AdministeredCluster(int period = 16, int? speaks = null, Func<int, IService>? service = null)
     {
         Cluster = new InMemoryCluster(config =>
@@ -77,7 +77,7 @@ internal sealed class AdministeredCluster : IDisposable
     public MemberChange Addition() =>
         new() { Number = 0, Principal = _newcomer.Id.Value, Name = "laptop", PublicKey = _newcomer.PublicKey };
 
-    /// <summary>The replicas agree on the latest version that all of them speak.</summary>
+    /// <summary>The replicas agree on the latest version that all of them support.</summary>
     public void SwitchVersion()
     {
         for (int round = 0; round < 2; round++)
@@ -167,7 +167,7 @@ internal sealed class AdministeredCluster : IDisposable
         }
     }
 
-    /// <summary>Time passes, and hosts save the states that were fetched.</summary>
+    /// <summary>Advances time; hosts save fetched states.</summary>
     public void Pass(long micros, long stepMicros = 10_000)
     {
         for (long end = Cluster.NowMicros + micros; Cluster.NowMicros < end;)
@@ -189,7 +189,7 @@ internal sealed class AdministeredCluster : IDisposable
         Replicas[replica].RestartLog();
     }
 
-    /// <summary>Each saves its image, ends, and starts from its files.</summary>
+    /// <summary>Each replica saves its image, exits, and restarts from its files.</summary>
     public void RestartCleanly(params int[] replicas)
     {
         foreach (int replica in replicas)
@@ -206,7 +206,7 @@ internal sealed class AdministeredCluster : IDisposable
         Cluster.Logs[replica].SyncAll();
     }
 
-    /// <summary>These replicas end, and their logs lose what was not synced.</summary>
+    /// <summary>These replicas lose power: their logs lose what was not synced.</summary>
     public void FailPower(params int[] replicas)
     {
         Cluster.Observer.Forget();

@@ -49,7 +49,7 @@ public sealed class AuthenticationTests
         Assert.False(sides[3].TryOpen(forged, new ReplicaId(3), key));
     }
 
-    /// <summary>Each makes every replica write to its disk before it goes on.</summary>
+    /// <summary>Each forces a disk write at every replica.</summary>
     [Fact]
     public void A_client_does_not_change_its_key_all_the_time()
     {

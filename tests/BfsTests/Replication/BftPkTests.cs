@@ -96,7 +96,7 @@ public sealed class BftPkTests
         cluster.Pass(3_000_000);
         Assert.All(cluster.Replicas.Take(3), r =>
             Assert.Equal((5, 4), (r.LastCommitted.Value, r.StableCheckpoint.Value)));
-        // A primary whose pre-prepares nobody takes is replaced; others are done without.
+        // A primary whose pre-prepares are rejected is replaced; a backup is just ignored.
         Assert.All(cluster.Replicas, r => Assert.Equal(tag == MessageTag.PrePrepare, r.View.Value > 0));
     }
 
@@ -142,7 +142,7 @@ public sealed class BftPkTests
             if (from == 0 && PrePrepare.TryParse(m, cluster.Config.Format, out PrePrepare honest)
                 && honest.RequestCount == 1)
             {
-                // Another operation in the client's name, under digests and a signature of the primary that are right.
+                // A forged operation in the client's name, with valid digests and a valid signature of the primary.
                 Span<byte> request = m.AsSpan(PrePrepare.HeaderBytes + 4, honest.PayloadBytes - 4);
                 Assert.True(Request.TryParse(request, cluster.Config.Format, out Request like));
                 byte[] operation = [(byte)'a', 9, 0];
@@ -330,7 +330,7 @@ public sealed class BftPkTests
             if (from == 3 && to == 2 && ViewChange.TryParse(m, cluster.Config, out ViewChange honest)
                 && honest.PreparedCount > 0)
             {
-                // Nothing prepared, it says to this one: proven too.
+                // It tells this replica that nothing prepared, also with a valid proof.
                 byte[] lie = new byte[ViewChange.SizeFor(0, 0, 0, cluster.Config.Format)];
                 ViewChange.Write(lie, cluster.Config.Format, honest.View, honest.StableCheckpoint, honest.Replica, [],
                     [], []);
@@ -372,7 +372,7 @@ public sealed class BftPkTests
         Assert.All(cluster.Replicas.Skip(2), r => Assert.True(r.View.Value > 1));
     }
 
-    /// <summary>The primary of view 1 makes the last batch null, with its own right signatures.</summary>
+    /// <summary>The primary of view 1 makes the last batch null, with valid signatures of its own.</summary>
     private static void OverwriteBatch(InMemoryCluster cluster, byte[] message, in NewView honest)
     {
         List<ViewChangeEntry> v = [], x = [];

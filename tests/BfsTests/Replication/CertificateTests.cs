@@ -4,7 +4,7 @@ using BfsCore.Replication;
 
 namespace BfsTests.Replication;
 
-/// <summary>Certificates of BFT-PK (§2.3.1): what proves, and what does not.</summary>
+/// <summary>Valid and invalid certificates of BFT-PK (§2.3.1).</summary>
 public sealed class CertificateTests : IDisposable
 {
     private static readonly byte[] Add = [(byte)'a', 0, 0];
@@ -185,7 +185,7 @@ public sealed class CertificateTests : IDisposable
         }
     }
 
-    /// <summary>Replica 1 signs a view-change with that: it counts as none.</summary>
+    /// <summary>Replica 1 signs a view-change that contains it, which is then ignored.</summary>
     private void AssertRefused(ViewChangeEntry c, byte[] stable, ViewChangeEntry p, byte[] prepared)
     {
         Send(c, stable, p, prepared, new View(1));
@@ -236,8 +236,8 @@ public sealed class CertificateTests : IDisposable
             }
             if (i % 2 == 0)
             {
-                // The digest of the payload and the signature are right again: what is wrong is for the certificates to
-                // find.
+                // Repairs the payload's digest and the signature, so that only the certificate checks can find the
+                // fault.
                 BitConverter.TryWriteBytes(damaged.AsSpan(8), (long)(i + 1));
                 System.Security.Cryptography.SHA256.HashData(damaged.AsSpan(ViewChange.HeaderBytes..^64),
                     damaged.AsSpan(32));

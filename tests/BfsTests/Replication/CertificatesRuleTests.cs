@@ -6,7 +6,7 @@ using FsCheck.Fluent;
 
 namespace BfsTests.Replication;
 
-/// <summary>The decision of a new view in BFT-PK agrees with §2.3.5, written down as it reads there.</summary>
+/// <summary>BFT-PK's new-view decision agrees with a literal transcription of §2.3.5.</summary>
 public sealed class CertificatesRuleTests
 {
     private const int LogSize = 4;
@@ -21,9 +21,7 @@ public sealed class CertificatesRuleTests
         return Digest.Read(bytes);
     }
 
-    /// <summary>
-    /// What is chosen in each view and number, and which of it each of the messages has certificates for.
-    /// </summary>
+    /// <summary>The batch for each view and number, and which of them each message has certificates for.</summary>
     private static List<ViewChangeFacts> Draw(int[] data)
     {
         int at = 0;

@@ -5,7 +5,7 @@ using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Replication;
 
-/// <summary>What a service does that no client asked for, the replicas ask for (docs/protocol.md, "Space").</summary>
+/// <summary>The replicas themselves request a service's background work (docs/protocol.md, "Space").</summary>
 public sealed class ChoresTests
 {
     private const byte Chores = 40;
@@ -16,7 +16,7 @@ public sealed class ChoresTests
         LogSize = 16,
     }, service: _ => new UntidyService(), speaks: speaks).Start();
 
-    /// <summary>Time passes, in which nobody asks for anything.</summary>
+    /// <summary>Advances time without client requests.</summary>
     private static void Idle(InMemoryCluster cluster, int seconds)
     {
         for (int i = 0; i < seconds; i++)

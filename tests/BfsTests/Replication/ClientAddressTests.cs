@@ -29,7 +29,7 @@ public sealed class ClientAddressTests
         ofClient.To(0).ForEach(message => replica.Step(message, Client));
         Assert.Equal(Client, ofReplica.Bound);
 
-        // Nor does it help to have overheard what was sent to this replica.
+        // Nor does replaying a message that was sent to this replica.
         ofClient.To(3).Concat(ofClient.To(0)).ToList().ForEach(message => replica.Step(message, Forwarder));
         Assert.Equal(Client, ofReplica.Bound);
     }

@@ -46,7 +46,7 @@ public sealed class ClientSlotTests
         Assert.Equal(Quorum, Agreeing);
     }
 
-    /// <summary>Its state may be undone, and with it what it promised to tell of what was read there.</summary>
+    /// <summary>Its state may be rolled back, and with it the lease promises for what was read.</summary>
     [Fact]
     public void Who_says_the_same_of_another_tentative_state_does_not_agree()
     {
@@ -96,15 +96,15 @@ public sealed class ClientSlotTests
         Add(2, view: 2, ReplyFlags.None);
         Assert.False(IsOnDisks);
         Add(0, view: 2, ReplyFlags.None);
-        // A power failure may lie between two views, and take what the first knew to be safe.
+        // A power failure between two views may destroy what was safe in the first.
         Assert.False(IsOnDisks);
         Add(1, view: 2, ReplyFlags.None);
         Assert.True(IsOnDisks);
     }
 
     /// <summary>
-    /// Batch 8 wrote what batch 7 had changed back to what it was. Who answers from before 7, and who from a tentative
-    /// 8, say the same; if 8 is undone, what somebody else has read after 7 was newer.
+    /// Batch 8 restores the value that batch 7 changed. Replies from before 7 match replies from a tentative 8; but if
+    /// 8 is rolled back, another client's read after 7 was newer.
     /// </summary>
     [Fact]
     public void Tentative_reads_of_different_states_do_not_count_together()

@@ -82,7 +82,7 @@ public sealed class ClockCorrectionTests
         a.Cluster.Run();
     }
 
-    /// <summary>Has no state, and remembers the context of the last execution.</summary>
+    /// <summary>A stateless service that records the context of its last execution.</summary>
     private sealed class TimeKeeper : IService
     {
         public ExecutionContext Last { get; private set; }

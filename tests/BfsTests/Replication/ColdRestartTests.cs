@@ -29,7 +29,7 @@ public sealed class ColdRestartTests
         using var a = new AdministeredCluster();
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.FailPower(3);
-        // It learns its bound, and nothing gets it there.
+        // It learns its bound, which the cluster does not reach.
         a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.PrePrepare;
         a.Boot(3);
         a.Pass(300_000);
@@ -267,7 +267,7 @@ public sealed class ColdRestartTests
         {
             a.Restart(3);
         }
-        // What had prepared there holds up no later view.
+        // Batches that had prepared there block no later view.
         a.Cluster.Ended.Add(2);
         Array.ForEach([0, 1, 3], i => a.Replicas[i].LeaveView());
         Assert.Equal(3, a.Add(client: 1, kind: RequestKind.Durable));

@@ -3,14 +3,13 @@ using BfsCore.Messages;
 
 namespace BfsTests.Replication;
 
-/// <summary>Replies that wait for disks, and what replicas tell each other of these.</summary>
+/// <summary>Replies that wait for disks, and the replicas' reports of disk progress.</summary>
 public sealed class DurableRepliesTests
 {
     private const long StepMicros = 50;
 
     /// <summary>
-    /// A disk was late once, so that a client waited for what the replicas know of each other. Those after it need
-    /// nothing of the kind, however soon they follow.
+    /// One late disk made a client wait for a durability mark. Later requests need none, however soon they follow.
     /// </summary>
     [Fact]
     public void Replicas_tell_of_their_disks_only_while_a_client_waits_for_that()

@@ -5,7 +5,7 @@ using BfsCore.Replication;
 
 namespace BfsTests.Replication;
 
-/// <summary>What one client can take from others (§5.5, pitfalls 2 to 5, 7 and 10).</summary>
+/// <summary>Limits on how much one client can delay the others (§5.5, pitfalls 2 to 5, 7 and 10).</summary>
 public sealed class FairnessTests
 {
     private static readonly byte[] Add = [(byte)'a', 0, 0];
@@ -56,7 +56,7 @@ public sealed class FairnessTests
             Assert.True(cluster.Clients[0].TryInvoke(Add, false, (long)round));
             Assert.True(cluster.Clients[2].TryInvoke(Add, false, (long)round));
             cluster.Run();
-            // One of the flood, both others, and what room is left goes to the flood again.
+            // One request of the flood, both others, and the remaining space goes to the flood again.
             Assert.Equal([1, 0, 2, 1], batches[0]);
             Assert.Equal(3, batches.Count);
         }
@@ -125,8 +125,8 @@ public sealed class FairnessTests
         client.Send(client.Request(0, 5, Add, signature: true, again: true));
         client.Send(client.Request(1, 5, Add));
         cluster.Pass(3_000_000);
-        // Pitfall 4: the stale one is answered with the last, by every replica; the primary hears of it from three
-        // backups too.
+        // Pitfall 4: every replica answers the stale request with the last reply; three backups also forward it to the
+        // primary.
         Assert.Equal(4, stale.Count);
         Assert.All(stale, s => Assert.Equal((client.Session, ulong.MaxValue), s));
         Assert.All(cluster.Replicas, r =>
@@ -159,7 +159,7 @@ public sealed class FairnessTests
             Assert.Equal((0L, 20L, 0L), (r.Counters.ViewChanges, r.Counters.RequestsExecuted, r.RequestBytesHeld)));
     }
 
-    /// <summary>It would remove a file, for example, that its user has made anew since.</summary>
+    /// <summary>It could, for example, remove a file that its user has since re-created.</summary>
     [Fact]
     public void A_signed_request_that_was_kept_back_ends_with_its_session()
     {
@@ -175,7 +175,7 @@ public sealed class FairnessTests
         Assert.Equal(2, BitConverter.ToInt64(cluster.Invoke(Add)));
     }
 
-    /// <summary>They are executed no more, and the primary that is asked for them is right to drop them.</summary>
+    /// <summary>They are no longer executed, so the primary is right to drop them.</summary>
     [Fact]
     public void Large_requests_of_an_earlier_session_that_only_backups_have_end_no_view()
     {
@@ -251,7 +251,7 @@ public sealed class FairnessTests
         using InMemoryCluster cluster = new InMemoryCluster(clients: 3).Start();
         RawClient victim = new RawClient(cluster, 1).Start();
         Replica replica = cluster.Replicas[1];
-        // The checks of its NEW-KEY are past.
+        // Its NEW-KEY has already been checked.
         cluster.Pass(200_000);
         for (ulong t = 1; t <= 1_000; t++)
         {
@@ -260,7 +260,7 @@ public sealed class FairnessTests
         }
         Assert.Equal(SignatureBudget.PerClient, replica.Counters.SignaturesChecked);
         Assert.Equal(1_000 - SignatureBudget.PerClient, replica.Counters.Dropped(DropReason.OverBudget));
-        // Neither its own requests nor others' are kept out by that; nor is one that a backup relays.
+        // That blocks neither its own requests nor others', nor one that a backup relays.
         victim.Send(victim.Request(1, 1, Add), to: 0b0001);
         victim.Send(victim.Request(2, 1, Add, wrong: 0b0011, signature: true, again: true), to: 0b1100);
         Assert.NotNull(cluster.Invoke(Add));
@@ -299,7 +299,7 @@ public sealed class FairnessTests
         Assert.True(budget.TrySpendKey(4, nowMicros: 1));
     }
 
-    /// <summary>Whose right keys come too often costs no more than who forges them.</summary>
+    /// <summary>A client that sends valid keys too often costs no more than one that forges them.</summary>
     [Fact]
     public void Keys_that_come_too_soon_are_not_looked_at()
     {

@@ -8,14 +8,14 @@ using BfsSim.Nodes;
 namespace BfsTests.Replication;
 
 /// <summary>
-/// What hostile messages once did, each as a scenario of its own. Replica 0 is the attacker's, and primary of view 0.
+/// Regression tests for faults that hostile messages once caused. Replica 0 is faulty, and the primary of view 0.
 /// </summary>
 public sealed class FoundByFuzzTests
 {
     private const int N = FuzzCluster.N;
     private static readonly ReplicaId Faulty = new(0);
 
-    /// <summary>The first cluster that is as wanted; its clients do nothing.</summary>
+    /// <summary>The first cluster that meets the condition; its clients are idle.</summary>
     private static FuzzCluster NewCluster(Predicate<ClusterConfig>? wanted = null)
     {
         for (ulong seed = 1; ; seed++)
@@ -74,7 +74,7 @@ public sealed class FoundByFuzzTests
         cluster.CheckLiveness();
     }
 
-    /// <summary>The difference to the own clock must not run over (§5.4).</summary>
+    /// <summary>The difference from the local clock must not overflow (§5.4).</summary>
     [Theory]
     [InlineData(long.MinValue)]
     [InlineData(long.MaxValue)]
@@ -105,7 +105,9 @@ public sealed class FoundByFuzzTests
         Assert.All(cluster.Replicas.Skip(1), r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));
     }
 
-    /// <summary>A batch that fits no message could not be handed on in a later view: nobody votes for it.</summary>
+    /// <summary>
+    /// A batch that fits in no message could not be forwarded in a later view, so no replica votes for it.
+    /// </summary>
     [Theory]
     [InlineData(8, true)]
     [InlineData(16, false)]
@@ -142,9 +144,7 @@ public sealed class FoundByFuzzTests
         return mutator.Message.ToArray();
     }
 
-    /// <summary>
-    /// A signed copy of a request takes the unsigned one's place in its buffer (§3.2.2), whatever their size is.
-    /// </summary>
+    /// <summary>A signed copy of a request replaces the unsigned one in its buffer (§3.2.2), at any size.</summary>
     [Fact]
     public void A_request_of_any_size_may_come_again_with_a_signature()
     {
@@ -169,8 +169,8 @@ public sealed class FoundByFuzzTests
     }
 
     /// <summary>
-    /// A null batch of a new view is no second proposal (§3.2.2): 2f prepares are enough, or f silent replicas would
-    /// end every view that has one. A liar's P at a high number fills those below it with null.
+    /// A new view's null batch is not a re-proposal (§3.2.2): 2f prepares suffice, or f mute replicas would end every
+    /// view that has one. A faulty replica's P entry at a high number fills those below it with null.
     /// </summary>
     [Fact]
     public void Null_batches_of_a_new_view_prepare_without_the_faulty_replica()
@@ -187,8 +187,8 @@ public sealed class FoundByFuzzTests
     }
 
     /// <summary>
-    /// A replica that learned a batch from others (pitfall 13) may have another one in its log, from a primary that
-    /// told it something else: it must not vouch for that one, nor take it for committed after a restart.
+    /// A replica that learned a batch from others (pitfall 13) may have a different one in its log, from an
+    /// equivocating primary. It must not vouch for that one, nor treat it as committed after a restart.
     /// </summary>
     [Fact]
     public void A_batch_that_did_not_commit_is_not_claimed_by_who_holds_it()
@@ -224,7 +224,7 @@ public sealed class FoundByFuzzTests
         cluster.Pass(500_000);
     }
 
-    /// <summary>It says nothing when it leaves a view, so its log has only what it entered.</summary>
+    /// <summary>It sends no VIEW-CHANGE, so its log records only the views that it entered.</summary>
     [Fact]
     public void A_view_that_was_entered_in_silence_is_read_back()
     {

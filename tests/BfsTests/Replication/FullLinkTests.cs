@@ -3,7 +3,7 @@ using BfsCore.Messages;
 
 namespace BfsTests.Replication;
 
-/// <summary>A replica whose link is full waits longer for what may be queued there, within bounds.</summary>
+/// <summary>A replica with a congested link extends its timeouts, within bounds.</summary>
 public sealed class FullLinkTests : IDisposable
 {
     private readonly InMemoryCluster _cluster =

@@ -4,7 +4,7 @@ using BfsCore.Replication;
 
 namespace BfsTests.Replication;
 
-/// <summary>A drive that nobody uses costs little, and is as quick as ever when somebody does.</summary>
+/// <summary>An idle drive costs little, and responds at full speed when it is used again.</summary>
 public sealed class IdlenessTests
 {
     private const long StepMicros = 1_000;
@@ -29,7 +29,7 @@ public sealed class IdlenessTests
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         Replica replica = cluster.Replicas[1];
-        // One after another, so that some fall between two looks whenever these are.
+        // In sequence, so that some fall between two polls, whenever those occur.
         for (int i = 0; i < 5; i++)
         {
             cluster.Pass(1_011_000, StepMicros);

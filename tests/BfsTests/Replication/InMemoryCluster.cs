@@ -76,12 +76,10 @@ internal sealed class InMemoryCluster : IDisposable
     /// <summary>The members that a replica knows when it starts; by default <see cref="Config"/>.</summary>
     public Func<int, ClusterConfig>? MembersAtStart { get; set; }
 
-    /// <summary>A replica has its host keep a member change.</summary>
+    /// <summary>A replica asks its host to store a member change.</summary>
     public Action<int, MemberChange>? MembersChanged { get; set; }
 
-    /// <summary>
-    /// Ends a replica without warning and starts it with nothing but its log and, if it was saved, its image.
-    /// </summary>
+    /// <summary>Crashes a replica, and restarts it with only its log and, if one was saved, its image.</summary>
     public void Restart(int i, PagedState? image = null, bool silently = false, bool recover = false, bool vote = false)
     {
         Pages[i].Dispose();
@@ -106,7 +104,7 @@ internal sealed class InMemoryCluster : IDisposable
         Replicas[i].Start(Now);
     }
 
-    /// <summary>A replica has lost its log: it is silent.</summary>
+    /// <summary>A replica has lost its log, and is non-voting.</summary>
     public void LoseLog(int i)
     {
         Logs[i] = new MemoryVoteLog();
@@ -114,8 +112,8 @@ internal sealed class InMemoryCluster : IDisposable
     }
 
     /// <summary>
-    /// A replica loses its log and speaks again. When it loses it once more within 10 s, the others fill no log for it:
-    /// it stays silent while there is no work.
+    /// A replica loses its log and resumes voting. If it loses it again within 10 s, the others propose no null batches
+    /// for it, so it stays non-voting while the cluster is idle.
     /// </summary>
     public void LoseLogAndRecover(int i)
     {
@@ -124,7 +122,7 @@ internal sealed class InMemoryCluster : IDisposable
         Assert.False(Replicas[i].IsSilent);
     }
 
-    /// <summary>Another machine takes the place of a replica, and knows nothing but who the members are.</summary>
+    /// <summary>Replaces a replica with a machine that knows only the members.</summary>
     public void Replace(int i, ECParameters key, ClusterConfig members)
     {
         Config = members;
@@ -133,10 +131,10 @@ internal sealed class InMemoryCluster : IDisposable
         LoseLog(i);
     }
 
-    /// <summary>The keys of a client, for one that does as it likes.</summary>
+    /// <summary>A client's keys, for simulating a faulty client.</summary>
     public IKeyExchange ExchangeOf(int client) => _exchanges[Config.N + client];
 
-    /// <summary>The keys of a replica, for one that lies in its own name.</summary>
+    /// <summary>A replica's keys, for simulating a faulty replica.</summary>
     public IKeyExchange KeysOf(int replica) => _exchanges[replica];
 
     public ClusterConfig Config { get; private set; }
@@ -147,7 +145,7 @@ internal sealed class InMemoryCluster : IDisposable
     public List<BftClient> Clients { get; } = [];
     public List<ClientResults> Results { get; } = [];
     public RecordingObserver Observer { get; } = new();
-    /// <summary>Lets so much time pass after every <see cref="Invoke"/>, that commits go out.</summary>
+    /// <summary>The time that passes after every <see cref="Invoke"/>, so that commits are sent.</summary>
     public bool Settle { get; set; } = true;
 
     public long NowMicros { get; private set; }
@@ -157,7 +155,7 @@ internal sealed class InMemoryCluster : IDisposable
 
     public Instant Now => new(NowMicros, _start + (NowMicros * 1000));
 
-    /// <summary>The version that each replica speaks from its next start on.</summary>
+    /// <summary>The version that each replica supports from its next start on.</summary>
     public int[] Speaks { get; }
 
     /// <summary>Replicas that do not run.</summary>
@@ -188,7 +186,7 @@ internal sealed class InMemoryCluster : IDisposable
         return this;
     }
 
-    /// <summary>Delivers until nothing is under way.</summary>
+    /// <summary>Delivers messages until none is in flight.</summary>
     public void Run()
     {
         do
@@ -215,7 +213,7 @@ internal sealed class InMemoryCluster : IDisposable
     }
 
     /// <summary>
-    /// Invokes one operation and runs until nothing is under way; the result, or null when there is none yet.
+    /// Invokes an operation and runs until no message is in flight; returns the result, or null if there is none yet.
     /// </summary>
     public byte[]? Invoke(byte[] operation, bool readOnly = false, int client = 0)
     {
@@ -292,7 +290,7 @@ internal sealed class ClientResults : IClientHandler
     public Dictionary<long, byte[]> Completed { get; } = [];
     public BftClient? Client { get; set; }
 
-    /// <summary>Whether the last result may be kept under a lease.</summary>
+    /// <summary>Whether the last result may be cached under a lease.</summary>
     public bool LastMayBeKept { get; private set; }
 
     void IClientHandler.Completed(long tag, ReadOnlySpan<byte> result)
@@ -302,7 +300,7 @@ internal sealed class ClientResults : IClientHandler
     }
 }
 
-/// <summary>Keeps what replicas executed; asserts that they never differ (agreement, §2.2).</summary>
+/// <summary>Records what the replicas executed, and asserts that they never differ (agreement, §2.2).</summary>
 internal sealed class RecordingObserver : IReplicaObserver
 {
     private readonly Dictionary<long, Digest> _committed = [];

@@ -5,7 +5,7 @@ using BfsCore.Replication;
 namespace BfsTests.Replication;
 
 /// <summary>
-/// Session keys are changed every T_k, and with them goes what is not part of a complete certificate (§4.3.1).
+/// Session keys are refreshed every T_k, which discards the messages outside complete certificates (§4.3.1).
 /// </summary>
 public sealed class KeyChangeTests
 {
@@ -68,8 +68,7 @@ public sealed class KeyChangeTests
         heard = -1;
         cluster.Pass(12_500_000, 50_000);
         Assert.Equal(2, cluster.Replicas[3].Counters.KeysChosen);
-        // It had a commit of replica 1 and gets, under later keys, one of replica 2: with its own never three of one
-        // age.
+        // It had replica 1's commit, and gets replica 2's under later keys: with its own, never three of one key epoch.
         heard = 2;
         cluster.Pass(3_000_000, 50_000);
         Assert.Equal(1, cluster.Replicas[3].LastCommitted.Value);

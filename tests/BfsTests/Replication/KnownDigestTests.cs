@@ -62,7 +62,7 @@ public sealed class KnownDigestTests
         /// <summary>By replica.</summary>
         public Digest?[] LastDigests { get; } = new Digest?[4];
 
-        /// <summary>Replies whose result has not their digest.</summary>
+        /// <summary>Replies whose result does not match their digest.</summary>
         public int WrongResults { get; private set; }
 
         public byte[] Invoke(FileOp op, TestVolume.WriteArguments write, bool readOnly = false)
@@ -119,7 +119,7 @@ public sealed class KnownDigestTests
             w.U32(count);
         }, readOnly: true);
 
-        /// <summary>Executes what changes little until a checkpoint has been taken.</summary>
+        /// <summary>Executes small operations until a checkpoint has been taken.</summary>
         public void ReachCheckpoint()
         {
             SeqNum before = Cluster.Pages[0].LastCheckpoint;
@@ -190,7 +190,7 @@ public sealed class KnownDigestTests
         Assert.All(files.Cluster.Replicas, r => Assert.Equal((15L, 0L), files.Blocks(r.Id.Value)));
         Assert.Equal(hashed, files.Cluster.Pages[1].PagesHashed);
 
-        // Of what was changed since, only that is; blocks that do not end where the result ends are.
+        // Only blocks that changed since are hashed, and blocks that are not aligned with the end of the result.
         files.Write(file, (3 * Block) + 17, [1]);
         result = files.Read(file, 0, Transfer);
         Assert.All(files.LastDigests, d => Assert.Equal(ContentDigest.Of(result), d));
@@ -252,8 +252,8 @@ public sealed class KnownDigestTests
     }
 
     /// <summary>
-    /// A replica with a damaged page says the right digest and, when it is the one to send the result, sends a wrong
-    /// one. The client sees that, gets the result from another after a short wait, and asks that replica less and less.
+    /// A replica with a damaged page reports the right digest but, as the designated replier, sends a wrong result. The
+    /// client detects that, gets the result from another replica after a short wait, and backs off from the first.
     /// </summary>
     [Theory]
     [InlineData(false)]

@@ -3,13 +3,13 @@ using BfsCore.Messages;
 
 namespace BfsTests.Replication;
 
-/// <summary>A replica that is slower than the others, for a while, is no reason for anything but to catch up.</summary>
+/// <summary>A replica that is temporarily slower than the others just catches up.</summary>
 public sealed class LaggingTests
 {
-    /// <summary>Travels beside its batch (§5.1.5).</summary>
+    /// <summary>Transmitted separately from its batch (§5.1.5).</summary>
     private static readonly byte[] s_largeAdd = [(byte)'a', .. new byte[4096]];
 
-    /// <summary>Others say what they have committed: the primary did its part, and no other one would help.</summary>
+    /// <summary>Others report commits: the primary did its part, and a view change would not help.</summary>
     [Fact]
     public void It_does_not_leave_a_view_in_which_others_get_on()
     {

@@ -4,8 +4,8 @@ using BfsCore.Messages;
 namespace BfsTests.Replication;
 
 /// <summary>
-/// Clients send large requests to all replicas, and the way to some is longer: the primary names what others do not
-/// have yet, and would send it a second time.
+/// Clients multicast large requests, which reach some replicas late: the primary would propose requests that backups
+/// still lack, and then have to send them again.
 /// </summary>
 public sealed class LateBodiesTests : IDisposable
 {

@@ -17,7 +17,7 @@ public sealed class LateKeyTests
     private byte[]? _newKey;
     private int _prepares;
 
-    /// <summary>Keeps the client's new keys from one replica, and if asked what others prepared.</summary>
+    /// <summary>Withholds the client's new keys from one replica, and optionally the others' prepares.</summary>
     private InMemoryCluster BeforeNewKeys(bool withoutPrepares)
     {
         InMemoryCluster cluster = new InMemoryCluster(c => c with { KeyRefreshMillis = 10_000 }).Start();
@@ -80,7 +80,7 @@ public sealed class LateKeyTests
         Assert.Equal([0L, 0, 1, 0], cluster.Replicas.Select(r => r.Counters.ClientsSuspected));
     }
 
-    /// <summary>One that writes wrong MACs does not escape by changing its keys.</summary>
+    /// <summary>A client that sends invalid MACs does not escape by changing its keys.</summary>
     [Fact]
     public void New_keys_do_not_excuse_what_is_wrong_under_them_too()
     {

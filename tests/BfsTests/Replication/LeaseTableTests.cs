@@ -4,9 +4,7 @@ using BfsCore.Replication;
 
 namespace BfsTests.Replication;
 
-/// <summary>
-/// What a replica promised is not forgotten by messages that come late or twice, nor by a state that comes from others.
-/// </summary>
+/// <summary>A replica's lease promises survive late and duplicate messages, and state transfers.</summary>
 public sealed class LeaseTableTests
 {
     private readonly List<(ulong Life, long Told, bool Renews)> _sent = [];
@@ -99,7 +97,7 @@ public sealed class LeaseTableTests
         Ask(asked: 20, Life, _sent[^1].Told, grants: false);
         Assert.False(_table.MustWait(change));
 
-        // It gave no more time, so what was promised ends.
+        // It did not renew the lease, so the promises expire.
         _table.Tick(1_000_000);
         Assert.Null(_table.Parts);
         int sent = _sent.Count;
@@ -119,7 +117,7 @@ public sealed class LeaseTableTests
         Assert.InRange(second, 31 * LeaseTable.TermMicros, 33 * LeaseTable.TermMicros);
     }
 
-    /// <summary>Takes note of nothing until its lease ends, and then asks for another one until it gets it.</summary>
+    /// <summary>Acknowledges nothing until its lease expires, then requests another until it gets one.</summary>
     private long RefusedAfterBadEnd(ref long now)
     {
         Execute(0, changes: false);

@@ -6,7 +6,7 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsTests.Replication;
 
 /// <summary>
-/// What clients keep under leases counts exactly as long as nobody can have seen anything newer (docs/protocol.md,
+/// Results cached under leases are valid exactly as long as no client can have seen anything newer (docs/protocol.md,
 /// "Leases").
 /// </summary>
 public sealed class LeaseTests
@@ -31,7 +31,7 @@ public sealed class LeaseTests
         return cluster;
     }
 
-    /// <summary>Client 0 reads something that it may keep.</summary>
+    /// <summary>Client 0 reads something that it may cache.</summary>
     private static long Keep(InMemoryCluster cluster, params byte[] parts)
     {
         long stamp = cluster.Clients[0].Lease.Stamp;
@@ -44,7 +44,7 @@ public sealed class LeaseTests
     private static bool Holds(InMemoryCluster cluster, byte part, long stamp) =>
         cluster.Clients[0].Lease.Holds(part, stamp, cluster.NowMicros);
 
-    /// <summary>No word of changes reaches client 0.</summary>
+    /// <summary>No invalidations reach client 0.</summary>
     private static void KeepFromKnowing(InMemoryCluster cluster) =>
         cluster.Filter = (to, _, m) => to != AddressOf(0) || !IsTag(m, MessageTag.Grant);
 
@@ -127,7 +127,8 @@ public sealed class LeaseTests
     }
 
     /// <summary>
-    /// It may have to fetch the state, again and again, and each time clients would lose what rests on its word.
+    /// It may have to fetch the state repeatedly, and each time clients would lose the cache entries that depend on its
+    /// lease.
     /// </summary>
     [Fact]
     public void A_replica_that_left_its_view_promises_nothing_until_it_is_in_one_again()
@@ -159,7 +160,7 @@ public sealed class LeaseTests
         }
     }
 
-    /// <summary>A deadline that has passed and stays would keep a processor busy.</summary>
+    /// <summary>A deadline that stays in the past would cause a busy loop.</summary>
     [Fact]
     public void A_lease_that_nobody_uses_wakes_nobody()
     {
@@ -175,9 +176,7 @@ public sealed class LeaseTests
         Assert.False(cluster.Clients[0].Lease.IsHeld(cluster.NowMicros));
     }
 
-    /// <summary>
-    /// Or what its process says that starts next would seem to be old, as monotonic clocks begin anew.
-    /// </summary>
+    /// <summary>Otherwise its next process's messages would look stale, as monotonic clocks restart.</summary>
     [Fact]
     public void A_client_names_times_that_go_on_in_its_next_process()
     {

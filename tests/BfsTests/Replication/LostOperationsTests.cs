@@ -102,7 +102,7 @@ public sealed class LostOperationsTests
             var random = new Random(seed);
             var detector = new LossDetector();
             long[] serials = [.. Enumerable.Range(0, 8).Select(_ => detector.Issue())];
-            // Each is executed once; but after one of them the state may go back by a request.
+            // Each is executed once; but after one of them the state may be rolled back by one request.
             int undone = random.Next(2) == 0 ? random.Next(7) : -1;
             long[] verifiers = new long[8];
             long verifier = 0;

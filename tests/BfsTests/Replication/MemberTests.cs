@@ -6,7 +6,7 @@ using BfsCore.Replication;
 
 namespace BfsTests.Replication;
 
-/// <summary>Machines and clients that come and go (docs/protocol.md, "Members").</summary>
+/// <summary>Adding, replacing and removing members (docs/protocol.md, "Members").</summary>
 public sealed class MemberTests : IDisposable
 {
     private const int Spare = 2;
@@ -14,7 +14,7 @@ public sealed class MemberTests : IDisposable
     private readonly KeySigner _administrator = new(InMemoryCluster.NewKeyPair(), () => 1);
     private MemberChange? _last;
 
-    /// <summary>Whose place is free at first.</summary>
+    /// <summary>A client whose position is initially free.</summary>
     private ClientInfo _newcomer = null!;
 
     public void Dispose() => _administrator.Dispose();
@@ -89,7 +89,7 @@ public sealed class MemberTests : IDisposable
         Assert.Equal(-1, Read(cluster, client: 1));
         Assert.Equal(2, Add(cluster));
         Assert.All(cluster.Replicas, r => Assert.True(r.MembersInForce.Clients[1].IsRevoked));
-        // Its number is not used again: what it asked for may still be on its way.
+        // Its number is not reused: its requests may still be in flight.
         Make(cluster, Next(Revoked(1) with { PublicKey = _newcomer.PublicKey }));
         Assert.All(cluster.Replicas, r => Assert.Single(r.MembersInForce.Changes));
     }
@@ -147,7 +147,7 @@ public sealed class MemberTests : IDisposable
         Make(cluster, change);
         Assert.True(cluster.Replicas[3].IsReplaced);
         Assert.Equal(change.Digest, Assert.Single(learned).Digest);
-        // The one before still lies, and nobody listens.
+        // The predecessor still lies, and is ignored.
         cluster.Filter = (to, from, _) => to != 2 && from != 2;
         cluster.Invoke([(byte)'a', 0, 0]);
         cluster.Pass(1_000_000);

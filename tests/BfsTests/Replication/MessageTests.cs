@@ -406,7 +406,7 @@ public sealed class MessageTests
         Assert.InRange(parsed, 40_000, 360_000);
     }
 
-    /// <summary>Makes the payload's digest right again, as one who changes a message on purpose would.</summary>
+    /// <summary>Repairs the payload's digest, as deliberate tampering would.</summary>
     private static void SealPayload(byte[] message)
     {
         (int header, int digest) = (MessageTag)message[0] switch

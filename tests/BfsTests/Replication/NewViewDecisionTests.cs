@@ -144,7 +144,7 @@ public sealed class NewViewDecisionTests
         int decided = 0;
         for (int i = 0; i < cases; i++)
         {
-            // Few different messages in one S, so that quorums come about.
+            // Few distinct messages in one S, so that quorums form.
             int first = random.Below(messages.Count), second = random.Below(messages.Count),
                 odd = random.Below(messages.Count);
             for (int j = 0; j < size; j++)

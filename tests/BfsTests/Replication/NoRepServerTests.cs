@@ -6,7 +6,7 @@ using BfsSim.Nodes;
 
 namespace BfsTests.Replication;
 
-/// <summary>The unreplicated server, with the log that makes it forget as little as replicas do.</summary>
+/// <summary>The unreplicated server, with the log that makes it as durable as the replicas.</summary>
 public sealed class NoRepServerTests : IDisposable
 {
     private static readonly byte[] s_add = [(byte)'a', 8, 0];
@@ -76,7 +76,7 @@ public sealed class NoRepServerTests : IDisposable
 
     private sealed class Answers : INetwork
     {
-        /// <summary>What the results say was counted.</summary>
+        /// <summary>The count that the results report.</summary>
         public List<long> Counts { get; } = [];
 
         public void Answer(SourceAddress to, ReadOnlySpan<byte> message)

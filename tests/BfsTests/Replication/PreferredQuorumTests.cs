@@ -105,7 +105,7 @@ public sealed class PreferredQuorumTests
         Assert.InRange(results, 100, 110);
     }
 
-    /// <summary>Of four, one may lie; and a time in which nothing worked is no measure.</summary>
+    /// <summary>One of four may lie; and a period of failures is no latency sample.</summary>
     [Fact]
     public void Nobody_is_waited_for_longer_than_others_need_nor_for_long()
     {
@@ -145,7 +145,7 @@ public sealed class PreferredQuorumTests
         }
     }
 
-    /// <summary>Counts as the echo service does, and says what it likes.</summary>
+    /// <summary>Counts as the echo service does, but can return false results.</summary>
     private sealed class Liar : IService
     {
         private readonly EchoService _honest = new();

@@ -2,7 +2,7 @@ using BfsCore;
 
 namespace BfsTests.Replication;
 
-/// <summary>A checkpoint for its own sake, so that a start finds little to execute again.</summary>
+/// <summary>An idle cluster takes a checkpoint, so that a restart has little to replay.</summary>
 public sealed class QuietCheckpointTests
 {
     [Fact]

@@ -4,8 +4,8 @@ using BfsCore.Messages;
 namespace BfsTests.Replication;
 
 /// <summary>
-/// A replica that undid a tentative execution is back at a checkpoint, below batches that had committed there: until it
-/// has executed them again it answers no reads (simulator seed 9200572 of profile reader, whose history was not
+/// A replica that rolled back a tentative execution is at a checkpoint below batches that had committed there. It
+/// answers no reads until it has re-executed them (simulator seed 9200572 of profile reader, whose history was not
 /// linearizable).
 /// </summary>
 public sealed class ReadsAfterRollbackTests

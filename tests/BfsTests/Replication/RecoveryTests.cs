@@ -204,7 +204,7 @@ public sealed class RecoveryTests
         Assert.Contains(newKeys, m => !m.AsSpan().SequenceEqual(first));
     }
 
-    /// <summary>Between machines nothing can be read of a client without its key.</summary>
+    /// <summary>Between machines, a client's messages cannot be decrypted without its key.</summary>
     [Fact]
     public void A_client_that_repeats_a_key_of_before_is_asked_for_another()
     {
@@ -239,8 +239,8 @@ public sealed class RecoveryTests
     }
 
     /// <summary>
-    /// Who recovered is not counted as faulty any more, and another one may be: with its votes, and those that the
-    /// recovered one repeated for it, a replica that is behind would commit something else than the others did.
+    /// A recovered replica no longer counts as faulty, so another may be. With that one's votes, and those that the
+    /// recovered one repeated for it, a lagging replica would commit a different batch than the others.
     /// </summary>
     [Fact]
     public void Votes_that_an_attacker_left_are_not_repeated_to_those_who_are_behind()
@@ -324,7 +324,7 @@ public sealed class RecoveryTests
             RecoveryAlarmSeconds = 5,
         }).Start();
         Invoke(cluster, 3);
-        // Everything but the last checkpoint comes about.
+        // Everything completes except the last checkpoint.
         cluster.Filter = (_, _, m) => (MessageTag)m[0] != MessageTag.Checkpoint;
         cluster.Restart(2, recover: true);
         cluster.Pass(4_000_000);
@@ -337,7 +337,7 @@ public sealed class RecoveryTests
         AssertRecovered(cluster, 2);
     }
 
-    /// <summary>A point that no log reaches would have the primary agree on null batches for ever.</summary>
+    /// <summary>An unreachable recovery point would make the primary propose null batches forever.</summary>
     [Fact]
     public void A_recovery_point_that_an_attacker_left_is_forgotten_with_its_state()
     {
@@ -361,8 +361,8 @@ public sealed class RecoveryTests
     }
 
     /// <summary>
-    /// They would stand in the log when the others come there, and this replica would not vote for what is proposed
-    /// then.
+    /// They would still be in the log when the others reach those numbers, and this replica would not vote for the real
+    /// proposals.
     /// </summary>
     [Fact]
     public void Votes_that_an_attacker_left_far_above_the_others_are_forgotten()

@@ -2,7 +2,7 @@ using BfsCore.Client;
 
 namespace BfsTests.Replication;
 
-/// <summary>Whom a client asks (§5.1.1, §5.1.3).</summary>
+/// <summary>Which replicas a client sends to (§5.1.1, §5.1.3).</summary>
 public sealed class ReplicaChoiceTests
 {
     private const ulong All = 0b1111;

@@ -32,7 +32,7 @@ public sealed class RequestPoolTests
         Assert.Equal(0, pool.InUseBytes);
     }
 
-    /// <summary>What is let go of beyond that is the garbage collector's.</summary>
+    /// <summary>Buffers released beyond that are left to the garbage collector.</summary>
     [Fact]
     public void No_more_than_128_MiB_are_kept_for_later()
     {

@@ -5,7 +5,7 @@ using BfsSim.Nodes;
 
 namespace BfsTests.Replication;
 
-/// <summary>A replica that may have forgotten its votes contradicts none of them (§4.3.2, pitfall 33).</summary>
+/// <summary>A replica that may have lost votes contradicts none of them (§4.3.2, pitfall 33).</summary>
 public sealed class SilentTests
 {
     private static readonly byte[] Add = [(byte)'a', 0, 0];
@@ -85,7 +85,7 @@ public sealed class SilentTests
         cluster.LoseLogAndRecover(3);
         cluster.LoseLog(3);
         cluster.Pass(knownMicros);
-        // The host saved an image; then the process ends again.
+        // The host saved an image; then the process crashes again.
         cluster.Replicas[3].RestartLog();
         cluster.Restart(3);
         Assert.True(cluster.Replicas[3].IsSilent);
@@ -129,7 +129,7 @@ public sealed class SilentTests
         Assert.All(cluster.Replicas, r => Assert.False(r.IsSilent));
     }
 
-    /// <summary>Those who start last find that others have spoken again, and are needed none the less.</summary>
+    /// <summary>The last replicas to start find that others have resumed voting, but are still needed.</summary>
     [Theory]
     [InlineData(0, 5, 10, 15)]
     [InlineData(30, 20, 10, 0)]
@@ -166,8 +166,8 @@ public sealed class SilentTests
     }
 
     /// <summary>
-    /// Each log was written back at another moment, and each image is of another checkpoint. Replicas of one machine
-    /// believe whoever has most.
+    /// Each log was written back at a different moment, and each image is of a different checkpoint. Replicas on one
+    /// machine trust the most advanced one.
     /// </summary>
     [Fact]
     [Trait("Category", "Slow")]
@@ -209,7 +209,7 @@ public sealed class SilentTests
     }
 
     /// <summary>
-    /// The others cannot know that it is not a liar who says that he has forgotten too: an operator has to.
+    /// The others cannot tell whether its claim to have lost votes too is a lie: an operator must decide.
     /// </summary>
     [Fact]
     public void When_two_of_four_have_forgotten_one_can_be_told_to_vote()
@@ -228,7 +228,7 @@ public sealed class SilentTests
         Assert.All(cluster.Replicas, r => Assert.False(r.IsSilent));
     }
 
-    /// <summary>With two of four silent there is no quorum left, and nothing that would end the silence.</summary>
+    /// <summary>With two of four non-voting there is no quorum, and no way for them to resume voting.</summary>
     [Fact]
     public void One_that_lost_its_power_speaks_again_before_the_next_loses_it_though_there_is_no_work()
     {
@@ -254,7 +254,7 @@ public sealed class SilentTests
         Assert.True(cluster.Replicas[3].IsSilent);
     }
 
-    /// <summary>Else a liar could have others agree on nothing all the time.</summary>
+    /// <summary>Otherwise a faulty replica could make the others agree on null batches all the time.</summary>
     [Fact]
     public void The_log_is_filled_for_a_silent_replica_once_in_ten_seconds()
     {
@@ -295,8 +295,8 @@ public sealed class SilentTests
     }
 
     /// <summary>
-    /// Its state may be older than one of which it told clients before it lost its power, and then a liar and one that
-    /// is behind would do.
+    /// Its state may be older than one that it showed to clients before it lost power; a faulty replica and a lagging
+    /// one would then complete a stale quorum.
     /// </summary>
     [Fact]
     public void It_answers_no_reads()
@@ -345,9 +345,7 @@ public sealed class SilentTests
         Assert.All(cluster.Replicas, r => Assert.Equal(1, r.View.Value));
     }
 
-    /// <summary>
-    /// It would say that nothing prepared at numbers at which this replica has forgotten what it voted for.
-    /// </summary>
+    /// <summary>It would report that nothing prepared at numbers for which this replica has lost its votes.</summary>
     [Fact]
     public void What_it_would_have_said_in_silence_is_not_said_after_it_though_the_log_has_it()
     {
@@ -405,7 +403,7 @@ public sealed class SilentTests
             Assert.False(estimate.TryFind(out _));
             estimate.Add(new ReplicaId(3), new SeqNum(lie), new SeqNum(liesPrepared), default, silent: true);
             Assert.False(estimate.IsPointless);
-            // One that answers for nobody can only keep this replica silent: with it, that is all of f.
+            // A faulty replica's answer can only keep this replica non-voting: it alone accounts for all f faults.
             Assert.Equal(lie != 1000, estimate.TryFind(out SeqNum bound));
             Assert.True(lie == 1000 || bound.Value is >= 16 and <= 24);
         }

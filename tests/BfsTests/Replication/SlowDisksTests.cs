@@ -3,7 +3,7 @@ using BfsCore.Messages;
 
 namespace BfsTests.Replication;
 
-/// <summary>Replicas whose disks take less than clients bring: they get slower, and blame nobody.</summary>
+/// <summary>Replicas whose disks cannot keep up with the clients slow down, without a view change.</summary>
 public sealed class SlowDisksTests
 {
     private static readonly byte[] Add = [(byte)'a', 16, 0];
@@ -30,7 +30,7 @@ public sealed class SlowDisksTests
         Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
     }
 
-    /// <summary>One that is dead is replaced all the same, after eight timeouts at the latest.</summary>
+    /// <summary>A dead primary is still replaced, within eight timeouts.</summary>
     [Theory]
     [InlineData(false, 1, 2)]
     [InlineData(true, 7, 10)]

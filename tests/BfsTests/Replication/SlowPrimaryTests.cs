@@ -82,7 +82,9 @@ public sealed class SlowPrimaryTests
         cluster.Filter = (_, _, _) => true;
     }
 
-    /// <summary>The others take longer, and requests queue at the primary, which may not have more under way.</summary>
+    /// <summary>
+    /// The others are slower, and requests queue at the primary, whose window of batches in flight is full.
+    /// </summary>
     [Fact]
     public void That_others_vote_slowly_is_no_fault_of_the_primary()
     {
@@ -185,7 +187,7 @@ public sealed class SlowPrimaryTests
         Assert.Equal(0, Views(watch, ref now, 60, 900, Clients));
     }
 
-    /// <summary>That is seen between the others, where the primary has no hand in it.</summary>
+    /// <summary>That is measured between the backups, where the primary has no influence.</summary>
     [Theory]
     [InlineData(20_000, 0)]
     [InlineData(4_000, 1)]
@@ -201,8 +203,7 @@ public sealed class SlowPrimaryTests
     }
 
     /// <summary>
-    /// A primary that answers late, with one that helps it, does not pass for a slow network; correct ones that are far
-    /// away do.
+    /// A late primary with an accomplice does not pass for a slow network; distant correct replicas do.
     /// </summary>
     [Fact]
     public void The_network_is_as_fast_as_the_nearest_replicas_say_of_which_one_is_correct()
@@ -215,7 +216,7 @@ public sealed class SlowPrimaryTests
         Assert.Equal(30_000, trips.Beside(new ReplicaId(0)));
     }
 
-    /// <summary>A program that asks for something now and then waits for the primary too, but hardly ever.</summary>
+    /// <summary>A client with occasional requests also waits for the primary, but for little time in total.</summary>
     [Fact]
     public void Nor_is_it_that_there_is_little_to_do()
     {
@@ -239,7 +240,7 @@ public sealed class SlowPrimaryTests
         Assert.Equal(1, Views(watch, ref now, 60, 11_000, Clients, bytes: 60 << 10));
     }
 
-    /// <summary>One of f+1 primaries is correct: where none is better, nothing better is possible.</summary>
+    /// <summary>One of f+1 primaries is correct: if none is faster, nothing faster is possible.</summary>
     [Theory]
     [InlineData(4, 1)]
     [InlineData(7, 2)]

@@ -1,6 +1,6 @@
 namespace BfsTests.Replication;
 
-/// <summary>Some messages of a cluster take their time, as large ones do over a network.</summary>
+/// <summary>Delays some of a cluster's messages, as a network delays large ones.</summary>
 internal sealed class SlowWire
 {
     private const long StepMicros = 1_000;
@@ -28,7 +28,7 @@ internal sealed class SlowWire
     /// <summary>How long slow messages take.</summary>
     public long Micros { get; set; }
 
-    /// <summary>Lets time pass until something is so, or for half a second.</summary>
+    /// <summary>Advances time until a condition holds, or for half a second.</summary>
     public void PassUntil(Func<bool> done)
     {
         for (int i = 0; i < 500 && !done(); i++)

@@ -5,7 +5,7 @@ using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Replication;
 
-/// <summary>What the hosts' disks can take is an agreed value (docs/protocol.md, "Space").</summary>
+/// <summary>The hosts' disk capacity is an agreed value (docs/protocol.md, "Space").</summary>
 public sealed class SpaceTests
 {
     private const long Megabyte = 1 << 20;
@@ -36,10 +36,10 @@ public sealed class SpaceTests
         Assert.Equal(40, Limit(cluster));
         Say(cluster, 1, 20);
         Assert.Equal(20, Limit(cluster));
-        // A liar that has all the room in the world hides one full disk at most.
+        // A faulty replica that reports unlimited space hides at most one full disk.
         Say(cluster, 3, 1000);
         Assert.Equal(40, Limit(cluster));
-        // With room again it goes up; small differences are not worth a request.
+        // The limit rises when space is freed; small differences are not worth a request.
         Say(cluster, 1, 50);
         Say(cluster, 0, 60);
         Assert.Equal(60, Limit(cluster));

@@ -57,7 +57,7 @@ public sealed class StateCheckingTests
         return image;
     }
 
-    /// <summary>Memory that changes without anybody noticing.</summary>
+    /// <summary>Undetected memory corruption.</summary>
     internal static Span<byte> Memory(PagedState state) =>
         MemoryMarshal.CreateSpan(ref MemoryMarshal.GetReference(state.Read(0, (int)state.SizeBytes)),
             (int)state.SizeBytes);
@@ -104,8 +104,8 @@ public sealed class StateCheckingTests
     }
 
     /// <summary>
-    /// A start does not read the image: what is damaged is found by an execution, by a read, by somebody who fetches,
-    /// or in the background, and no client sees it.
+    /// Startup does not read the image: damage is found by an execution, a read, a FETCH or scrubbing, and no client
+    /// sees it.
     /// </summary>
     [Theory]
     [InlineData(0)]
@@ -202,7 +202,7 @@ public sealed class StateCheckingTests
         Assert.Equal(30, cluster.Replicas[2].Counters.PagesFetched);
     }
 
-    /// <summary>Pitfall 33: the log of votes is taken up although the state lies far below it.</summary>
+    /// <summary>Pitfall 33: the vote log is replayed although the state is far behind it.</summary>
     [Fact]
     public void Votes_above_a_lost_state_are_not_forgotten()
     {
@@ -210,7 +210,7 @@ public sealed class StateCheckingTests
         Assert.NotNull(cluster.Invoke([(byte)'f', 70]));
         cluster.Replicas[2].RestartLog();
         cluster.Restart(2);
-        // A second restart finds what the first one wrote down when it began its log anew.
+        // A second restart finds what the first one wrote when it rotated its log.
         cluster.Replicas[2].RestartLog();
         cluster.Restart(2);
         var prepared = new List<long>();

@@ -11,7 +11,7 @@ public sealed class StateTransferTests
     private const int Late = 3;
     private const int Pages = 1500;
 
-    /// <summary>Replica 3 was away while all pages were written, and the others no longer have the batches.</summary>
+    /// <summary>Replica 3 was down while all pages were written, and the others no longer have the batches.</summary>
     private static InMemoryCluster NewCluster()
     {
         InMemoryCluster cluster = new InMemoryCluster(
@@ -38,8 +38,8 @@ public sealed class StateTransferTests
     private static bool Is(byte[] message, MessageTag tag) => message[0] == (byte)tag;
 
     /// <summary>
-    /// The log has places for 16 numbers. While the commit of #5 waits for company, a state comes from others, and #21
-    /// takes the place of #5.
+    /// The log has 16 entries. While the commit of #5 waits to be piggybacked, a state transfer completes, and #21
+    /// reuses the entry of #5.
     /// </summary>
     [Fact]
     public void A_commit_that_waited_is_not_sent_for_the_batch_that_took_its_place()
@@ -109,11 +109,11 @@ public sealed class StateTransferTests
         Assert.InRange(forged, 1, FetchSources.FirstWindow);
         StateCheckingTests.AssertWhole(cluster, Late);
         Assert.Equal(forged, cluster.Replicas[Late].Counters.Dropped(DropReason.BadDigest));
-        // What was under way when the first forged answer came, and no more.
+        // Only what was in flight when the first forged answer arrived.
         Assert.InRange(askedAfterwards, 0, FetchSources.FirstWindow);
     }
 
-    /// <summary>Answers are known by their digests only, so anybody can send wrong ones, however fast.</summary>
+    /// <summary>Answers are verified only by their digests, so anyone can send invalid ones, at any rate.</summary>
     [Fact]
     public void A_forged_answer_before_each_right_one_does_not_keep_the_state_away()
     {
@@ -219,12 +219,12 @@ public sealed class StateTransferTests
         StateCheckingTests.AssertWhole(cluster, Late);
     }
 
-    /// <summary>Pitfall 29: kept for the one that fetches, but not without bounds.</summary>
+    /// <summary>Pitfall 29: the checkpoint is pinned for the fetching replica, within bounds.</summary>
     [Fact]
     public void A_checkpoint_is_kept_for_a_transfer_within_bounds_and_given_up_after_it()
     {
         using InMemoryCluster cluster = NewCluster();
-        // Its questions come, answers do not: the transfer goes on for ever.
+        // Its FETCHes arrive but the answers do not, so the transfer never ends.
         cluster.Filter = (to, _, m) => to != Late || !Is(m, MessageTag.Data);
         SeqNum target = TransferBegins(cluster);
         Assert.True(cluster.Pages[0].HasCheckpoint(target));
@@ -311,7 +311,7 @@ public sealed class StateTransferTests
         cluster.Run();
         Assert.InRange(cluster.Replicas[1].Counters.PagesSent - before, 1, 2_048);
         Assert.True(cluster.Replicas[1].Counters.Dropped(DropReason.OverBudget) > 0);
-        // Who goes on has had the whole state soon, and needs no more than what changes in it.
+        // A replica that keeps fetching soon has the whole state, and then needs only the changes.
         for (int i = 0; i < 2_000; i++)
         {
             cluster.Inject(1, Late, fetch!);

@@ -61,7 +61,7 @@ public sealed class SurvivorTests
             cluster.Stores[i] = new MemoryStore();
             cluster.LoseLog(i);
         }
-        // It takes a blank primary for one that has handed over.
+        // It mistakes a blank primary for one that has handed over.
         cluster.Pass(leavesView ? 5 * Second : 0);
         Assert.Equal(leavesView, !cluster.Replicas[Survivor].ViewActive);
         cluster.Ended.Add(Survivor);

@@ -7,8 +7,8 @@ using BfsCore.Replication;
 namespace BfsTests.Replication;
 
 /// <summary>
-/// Clients whose authenticators are right for some replicas and wrong for others (§3.2.2, pitfall 1): no view ends
-/// because of them, and others are served.
+/// Clients whose authenticators are valid at only some replicas (§3.2.2, pitfall 1) cause no view change, and other
+/// clients are still served.
 /// </summary>
 public sealed class SuspicionTests
 {
@@ -148,7 +148,7 @@ public sealed class SuspicionTests
     {
         using InMemoryCluster cluster = new InMemoryCluster().Start();
         RawClient liar = new RawClient(cluster, 1).Start();
-        // The second proposal prepares, and its commits are lost with the primary.
+        // The re-proposal prepares, and its commits are lost with the primary.
         cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.Commit) && !IsTag(m, MessageTag.Reply);
         liar.Send(liar.Request(0, 1, Add, wrong: 0b1110), to: 0b0001);
         Assert.True(cluster.Clients[0].TryInvoke(Add, false, 1));
@@ -227,7 +227,7 @@ public sealed class SuspicionTests
         client.Send(client.Request(0, 1, Add, wrong: 0b1001, signature: true));
         for (int i = 0; i < 12; i++)
         {
-            // The primary serves the other client, which must not keep it in office (pitfall 10).
+            // The primary serves the other client, which must not save it from a view change (pitfall 10).
             cluster.Invoke(Add);
             cluster.Pass(100_000);
         }
@@ -273,9 +273,7 @@ public sealed class SuspicionTests
         Assert.All(cluster.Replicas, r => Assert.Equal(8, r.Counters.RequestsExecuted));
     }
 
-    /// <summary>
-    /// One that has to sign by mistake is not slowed down by the bound on what others could make a replica check.
-    /// </summary>
+    /// <summary>A client that was wrongly told to sign is not slowed by the rate limit on signature checks.</summary>
     [Fact]
     public void A_suspect_that_signs_well_spends_no_budget()
     {
@@ -294,7 +292,7 @@ public sealed class SuspicionTests
         Assert.All(cluster.Replicas, r => Assert.Equal(executed + More, r.Counters.RequestsExecuted));
         Assert.Equal(0, cluster.Replicas[0].Counters.Dropped(DropReason.OverBudget));
 
-        // One bad signature under right MACs, and the bound holds.
+        // After one bad signature with valid MACs, the rate limit applies.
         client.Send(client.Request(0, 2 + More, Add, signature: false), to: 0b0001);
         cluster.Run();
         for (int i = 0; i < More; i++)

@@ -77,7 +77,7 @@ public sealed class TentativeReadTests : IDisposable
         Assert.Equal(sameResult ? 0 : 2, result.Length == 0 ? 0 : BitConverter.ToInt64(result));
     }
 
-    /// <summary>So that one that is faulty does not make the client ask for ever.</summary>
+    /// <summary>So that a faulty replica cannot make the client retry forever.</summary>
     [Fact]
     public void Who_was_asked_for_committed_state_is_not_heard_with_another()
     {
@@ -131,7 +131,9 @@ public sealed class TentativeReadTests : IDisposable
         Assert.Equal(1, BitConverter.ToInt64(SecondResult));
     }
 
-    /// <summary>A replica that others' commits are enough for reads at once, but the others need its own.</summary>
+    /// <summary>
+    /// A replica for which the others' commits suffice reads at once, but the others need its commit.
+    /// </summary>
     [Fact]
     public void A_read_in_committed_state_hurries_the_commits_of_all_who_get_it()
     {
@@ -150,7 +152,7 @@ public sealed class TentativeReadTests : IDisposable
         Assert.Equal([0, 0, 0, 1, 1, 1], committed.Order());
     }
 
-    /// <summary>Whether such a read came after the last batch tells whether one will come after this one.</summary>
+    /// <summary>Such a read after the last batch predicts one after this batch.</summary>
     [Fact]
     public void Where_reads_in_committed_state_come_between_batches_commits_do_not_wait()
     {

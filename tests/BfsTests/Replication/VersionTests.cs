@@ -12,7 +12,7 @@ public sealed class VersionTests
 {
     private const int Old = 1, New = 2;
 
-    /// <summary>How long a statement is good, with time to spare.</summary>
+    /// <summary>A statement's validity period, plus a margin.</summary>
     private const long LongAgoMicros = 30_000_000;
 
     private static InMemoryCluster NewCluster(int speaks = New, byte[]? administrator = null) =>
@@ -36,7 +36,7 @@ public sealed class VersionTests
         }
     }
 
-    /// <summary>Another build in the place of a replica's.</summary>
+    /// <summary>Restarts a replica with another build.</summary>
     private static void Install(InMemoryCluster cluster, int replica, int speaks)
     {
         cluster.Speaks[replica] = speaks;
@@ -100,7 +100,7 @@ public sealed class VersionTests
         using InMemoryCluster cluster = NewCluster();
         cluster.Speaks[3] = 0;
         cluster.Restart(3);
-        // What replica 0, the primary, makes up: its own statement in the place of the one that is missing.
+        // Replica 0, the primary, forges the missing statement from its own.
         byte[] forged = VersionRequest.Write([Statement(cluster, 0, New), Statement(cluster, 1, New),
             Statement(cluster, 2, New), Statement(cluster, 0, New, inNameOf: 3)]);
         Order(cluster, 0, forged);
@@ -124,7 +124,7 @@ public sealed class VersionTests
         Install(cluster, 2, New);
         Tell(cluster);
         Assert.Equal(Old, Used(cluster));
-        // A liar has kept what it said.
+        // A faulty replica has saved the statement.
         cluster.Pass(LongAgoMicros, 1_000_000);
         Order(cluster, 0, VersionRequest.Write(
             Enumerable.Range(0, 4).Select(i => i == 3 ? former : Statement(cluster, i, New))));
@@ -171,7 +171,7 @@ public sealed class VersionTests
         Assert.Equal(New, Used(cluster));
     }
 
-    /// <summary>Its key of that time counts, whatever it is now.</summary>
+    /// <summary>The key that it had then counts, whatever its key is now.</summary>
     [Fact]
     public void What_a_replica_said_before_it_was_replaced_is_executed_again_after_that()
     {
@@ -192,7 +192,7 @@ public sealed class VersionTests
         cluster.Pass(400_000);
         Assert.True(cluster.Replicas[3].IsReplaced);
         cluster.Ended.Add(3);
-        // It has no image, and executes everything anew.
+        // It has no image, and re-executes everything.
         cluster.Restart(2);
         Assert.Equal(New, cluster.Replicas[2].VersionInForce);
         Assert.Equal(New, Used(cluster));

@@ -44,8 +44,8 @@ public sealed class ViewChangeTests
     }
 
     /// <summary>
-    /// Replica 3 lacks a batch of the new view, and a liar sends it, as one that the new primary proposed anew. That
-    /// would take the vote of everybody, and the old primary is mute.
+    /// Replica 3 lacks a batch of the new view, and a faulty replica sends it, flagged as a re-proposal of the new
+    /// primary. That would need every replica's vote, and the old primary is mute.
     /// </summary>
     [Fact]
     public void What_a_sender_of_a_batch_makes_up_beside_it_is_not_believed()
@@ -158,7 +158,7 @@ public sealed class ViewChangeTests
     }
 
     /// <summary>
-    /// What the others said shortly before its link broke does not tell that they could change the view with it.
+    /// Messages from just before its link failed do not show that the others could change the view with it.
     /// </summary>
     [Fact]
     public void Who_is_cut_off_in_the_middle_of_a_batch_stays_in_its_view()
@@ -198,7 +198,9 @@ public sealed class ViewChangeTests
         Assert.Equal(2, Await(cluster));
     }
 
-    /// <summary>A state transfer takes all leases from clients: it is for what the others no longer have.</summary>
+    /// <summary>
+    /// A state transfer voids all clients' leases, so it is only for batches that the others no longer have.
+    /// </summary>
     [Fact]
     public void One_that_left_alone_learns_what_commits_and_fetches_no_state()
     {

@@ -5,7 +5,7 @@ using BfsSim.Nodes;
 
 namespace BfsTests.Replication;
 
-/// <summary>The end of a process makes a replica forget nothing that others count on (pitfall 33).</summary>
+/// <summary>A process crash loses no vote that others rely on (pitfall 33).</summary>
 public sealed class VoteLogTests
 {
     private static readonly byte[] Add = [(byte)'a', 0, 0];
@@ -21,7 +21,7 @@ public sealed class VoteLogTests
         }
     }
 
-    /// <summary>Keys have to be agreed on anew before the operation comes through.</summary>
+    /// <summary>New session keys must be exchanged before the operation completes.</summary>
     private static long InvokeAfterRestart(InMemoryCluster cluster, int client = 0)
     {
         long tag = cluster.Results[client].NextTag;
@@ -92,7 +92,7 @@ public sealed class VoteLogTests
         {
             cluster.Stores[i].SaveView(new View(1));
             cluster.Restart(i, silently: true);
-            // As the host does, which then ends once more.
+            // As the host does; then it crashes again.
             cluster.Replicas[i].RestartLog();
             cluster.Restart(i);
         }
@@ -141,7 +141,7 @@ public sealed class VoteLogTests
         Invoke(cluster, 3);
         cluster.Restart(3, silently: true);
         cluster.Pass(500_000);
-        // Within ten seconds nobody fills the log for it again.
+        // Within ten seconds, no replica proposes null batches for it again.
         cluster.Restart(3, silently: true);
         cluster.Pass(500_000);
         Assert.True(cluster.Replicas[3].IsSilent);
@@ -224,7 +224,7 @@ public sealed class VoteLogTests
         Assert.True(replica.ImageNeeded);
         SeqNum fetched = replica.StableCheckpoint;
         int announced = 0;
-        // One of the others is away: nothing commits without this one.
+        // Another replica is down, so nothing commits without this one.
         cluster.Filter = (to, from, m) =>
         {
             announced += from == 3 && m[0] == (byte)MessageTag.Checkpoint ? 1 : 0;

@@ -5,8 +5,8 @@ using BfsCore.Replication;
 namespace BfsTests.Replication;
 
 /// <summary>
-/// View-changes that are not authentic for all, made up, or two of one sender (§3.2.4): f backups vouch for what a new
-/// view rests on, or it is not entered.
+/// View-changes that are not authentic for all, forged, or equivocating (§3.2.4): a new view is entered only if f
+/// backups vouch for those that it is based on.
 /// </summary>
 public sealed class VouchedViewChangeTests
 {

@@ -1,14 +1,14 @@
 namespace BfsTests.Replication.Liars;
 
 /// <summary>
-/// Agreed time ends locks and delegations (§5.4). A primary's clock may be wrong by as much as a correct one's; that
-/// must not make agreed time pass faster than time does, but for catching up slowly.
+/// Locks and delegations expire by agreed time (§5.4). A primary's clock may be off by as much as a correct one's; that
+/// must not make agreed time run faster than real time, apart from slowly catching up.
 /// </summary>
 public sealed class AgreedTimeTests : IDisposable
 {
     private const long Second = 1_000_000_000;
 
-    /// <summary>What a message may be late, and what comes on top of that.</summary>
+    /// <summary>The allowed message delay, plus a margin.</summary>
     private const double LeewaySeconds = 1.5, CatchingUp = 1.25;
 
     private static readonly byte[] Add = [(byte)'a', 0, 0];
@@ -32,9 +32,7 @@ public sealed class AgreedTimeTests : IDisposable
     /// <summary>By how much agreed time is behind right clocks.</summary>
     private double SecondsBehind() => (double)(_cluster.Now.WallNanos - Ask()) / Second;
 
-    /// <summary>
-    /// Something happens now. In some time from then on agreed time must not pass faster than the virtual one.
-    /// </summary>
+    /// <summary>Triggers an event; for a while afterwards, agreed time must not run faster than virtual time.</summary>
     private void Watch(int millis, Action something)
     {
         long agreed = Ask();
@@ -61,7 +59,7 @@ public sealed class AgreedTimeTests : IDisposable
     }
 
     /// <summary>
-    /// What is behind may catch up, but not at once: who was told to hurry when time stood still would have none left.
+    /// Lagging time may catch up, but not at once: a deadline set while time stood still would expire immediately.
     /// </summary>
     [Fact]
     public void Nor_does_one_whose_clock_stood_still_before()
@@ -77,7 +75,7 @@ public sealed class AgreedTimeTests : IDisposable
     }
 
     /// <summary>
-    /// The next primary's clock is right, and nobody refuses it for that; nor is the time wrong for ever.
+    /// The next primary's clock is right: no backup rejects it for that, and agreed time eventually recovers.
     /// </summary>
     [Fact]
     public void After_a_primary_that_was_behind_time_becomes_right_again()

@@ -4,8 +4,8 @@ using BfsSim.Attacks;
 namespace BfsTests.Replication.Liars;
 
 /// <summary>
-/// What clients that do as they like can take from the others: a fifth at most, for as long as they go on. Each test
-/// has the honest client's work with nobody else as its measure: that is one operation in a millisecond.
+/// Faulty clients can take at most a fifth of the others' throughput, however long they continue. Each test's baseline
+/// is the honest client alone: one operation per millisecond.
 /// </summary>
 public sealed class BusyClientTests
 {
@@ -37,9 +37,7 @@ public sealed class BusyClientTests
         Assert.InRange(WorkBeside(cluster, BadRequests(cluster, liars: 1, hopSessions: false), Add, 10_000), Asked, 1);
     }
 
-    /// <summary>
-    /// Each of them is followed by a session with other keys before anybody has held it against the client.
-    /// </summary>
+    /// <summary>Each is followed by a session with new keys, before any replica has penalized the client.</summary>
     [Theory]
     [InlineData(1)]
     [InlineData(4)]
@@ -50,7 +48,7 @@ public sealed class BusyClientTests
     }
 
     /// <summary>
-    /// Nobody can propose something else then, as all backups that are left are needed: each such request costs a view.
+    /// No re-proposal is possible then, as all remaining backups are needed: each such request costs a view.
     /// </summary>
     [Fact]
     public void Nor_does_it_end_one_view_after_the_other_while_a_backup_is_down()
@@ -63,8 +61,8 @@ public sealed class BusyClientTests
     }
 
     /// <summary>
-    /// So late that it is just not called slow; or soon, but the others would still get little done. Now and then it
-    /// lets its lease end as one should.
+    /// Acknowledges just within the limit, or sooner but still late enough to starve the others. Occasionally it lets
+    /// its lease expire cleanly.
     /// </summary>
     [Theory]
     [InlineData(120, false)]

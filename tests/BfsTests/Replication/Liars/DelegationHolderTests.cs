@@ -4,9 +4,9 @@ using BfsTests.Snfsd;
 namespace BfsTests.Replication.Liars;
 
 /// <summary>
-/// A mount that has the drive for itself gives it back when others want it (docs/file-protocol.md, "Delegation"). One
-/// that takes almost as long as it may each time, and asks for it again as soon as it can, must not keep the others
-/// waiting for a sixth of all time.
+/// A mount returns its delegation when others need the drive (docs/file-protocol.md, "Delegation"). One that always
+/// returns it at the last moment, and requests it again as soon as it can, must not block the others for a sixth of the
+/// time.
 /// </summary>
 public sealed class DelegationHolderTests : IDisposable
 {

@@ -1,9 +1,8 @@
 namespace BfsTests.Replication.Liars;
 
 /// <summary>
-/// A client that has one operation after the other done, one in a millisecond at most. Time is virtual and messages
-/// take none, so what it gets done says how much of the time it had to wait for somebody, and is the same on every
-/// machine.
+/// A client that runs operations in sequence, at most one per millisecond. Time is virtual and messages are instant, so
+/// its throughput measures how long it was blocked, and is the same on every machine.
 /// </summary>
 internal sealed class HonestClient(InMemoryCluster cluster, int client, params byte[] operation)
 {
@@ -13,7 +12,7 @@ internal sealed class HonestClient(InMemoryCluster cluster, int client, params b
     public int Done => cluster.Results[client].Completed.Count;
 
     /// <summary>The share of milliseconds in which an operation was done.</summary>
-    /// <param name="meanwhile">What somebody else does, with the number of the millisecond.</param>
+    /// <param name="meanwhile">Another party's action, given the number of the millisecond.</param>
     public double Work(int millis, Action<int>? meanwhile = null)
     {
         int before = Done;

@@ -5,8 +5,8 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsTests.Replication.Liars;
 
 /// <summary>
-/// Bytes by number, each a part of the state of its own: 'r' and a number reads one, 'w', a number and a value writes
-/// it. The result is what is there afterwards.
+/// Numbered one-byte registers, each in its own part of the state: ('r', number) reads one, and ('w', number, value)
+/// writes it. The result is the register's value afterwards.
 /// </summary>
 internal sealed class RegisterService : IService
 {

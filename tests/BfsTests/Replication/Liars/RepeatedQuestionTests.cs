@@ -3,16 +3,12 @@ using BfsCore.Messages;
 
 namespace BfsTests.Replication.Liars;
 
-/// <summary>
-/// A replica that asks for the same again and again: what it makes another one send is bounded, however often it asks.
-/// </summary>
+/// <summary>A replica that repeats a query can make another send only a bounded amount.</summary>
 public sealed class RepeatedQuestionTests
 {
     private const int Liar = 3;
 
-    /// <summary>
-    /// Nobody needs more at once, nor much more for long, however often it asks.
-    /// </summary>
+    /// <summary>No replica needs a larger burst, or a much higher sustained rate.</summary>
     private const long MostBytesAtOnce = 2_000_000, MostBytesInASecond = 10_000_000;
 
     private static readonly byte[] Large = [(byte)'a', 0, 0, .. new byte[60_000]];
@@ -71,7 +67,7 @@ public sealed class RepeatedQuestionTests
         Assert.InRange(BytesFor(cluster, status, times: 1_000, stepMicros: 1_000), 60_000, MostBytesInASecond);
     }
 
-    /// <summary>Small answers cost little to send, and much to find and to authenticate.</summary>
+    /// <summary>Small answers are cheap to send, but costly to find and to authenticate.</summary>
     [Fact]
     public void Nor_are_many_small_answers()
     {
@@ -133,7 +129,7 @@ public sealed class RepeatedQuestionTests
         return message;
     }
 
-    /// <summary>The bound is not one for those who need it.</summary>
+    /// <summary>The bound does not starve a replica that needs the data.</summary>
     [Fact]
     public void Who_is_behind_has_all_of_it_soon()
     {

@@ -6,8 +6,8 @@ using BfsSim.Nodes;
 namespace BfsTests.Replication.Liars;
 
 /// <summary>
-/// What a replica says when it leaves a view (§3.2.4) does not depend on whether its process began anew before, nor on
-/// when its log did: what prepared there once may have committed, and with one liar it may be the only one to say so.
+/// A replica's VIEW-CHANGE (§3.2.4) does not depend on earlier restarts or log rotations: a batch that prepared there
+/// may have committed, and with one faulty replica it may be the only one to report that.
 /// </summary>
 public sealed class SaidAfterRestartTests
 {
@@ -28,7 +28,7 @@ public sealed class SaidAfterRestartTests
     }
 
     /// <summary>
-    /// Views change and messages are lost; then one leaves its view twice, as it is and as its next process.
+    /// Views change and messages are lost; then a replica leaves its view twice, before and after a restart.
     /// </summary>
     /// <returns>How much had prepared there.</returns>
     private static int Compare(ClusterMode mode, int seed)
@@ -88,14 +88,14 @@ public sealed class SaidAfterRestartTests
         return before.Length;
     }
 
-    /// <summary>As its host does when a checkpoint is stable: the log begins anew.</summary>
+    /// <summary>Rotates the log, as its host does at a stable checkpoint.</summary>
     private static void Save(InMemoryCluster cluster, int replica, SimDisk disk)
     {
         disk.Save(cluster.Pages[replica], cluster.Replicas[replica].StableCheckpoint);
         cluster.Replicas[replica].RestartLog();
     }
 
-    /// <summary>P of the VIEW-CHANGE that it sends; nobody gets it.</summary>
+    /// <summary>The P of its VIEW-CHANGE, which is not delivered.</summary>
     private static string[] Leave(InMemoryCluster cluster, int replica)
     {
         string[]? said = null;

@@ -4,8 +4,8 @@ using BfsCore.Messages;
 namespace BfsTests.Replication.Liars;
 
 /// <summary>
-/// A replica that lost its power votes for nothing until that cannot contradict what it has forgotten (§4.3.2). What a
-/// faulty one tells it makes it speak neither too early nor never.
+/// A replica that lost power does not vote until it cannot contradict its lost votes (§4.3.2). A faulty replica can
+/// make it resume neither too early nor never.
 /// </summary>
 public sealed class SilenceTests
 {
@@ -42,9 +42,7 @@ public sealed class SilenceTests
     private static bool IsAnswer(int to, byte[] message) =>
         to == Forgetful && (MessageTag)message[0] == MessageTag.ReplyStable;
 
-    /// <summary>
-    /// One that is far away, where nobody will ever be; otherwise the liar takes part like any other.
-    /// </summary>
+    /// <summary>A checkpoint that no replica will ever reach; otherwise the liar behaves correctly.</summary>
     [Theory]
     [InlineData(1L << 40, 0)]
     [InlineData(1L << 40, 1L << 40)]
@@ -66,7 +64,7 @@ public sealed class SilenceTests
         Invoke(cluster, 60);
         Assert.False(cluster.Replicas[Forgetful].IsSilent);
 
-        // Now it says nothing at all: without the one that was silent there would be no quorum.
+        // Now the liar goes mute: a quorum needs the replica that was non-voting.
         cluster.Filter = (_, from, _) => from != 1;
         long tag = cluster.Results[0].NextTag;
         _ = cluster.Invoke(Add);
@@ -75,8 +73,8 @@ public sealed class SilenceTests
     }
 
     /// <summary>
-    /// More than f have forgotten their votes only if they say so at the same time. Here one is faulty and says so, is
-    /// repaired, and then another one is and does; never two of them.
+    /// More than f replicas have lost votes only if they report it at the same time. Here one is faulty, reports it and
+    /// is repaired, and then another; never two at once.
     /// </summary>
     [Fact]
     public void Two_that_claim_one_after_the_other_to_be_silent_too_do_not_make_it_speak()
@@ -95,7 +93,7 @@ public sealed class SilenceTests
                 Change(cluster, message, liar, 1L << 40, 0, silent: true);
                 told++;
             }
-            // What correct ones say is lost.
+            // The correct replicas' answers are lost.
             return from == liar;
         };
         cluster.Restart(Forgetful, silently: true);
