@@ -2,7 +2,7 @@ namespace BfsCore.Hosting.Storage;
 
 /// <summary>Where a replica's files are.</summary>
 /// <param name="FreeBytes">The replica's share of the free disk space; may throw <see cref="IOException"/>.</param>
-/// <param name="SaveAfterBytes">The state is saved when so much has changed, or sooner if space is short.</param>
+/// <param name="SaveAfterBytes">The state is saved when this much has changed, or sooner if space is short.</param>
 internal sealed record StorageHost(IStorageSystem System, string Directory, Func<long> FreeBytes,
     long SaveAfterBytes = StateFile.LargeBytes)
 {

@@ -5,7 +5,7 @@ namespace BfsCore.Messages;
 /// <summary>
 /// QUERY-STABLE (§4.3.2): a replica that may have forgotten its votes, or recovers, asks how far the others are.
 ///
-///      0 tag, flags, size   8 nonce u64   16 replica u16, silent u16 (0 or 1), zero u32   24 n tags
+///      0 tag, flags, size   8 nonce u64   16 replica u16, non-voting u16 (0 or 1), zero u32   24 n tags
 /// </summary>
 public readonly ref struct QueryStable
 {
@@ -53,7 +53,7 @@ public readonly ref struct QueryStable
 /// REPLY-STABLE (§4.3.2): the sender's last checkpoint and the last number that prepared there; to one replica.
 ///
 ///      0 tag, flags, size   8 nonce u64   16 checkpoint i64   24 prepared i64   32 view i64
-///     40 replica u16, silent itself u16 (0; 1; 2: and blank), zero u32   48 one tag
+///     40 replica u16, non-voting u16 (0; 1; 2: and blank), zero u32   48 one tag
 /// </summary>
 public readonly ref struct ReplyStable
 {

@@ -504,7 +504,7 @@ internal sealed class RecoveryMonitor : IDisposable
     }
 
     /// <summary>
-    /// Waits for free space, but not for ever, as the replica may need less by now. Also rate-limits a replica that
+    /// Waits for free space, but not forever, as the replica may need less by now. Also rate-limits a replica that
     /// fails for another reason.
     /// </summary>
     private async Task AwaitFreeSpaceAsync()
