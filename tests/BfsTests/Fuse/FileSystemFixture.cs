@@ -23,7 +23,7 @@ internal sealed class FileSystemFixture : IDisposable
     {
         // As on a relay's thread: continuations run where the operation completes.
         SynchronizationContext.SetSynchronizationContext(null);
-        Invoker = new TestInvoker(Loop, service ?? Drive.Execute, slots, turns: 2, timeoutMicros);
+        Invoker = new TestInvoker(Loop, service ?? Drive.Execute, slots, turns: 2, timeoutMicros, clock);
         clock ??= () => Loop.Now.MonotonicMicros;
         FileSystemOptions options = new(attributeMicros, strict, Root)
         {

@@ -142,12 +142,15 @@ public class OpenContentTests
     [Fact]
     public void ATruncationOfWhichNothingWasHeardEndsTheUseOfContent()
     {
-        using FileSystemFixture fixture = new(timeoutMicros: 20_000);
+        long nowMicros = 0;
+        using FileSystemFixture fixture = new(timeoutMicros: 20_000, clock: () => nowMicros);
         FileHandle file = NewFile(fixture, 100);
         OpenFile opened = Open(fixture, file);
         fixture.Invoker.Held = true;
         AttributeChange cut = new(SetAttrMask.Size, 0, 0, 0, 10, 0, 0);
-        Assert.Equal(Errno.EIO, fixture.Wait(fixture.Files.SetAttrAsync(FileSystemFixture.Root, file, cut)).Error);
+        var truncating = fixture.Files.SetAttrAsync(FileSystemFixture.Root, file, cut);
+        nowMicros += 20_000;
+        Assert.Equal(Errno.EIO, fixture.Wait(truncating).Error);
         fixture.Invoker.ExecuteAll();
         fixture.Invoker.Held = false;
         Assert.Equal(10, Read(fixture, opened, 0, new byte[200]));

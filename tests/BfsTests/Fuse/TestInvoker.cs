@@ -12,8 +12,8 @@ internal delegate int Executor(ReadOnlySpan<byte> operation, Span<byte> result);
 /// While <see cref="Held"/>, the test decides what completes.
 /// </summary>
 internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 64, int turns = 2,
-    long timeoutMicros = 0)
-    : SlotInvoker(loop, timeoutMicros)
+    long timeoutMicros = 0, Func<long>? clock = null)
+    : SlotInvoker(clock ?? (() => loop.Now.MonotonicMicros), loop.AddTimer, timeoutMicros)
 {
     private readonly EventLoop _loop = loop;
     private readonly byte[] _result = new byte[BfsCore.Limits.MaxResultBytes];
