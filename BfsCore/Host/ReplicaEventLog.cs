@@ -6,23 +6,15 @@ namespace BfsCore.Hosting.Replicas;
 
 /// <summary>
 /// Writes the engine's events to a replica's log. Faulty peers can cause events at will, so each kind gets a few lines
-/// per period and a count of the rest; dropped messages are only counted, by reason and sender.
+/// per period and a count of the rest; dropped messages go to <see cref="DropLog"/>.
 /// </summary>
 internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IReplicaEvents
 {
     public const int PeriodSeconds = 10;
     public const int LinesPerPeriod = 10;
 
-    /// <summary>
-    /// Every key refresh invalidates the MACs in flight; more than this in a period have another cause.
-    /// </summary>
-    private const int UsualBadMacs = 1000;
-
     private readonly int[] _events = new int[Enum.GetValues<Kind>().Length];
-
-    /// <summary>By reason, and by sender: replicas, then clients, then all others.</summary>
-    private readonly long[,] _drops =
-        new long[Enum.GetValues<DropReason>().Length, config.N + config.Clients.Count + 1];
+    private readonly DropLog _drops = new(config, logger);
     private int _seconds;
 
     private enum Kind
@@ -32,7 +24,6 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
         Transfer,
         Client,
         Conflict,
-        Drop,
     }
 
     public void ViewLeft(View from, View to, ViewChangeReason reason) =>
@@ -70,7 +61,7 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
         Write(Kind.Conflict, LogLevel.Error, $"{voter} sent conflicting {Name(tag)} messages for {seq} in view "
             + $"{view.Value}: it is faulty; recover or replace it");
 
-    public void MessageDropped(DropReason reason, int? sender) => _drops[(int)reason, IndexOf(sender)]++;
+    public void MessageDropped(DropReason reason, int? sender) => _drops.Count(reason, sender);
 
     /// <summary>To be called once a second.</summary>
     public void OnSecond()
@@ -79,9 +70,7 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
         {
             return;
         }
-        WriteDrops(LogLevel.Warning);
-        WriteDrops(LogLevel.Debug);
-        Array.Clear(_drops);
+        _drops.EndPeriod();
         foreach (Kind kind in Enum.GetValues<Kind>().Where(kind => _events[(int)kind] > LinesPerPeriod))
         {
             logger.LogWarning("{Count} more lines of kind {Kind} were suppressed in the last {Seconds} s",
@@ -106,57 +95,9 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
     private static string Name(MessageTag tag) =>
         tag == MessageTag.PrePrepare ? "PRE-PREPARE" : tag.ToString().ToUpperInvariant();
 
-    /// <summary>A warning if no correct sender causes it. Late and repeated messages are normal.</summary>
-    private static (LogLevel Level, string Text) Describe(DropReason reason, bool named, long count) => reason switch
-    {
-        DropReason.Malformed => (LogLevel.Warning, "malformed"),
-        DropReason.UnknownTag => (LogLevel.Warning, "unknown message type"),
-        DropReason.UnknownClient => (LogLevel.Warning, "unknown client"),
-        DropReason.NotFromPrimary => (LogLevel.Warning, "not from the primary"),
-        DropReason.Conflicting => (LogLevel.Warning, "conflicts with an earlier message"),
-        DropReason.BadTime => (LogLevel.Warning, "proposed time is too far from this clock; check the clocks"),
-        DropReason.BadCertificate => (LogLevel.Warning, "invalid certificate"),
-        DropReason.BadMac => (count > UsualBadMacs ? LogLevel.Warning : LogLevel.Debug, "wrong MAC"),
-        // A batch that is no longer needed has no sender, and no expected digest.
-        DropReason.BadDigest => (named ? LogLevel.Warning : LogLevel.Debug, "wrong digest"),
-        DropReason.BadSignature => (LogLevel.Debug, "invalid signature"),
-        DropReason.StaleKey => (LogLevel.Debug, "stale or invalid NEW-KEY"),
-        DropReason.WrongView => (LogLevel.Debug, "of another view"),
-        DropReason.OutsideWaterMarks => (LogLevel.Debug, "outside the water marks"),
-        DropReason.NotReadOnly => (LogLevel.Debug, "not read-only"),
-        DropReason.Unsigned => (LogLevel.Debug, "signature required"),
-        DropReason.OverBudget => (LogLevel.Debug, "rate limit"),
-        DropReason.NotKnown => (LogLevel.Debug, "read could not be answered yet"),
-        _ => (LogLevel.Debug, reason.ToString().ToLowerInvariant()),
-    };
-
-    private int IndexOf(int? sender) => sender is not { } principal ? _drops.GetUpperBound(1)
-        : principal >= 0 && principal < config.N ? principal
-        : config.ClientIndex(new ClientId(principal)) is >= 0 and var client ? config.N + client
-        : _drops.GetUpperBound(1);
-
-    private void WriteDrops(LogLevel level)
-    {
-        int unknown = _drops.GetUpperBound(1);
-        foreach (DropReason reason in Enum.GetValues<DropReason>())
-        {
-            for (int i = 0; i <= unknown; i++)
-            {
-                long count = _drops[(int)reason, i];
-                if (count > 0 && Describe(reason, i != unknown, count) is var (usual, text) && usual == level)
-                {
-                    string sender = i == unknown ? "an unknown sender"
-                        : i < config.N ? $"{new ReplicaId(i)}" : $"{config.Clients[i - config.N].Id}";
-                    Write(Kind.Drop, level, $"dropped {count} messages in the name of {sender}: {text}");
-                }
-            }
-        }
-    }
-
-    /// <summary>Debug lines have no limit but their period: an operator has asked for them.</summary>
     private void Write(Kind kind, LogLevel level, string text)
     {
-        if (logger.IsEnabled(level) && (level == LogLevel.Debug || ++_events[(int)kind] <= LinesPerPeriod))
+        if (logger.IsEnabled(level) && ++_events[(int)kind] <= LinesPerPeriod)
         {
             logger.Log(level, "{Text}", text);
         }

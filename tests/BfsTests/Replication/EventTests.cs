@@ -98,6 +98,42 @@ public sealed class EventTests : IDisposable
         Assert.Equal(ReplicaEventLog.LinesPerPeriod + 3, log.Count(c => c == '\n'));
     }
 
+    [Fact]
+    public void Messages_in_many_names_do_not_hide_other_reasons()
+    {
+        foreach (DropReason reason in new[] { DropReason.Malformed, DropReason.UnknownClient })
+        {
+            foreach (int sender in new[] { 0, 2, 3, 3, Limits.FirstClientId, Limits.FirstClientId + 1, -1 })
+            {
+                _logs[1].MessageDropped(reason, sender);
+            }
+        }
+        _logs[1].MessageDropped(DropReason.BadCertificate, 2);
+
+        string log = LogOf(1);
+        Assert.Contains("dropped 1 message in the name of replica 2: invalid certificate", log);
+        Assert.Contains("dropped 2 messages in the name of replica 3, and 5 in other names: malformed", log);
+    }
+
+    [Fact]
+    public void A_lasting_flood_is_summed_up_at_growing_intervals()
+    {
+        const int Periods = 24 * 3600 / ReplicaEventLog.PeriodSeconds;
+        for (int i = 0; i < Periods; i++)
+        {
+            // Pauses do not bring the short interval back.
+            for (int count = i % 2; count > 0; count--)
+            {
+                _logs[1].MessageDropped(DropReason.Malformed, null);
+            }
+            LogOf(1);
+        }
+        string[] lines = LogOf(1).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+
+        Assert.InRange(lines.Length, 24, 48);
+        Assert.Contains("dropped 180 messages in the name of an unknown sender: malformed", lines[^1]);
+    }
+
     /// <summary>Replica 2 sends replica 1 a vote for the first batch.</summary>
     private void Vote(MessageTag tag, Digest digest, bool authentic = true)
     {
