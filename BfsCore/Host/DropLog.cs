@@ -48,7 +48,10 @@ internal sealed class DropLog(ClusterConfig config, ILogger logger)
         DropReason.UnknownClient => (LogLevel.Warning, "unknown client"),
         DropReason.NotFromPrimary => (LogLevel.Warning, "not from the primary"),
         DropReason.Conflicting => (LogLevel.Warning, "conflicts with an earlier message"),
-        DropReason.BadTime => (LogLevel.Warning, "proposed time is too far from this clock; check the clocks"),
+        // A proposal that is known to be a retransmission has no sender.
+        DropReason.BadTime => named
+            ? (LogLevel.Warning, "proposed time is too far from this clock; unless it was delayed, check the clocks")
+            : (LogLevel.Debug, "old proposal"),
         DropReason.BadCertificate => (LogLevel.Warning, "invalid certificate"),
         DropReason.BadMac => (count > UsualBadMacs ? LogLevel.Warning : LogLevel.Debug, "wrong MAC"),
         // A batch that is no longer needed has no sender, and no expected digest.

@@ -12,6 +12,7 @@ internal sealed class PeerMonitor(ReplicaId id, int n, IReplicaEvents events)
     private const long CheckMicros = LostMicros / 10;
 
     private readonly long[] _heardMicros = new long[n];
+    private readonly SeqNum[] _committed = new SeqNum[n];
     private ulong _lost;
     private long? _checkedMicros;
 
@@ -27,6 +28,12 @@ internal sealed class PeerMonitor(ReplicaId id, int n, IReplicaEvents events)
         }
         _heardMicros[peer.Value] = nowMicros;
     }
+
+    /// <summary>A peer that helps this replica to catch up has claimed that a batch has committed.</summary>
+    public void NoteCommitted(ReplicaId peer, SeqNum seq) => _committed[peer.Value] = seq;
+
+    /// <summary>If so, the peer's proposal for this number is a retransmission, and may be of any age.</summary>
+    public bool HasCommitted(ReplicaId peer, SeqNum seq) => seq <= _committed[peer.Value];
 
     public void Tick(long nowMicros)
     {

@@ -38,6 +38,7 @@ internal sealed class CatchUp(ReplicaCore core, StateMachine machine, OldBatches
         }
         if (core.Inbox.Verify(claim.Replica, claim.Header, claim.Authenticator))
         {
+            core.PeerMonitor.NoteCommitted(claim.Replica, claim.Seq);
             Claims.Add(claim.Seq, claim.Replica, claim.Digest, machine.LastCommitted, claim.View);
             ExecuteClaimed();
         }

@@ -210,7 +210,9 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         }
         else
         {
-            core.Inbox.Drop(DropReason.BadTime, prePrepare.Primary);
+            // The age of a retransmission says nothing about the primary's clock.
+            bool isOld = core.PeerMonitor.HasCommitted(prePrepare.Primary, entry.Seq);
+            core.Inbox.Drop(DropReason.BadTime, isOld ? null : prePrepare.Primary.Value);
         }
     }
 

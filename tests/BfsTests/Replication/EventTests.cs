@@ -99,6 +99,28 @@ public sealed class EventTests : IDisposable
     }
 
     [Fact]
+    public void Retransmitted_proposals_are_not_blamed_on_the_clocks()
+    {
+        _cluster.Ended.Add(3);
+        _cluster.Invoke([1]);
+        _cluster.Pass(15 * Second, stepMicros: Second / 10);
+        _cluster.Restart(3);
+        _cluster.Pass(2 * Second);
+
+        Assert.NotEqual(0, _cluster.Replicas[3].Counters.Dropped(DropReason.BadTime));
+        Assert.Equal("", LogOf(3));
+    }
+
+    [Fact]
+    public void A_wrong_clock_is_reported()
+    {
+        _cluster.AheadNanos[3] = 60_000_000_000;
+        _cluster.Invoke([1]);
+
+        Assert.Matches("warning: .* replica 0: .*check the clocks", LogOf(3));
+    }
+
+    [Fact]
     public void Messages_in_many_names_do_not_hide_other_reasons()
     {
         foreach (DropReason reason in new[] { DropReason.Malformed, DropReason.UnknownClient })
