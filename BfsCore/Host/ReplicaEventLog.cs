@@ -26,8 +26,11 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
         Conflict,
     }
 
+    /// <summary>Replicas also follow each other in a planned change; only one that finds a fault warns.</summary>
     public void ViewLeft(View from, View to, ViewChangeReason reason) =>
-        Write(Kind.View, reason == ViewChangeReason.Regular ? LogLevel.Information : LogLevel.Warning,
+        Write(Kind.View,
+            reason is ViewChangeReason.Regular or ViewChangeReason.PrimaryLeft or ViewChangeReason.OthersLeft
+                ? LogLevel.Information : LogLevel.Warning,
             $"view change: leaving view {from.Value} for view {to.Value}: {Explain(reason, from.Primary(config.N))}");
 
     public void ViewEntered(View view, ReplicaId primary, long tookMicros) => Write(Kind.View, LogLevel.Information,

@@ -156,6 +156,17 @@ public sealed class EventTests : IDisposable
         Assert.Contains("dropped 180 messages in the name of an unknown sender: malformed", lines[^1]);
     }
 
+    [Fact]
+    public void A_planned_change_of_primary_is_no_warning()
+    {
+        _cluster.Replicas[0].HandOver();
+        _cluster.Pass(Second);
+
+        string all = string.Concat(Enumerable.Range(0, 4).Select(LogOf));
+        Assert.Contains("the primary, replica 0, has stepped down", all);
+        Assert.DoesNotContain("warning", all);
+    }
+
     /// <summary>Replica 2 sends replica 1 a vote for the first batch.</summary>
     private void Vote(MessageTag tag, Digest digest, bool authentic = true)
     {
