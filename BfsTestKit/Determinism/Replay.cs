@@ -7,6 +7,7 @@ namespace BfsTestKit.Determinism;
 /// <summary>
 /// Executes operations one after the other, each by an instance that has executed all before it, by one that was made
 /// just now and knows the state only, and by the first again after a rollback. Results and states must be the same.
+/// A step of the service's chores, if it has any, is checked in the same way.
 /// </summary>
 internal sealed class Replay(Func<IService> create, Func<Random, byte[]> operation, ServiceTestOptions options)
 {
@@ -18,7 +19,10 @@ internal sealed class Replay(Func<IService> create, Func<Random, byte[]> operati
 
     private readonly Random _random = new((int)options.FirstSeed);
     private readonly byte[] _result = new byte[Limits.MaxResultBytes];
+    private readonly ClientInfo[] _clients = [.. Enumerable.Range(0, Clients)
+        .Select(i => new ClientInfo(new ClientId(Limits.FirstClientId + i), $"client{i}", default, false, []))];
     private byte[] _operation = [];
+    private bool _isChore;
 
     public void Run()
     {
@@ -27,27 +31,46 @@ internal sealed class Replay(Func<IService> create, Func<Random, byte[]> operati
         IService service = Open(state);
         _ = Open(other);
         Require(Digest(state, 1) == Digest(other, 1), "two instances that open a blank state write different things");
-        for (int i = 1; i <= options.Operations; i++)
+        int step = 0;
+        for (int i = 0; i < options.Operations; i++)
         {
-            _operation = NextOperation();
-            var context = new ExecutionContext(new ClientId(Limits.FirstClientId + _random.Next(Clients)),
-                StartNanos + (i * StepNanos), ReadOnly: false);
-            Check(service, state, Open(other), other, context, i);
+            (_operation, _isChore) = (NextOperation(), false);
+            ExecutionContext context = ContextOf(_clients[_random.Next(Clients)].Id, ++step);
+            Check(service, state, Open(other), other, context, step);
+            if (service.SpaceUsed is not null && HasChores(service, Open(other)))
+            {
+                (_operation, _isChore) = ([], true);
+                context = ContextOf(default, ++step) with { Clients = _clients };
+                Check(service, state, Open(other), other, context, step);
+            }
         }
+    }
+
+    private static ExecutionContext ContextOf(ClientId client, int step) =>
+        new(client, StartNanos + (step * StepNanos), ReadOnly: false) { Version = ProtocolVersion.Latest };
+
+    /// <summary>The answer decides whether a replica executes a chore, so all must give the same.</summary>
+    private bool HasChores(IService service, IService newcomer)
+    {
+        var context = new ExecutionContext { Version = ProtocolVersion.Latest, Clients = _clients };
+        bool answer = service.HasChoresIn(context);
+        Require(newcomer.HasChoresIn(context) == answer,
+            $"afterwards {Newcomer} gives another answer to HasChores, which must depend on the state alone");
+        return answer;
     }
 
     /// <param name="checkpoint">Of both states before the operation; afterwards the next one is.</param>
     private void Check(IService service, PagedState state, IService newcomer, PagedState other,
         ExecutionContext context, int checkpoint)
     {
-        if (service.IsReadOnly(_operation))
+        if (!_isChore && service.IsReadOnly(_operation))
         {
             CheckReadOnly(service, state, newcomer, other, context);
         }
         Digest before = state.CheckpointDigest(new SeqNum(checkpoint));
         byte[] expected = Execute(service, state, context);
         Digest after = Digest(state, checkpoint + 1);
-        Require(options.IsRefusal?.Invoke(expected) != true || after == before,
+        Require(_isChore || options.IsRefusal?.Invoke(expected) != true || after == before,
             "the result says that it was refused, and the state has changed: half of it was done");
         byte[] result = Execute(newcomer, other, context);
         RequireSame(expected, after, result, Digest(other, checkpoint + 1), Newcomer);
@@ -140,7 +163,7 @@ internal sealed class Replay(Func<IService> create, Func<Random, byte[]> operati
     {
         const string Why = ": something else than the state, the operation and the context has a part in it, such as a "
             + "field, a clock or the order of a hash table";
-        Require(result.AsSpan().SequenceEqual(expected), $"{who} gives another result{Why}");
+        Require(_isChore || result.AsSpan().SequenceEqual(expected), $"{who} gives another result{Why}");
         Require(state == expectedState, $"{who} leaves another state{Why}");
     }
 
@@ -156,6 +179,6 @@ internal sealed class Replay(Func<IService> create, Func<Random, byte[]> operati
     {
         string shown = Convert.ToHexStringLower(_operation.AsSpan(0, Math.Min(_operation.Length, 40)));
         string more = _operation.Length > 40 ? "..." : "";
-        return new ServiceMistakeException($"operation {shown}{more}: {problem}", inner!);
+        return new ServiceMistakeException($"{(_isChore ? "a chore" : $"operation {shown}{more}")}: {problem}", inner!);
     }
 }
