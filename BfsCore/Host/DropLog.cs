@@ -48,10 +48,10 @@ internal sealed class DropLog(ClusterConfig config, ILogger logger)
         DropReason.UnknownClient => (LogLevel.Warning, "unknown client"),
         DropReason.NotFromPrimary => (LogLevel.Warning, "not from the primary"),
         DropReason.Conflicting => (LogLevel.Warning, "conflicts with an earlier message"),
-        // A proposal that is known to be a retransmission has no sender.
+        // A proposal has no sender unless it suggests a wrong clock.
         DropReason.BadTime => named
             ? (LogLevel.Warning, "proposed time is too far from this clock; unless it was delayed, check the clocks")
-            : (LogLevel.Debug, "old proposal"),
+            : (LogLevel.Debug, "proposed time is old, or jumps ahead of the last"),
         DropReason.BadCertificate => (LogLevel.Warning, "invalid certificate"),
         DropReason.BadMac => (count > UsualBadMacs ? LogLevel.Warning : LogLevel.Debug, "wrong MAC"),
         // A batch that is no longer needed has no sender, and no expected digest.

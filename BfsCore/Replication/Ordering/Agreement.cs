@@ -210,9 +210,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         }
         else
         {
-            // The age of a retransmission says nothing about the primary's clock.
-            bool isOld = core.PeerMonitor.HasCommitted(prePrepare.Primary, entry.Seq);
-            core.Inbox.Drop(DropReason.BadTime, isOld ? null : prePrepare.Primary.Value);
+            core.Inbox.Drop(DropReason.BadTime, ShowsClockSkew(prePrepare) ? prePrepare.Primary.Value : null);
         }
     }
 
@@ -241,6 +239,17 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         time.IsAcceptable(prePrepare.TimeNanos, core.Clock.Now)
         || entry.Prepares.Count(prePrepare.Digest) >= core.Quorums.Weak
         || entry.Commits.Count(prePrepare.Digest) >= core.Quorums.Weak;
+
+    /// <summary>
+    /// A replica that catches up also refuses times of correct clocks: those of retransmitted proposals, and current
+    /// ones that seem to jump ahead of them.
+    /// </summary>
+    private bool ShowsClockSkew(in PrePrepare prePrepare)
+    {
+        long now = core.Clock.Now.WallNanos, skew = core.Config.MaxClockSkewMillis * 1_000_000L;
+        return (prePrepare.TimeNanos < now - skew || prePrepare.TimeNanos > now + skew)
+            && !core.PeerMonitor.HasCommitted(prePrepare.Primary, prePrepare.Seq);
+    }
 
     private void Accept(LogEntry entry, in PrePrepare prePrepare, bool reproposed)
     {

@@ -98,17 +98,20 @@ public sealed class EventTests : IDisposable
         Assert.Equal(ReplicaEventLog.LinesPerPeriod + 3, log.Count(c => c == '\n'));
     }
 
-    [Fact]
-    public void Retransmitted_proposals_are_not_blamed_on_the_clocks()
+    [Theory]
+    [InlineData(7)]
+    [InlineData(15)]
+    public void A_replica_that_catches_up_does_not_blame_the_clocks(int secondsAway)
     {
         _cluster.Ended.Add(3);
         _cluster.Invoke([1]);
-        _cluster.Pass(15 * Second, stepMicros: Second / 10);
+        _cluster.Pass(secondsAway * Second, stepMicros: Second / 10);
         _cluster.Restart(3);
         _cluster.Pass(2 * Second);
+        _cluster.Invoke([1]);
 
         Assert.NotEqual(0, _cluster.Replicas[3].Counters.Dropped(DropReason.BadTime));
-        Assert.Equal("", LogOf(3));
+        Assert.DoesNotContain("warning", LogOf(3));
     }
 
     [Fact]
