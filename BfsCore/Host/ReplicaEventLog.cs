@@ -57,8 +57,11 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
     public void StateDiverged(SeqNum checkpoint) =>
         logger.LogError("the state at checkpoint {Checkpoint} differs from the other replicas'", checkpoint);
 
-    public void ClientSuspected(ClientId client) => Write(Kind.Client, LogLevel.Warning,
-        $"{client} is suspected: only some replicas can authenticate its requests, so it must sign them");
+    public void ClientSuspected(ClientId client, bool asPrimary) =>
+        Write(Kind.Client, asPrimary ? LogLevel.Warning : LogLevel.Information, asPrimary
+            ? $"{client} is suspected: only some replicas can authenticate its requests, so it must sign them"
+            : $"{client} must sign its requests or renew its keys: this replica could not authenticate one, "
+                + "which is normal after a restart");
 
     public void ConflictingVote(ReplicaId voter, MessageTag tag, View view, SeqNum seq) =>
         Write(Kind.Conflict, LogLevel.Error, $"{voter} sent conflicting {Name(tag)} messages for {seq} in view "

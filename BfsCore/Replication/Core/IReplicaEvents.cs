@@ -40,7 +40,8 @@ internal interface IReplicaEvents
     void StateDiverged(SeqNum checkpoint) { }
 
     /// <summary>Some replicas cannot authenticate the client's requests: it must sign them.</summary>
-    void ClientSuspected(ClientId client) { }
+    /// <param name="asPrimary">A backup goes by its own keys alone, and errs whenever it has restarted.</param>
+    void ClientSuspected(ClientId client, bool asPrimary) { }
 
     /// <param name="sender">The principal that the message names, authenticated or not; null if it is unknown.</param>
     void MessageDropped(DropReason reason, int? sender) { }

@@ -116,7 +116,7 @@ internal sealed class RequestAuthenticator(ReplicaCore core, PendingRequests pen
         if (_penalties[client].TrySuspect())
         {
             core.Counters.ClientsSuspected++;
-            core.Events.ClientSuspected(core.Config.Clients[client].Id);
+            core.Events.ClientSuspected(core.Config.Clients[client].Id, core.View.IsPrimary);
         }
         DemandSignature(request, client);
     }

@@ -170,6 +170,18 @@ public sealed class EventTests : IDisposable
         Assert.DoesNotContain("warning", all);
     }
 
+    [Theory]
+    [InlineData(0b0100, 2, "info: client 1025 must sign its requests")]
+    [InlineData(0b1110, 0, "warning: client 1025 is suspected")]
+    public void A_client_is_accused_only_if_several_replicas_cannot_authenticate_it(int wrong, int replica, string line)
+    {
+        RawClient client = new RawClient(_cluster, 1).Start();
+        client.Send(client.Request(0, 1, [1], wrong: wrong), to: 0b0001);
+        _cluster.Pass(Second / 5);
+
+        Assert.Contains(line, LogOf(replica));
+    }
+
     /// <summary>Replica 2 sends replica 1 a vote for the first batch.</summary>
     private void Vote(MessageTag tag, Digest digest, bool authentic = true)
     {
