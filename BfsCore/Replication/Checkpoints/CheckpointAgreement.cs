@@ -82,6 +82,7 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
         {
             return false;
         }
+        core.PeerMonitor.NoteCommitted(vote.Replica, vote.Seq);
         if (vote.Seq <= core.Marks.Stable && !machine.Diverged && certificates.CanProveLowMark)
         {
             core.Inbox.Drop(DropReason.OutsideWaterMarks, vote.Replica);

@@ -29,8 +29,9 @@ internal sealed class PeerMonitor(ReplicaId id, int n, IReplicaEvents events)
         _heardMicros[peer.Value] = nowMicros;
     }
 
-    /// <summary>A peer that helps this replica to catch up has claimed that a batch has committed.</summary>
-    public void NoteCommitted(ReplicaId peer, SeqNum seq) => _committed[peer.Value] = seq;
+    /// <summary>A peer has claimed that a batch has committed, or announced a checkpoint.</summary>
+    public void NoteCommitted(ReplicaId peer, SeqNum seq) =>
+        _committed[peer.Value] = SeqNum.Max(_committed[peer.Value], seq);
 
     /// <summary>If so, the peer's proposal for this number is a retransmission, and may be of any age.</summary>
     public bool HasCommitted(ReplicaId peer, SeqNum seq) => seq <= _committed[peer.Value];

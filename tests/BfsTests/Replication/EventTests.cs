@@ -99,12 +99,16 @@ public sealed class EventTests : IDisposable
     }
 
     [Theory]
-    [InlineData(7)]
-    [InlineData(15)]
-    public void A_replica_that_catches_up_does_not_blame_the_clocks(int secondsAway)
+    [InlineData(7, 1)]
+    [InlineData(15, 1)]
+    [InlineData(15, 20)]
+    public void A_replica_that_catches_up_does_not_blame_the_clocks(int secondsAway, int missed)
     {
         _cluster.Ended.Add(3);
-        _cluster.Invoke([1]);
+        for (int i = 0; i < missed; i++)
+        {
+            _cluster.Invoke([1]);
+        }
         _cluster.Pass(secondsAway * Second, stepMicros: Second / 10);
         _cluster.Restart(3);
         _cluster.Pass(2 * Second);
