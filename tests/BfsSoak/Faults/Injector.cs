@@ -14,6 +14,9 @@ internal sealed record ActiveFault(string Description, Action? Repair = null, Ac
 /// <summary>How each fault is made, and how an operator repairs it.</summary>
 internal sealed class Injector(Run run, Cluster cluster, Clients clients)
 {
+    /// <summary>After checking cluster.json a monitor asks the other replicas, for up to a second.</summary>
+    private const int CheckToStopSeconds = 2;
+
     private readonly NetworkFaults _network = new(run, cluster, clients);
 
     /// <param name="impaired">The replicas that earlier faults of the episode have hit.</param>
@@ -165,8 +168,13 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             throw new SoakFailure($"cluster.json has no place for {mistake}");
         }
         Array.ForEach(targets, r => WriteConfig(r, bad));
-        return Blocking(targets, $"put {mistake} into cluster.json of {Replica.Names(targets)}",
-            r => WriteConfig(r, good));
+        DateTime checkedBefore = DateTime.UtcNow.AddSeconds(CheckToStopSeconds);
+        return Blocking(targets, $"put {mistake} into cluster.json of {Replica.Names(targets)}", r =>
+        {
+            WriteConfig(r, good);
+            // A recovery that had passed its check found the mistake at the start, and asks for bfs replica start.
+            r.IsDown |= r.UnfinishedRecoveryBegan < checkedBefore;
+        });
     }
 
     /// <summary>In place and with the same length, which works on a full disk too.</summary>

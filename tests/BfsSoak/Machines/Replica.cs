@@ -25,6 +25,11 @@ internal sealed class Replica(Run run, int id, Machine machine)
 
     public int? Pid => machine.ProcessIn($"{Directory}/replica.pid");
 
+    /// <summary>When its running or failed recovery began; null if there is none.</summary>
+    public DateTime? UnfinishedRecoveryBegan =>
+        new FileInfo(machine.PathOf($"{Directory}/recovery.pending")) is { Exists: true } mark
+            ? mark.LastWriteTimeUtc : null;
+
     /// <summary>Its log as far as it was collected, including what its disk has lost since.</summary>
     public string Log => _log.ToString();
 
