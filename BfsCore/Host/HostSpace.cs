@@ -7,7 +7,7 @@ namespace BfsCore.Hosting.Storage;
 internal sealed class HostSpace(ClusterDirectory directory, ClusterConfig config, ReplicaId id)
 {
     /// <summary>A replica that exited on a full disk is not restarted with less free space.</summary>
-    public const long LeastBytes = 16 << 20;
+    public const long MinFreeBytes = 16 << 20;
 
     /// <summary>This replica's share; practically unlimited if the file system does not report its size.</summary>
     /// <exception cref="IOException">The file system cannot be queried.</exception>

@@ -40,7 +40,7 @@ internal sealed class ReplicaStorage : IDisposable
     private Replica? _replica;
     private readonly bool _recovers;
     private readonly ILogger _logger;
-    private readonly QuietTime _idle = new();
+    private readonly IdleDetector _idle = new();
     private readonly SpaceWatch _space;
     private readonly Action<Action> _post;
 
@@ -147,7 +147,7 @@ internal sealed class ReplicaStorage : IDisposable
 
     /// <summary>Replays the log into the replica.</summary>
     /// <returns>What is wrong with the log, already logged; or null.</returns>
-    public string? RestoreLog(Replica replica)
+    public string? ReplayLog(Replica replica)
     {
         _replica = replica;
         if (MayHaveLostVotes)
@@ -529,8 +529,8 @@ internal sealed class ReplicaStorage : IDisposable
         }
         if (saved && _idleSince is not null)
         {
-            Try(_file.GiveBack);
-            Try(() => _votes?.GiveBack());
+            Try(_file.TruncateIdleJournal);
+            Try(() => _votes?.TruncateIdle());
         }
     }
 

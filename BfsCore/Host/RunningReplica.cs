@@ -152,7 +152,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                     _replica.RejoinAsBlank();
                 }
                 readsState = true;
-                _storage.RestoreLog(_replica);
+                _storage.ReplayLog(_replica);
             }
             _storage.Engine = _engine;
         }

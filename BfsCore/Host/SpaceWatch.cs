@@ -70,7 +70,7 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
         file.JournalBytes = Math.Clamp(FreeBytes / 4, StateFile.ReserveBytes, StateFile.BusyJournalBytes);
         if (votes is not null)
         {
-            votes.KeptBytes = Math.Clamp(FreeBytes / 4, VoteLogFile.ReserveBytes, VoteLogFile.BusyBytes);
+            votes.KeptBytes = Math.Clamp(FreeBytes / 4, VoteLogFile.ReserveBytes, VoteLogFile.MaxRetainedBytes);
         }
         // This process has not saved yet, and what it replayed from the log may need space.
         _usedOnDisk ??= used - file.UnsavedBytes;

@@ -134,7 +134,7 @@ internal static unsafe partial class LibC
 
     /// <summary>Maps private anonymous memory, without reserving swap.</summary>
     /// <param name="address">Replaces the mapping at this address; null lets the kernel choose.</param>
-    public static void* MapPlain(void* address, long bytes, int protection) =>
+    public static void* MapAnonymousMemory(void* address, long bytes, int protection) =>
         MapAnonymously(address, (nuint)bytes, protection, MapPrivate | MapAnonymous | MapNoReserve | (address == null
             ? 0 : MapFixed), -1, 0);
 

@@ -19,7 +19,7 @@ internal sealed unsafe class SparseMemory : IDisposable
             Start = (byte*)NativeMemory.AllocZeroed(_bytes);
             return;
         }
-        void* start = LibC.MapPlain(null, bytes, LibC.ProtRead | LibC.ProtWrite);
+        void* start = LibC.MapAnonymousMemory(null, bytes, LibC.ProtRead | LibC.ProtWrite);
         Start = start == LibC.MapFailed ? throw LibC.MappingError($"reserving {bytes} bytes") : (byte*)start;
     }
 

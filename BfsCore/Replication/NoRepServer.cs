@@ -104,7 +104,7 @@ public sealed class NoRepServer : IServerEngine
     {
         if (_replies.LastTimeNanos > 0)
         {
-            _leases.BeQuietSince(now.MonotonicMicros);
+            _leases.StartQuietPeriod(now.MonotonicMicros);
         }
         UseLatestVersion();
         Tick(now);

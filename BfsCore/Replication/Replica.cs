@@ -194,8 +194,8 @@ public sealed class Replica : IServerEngine
 
     internal SeqNum LowWaterMark => _core.Marks.Low;
     internal bool IsBlank => _core.Mode.IsBlank;
-    internal bool HasForgotten => _core.Mode.MayHaveLostVotes;
-    internal bool IsAdopting => _core.Mode.IsProvisional;
+    internal bool MayHaveLostVotes => _core.Mode.MayHaveLostVotes;
+    internal bool IsProvisional => _core.Mode.IsProvisional;
     internal bool HasHistory => _parts.Rejoin.HasHistory;
 
     /// <summary>Agreed wall-clock time of the last batch; 0 while there is no whole state.</summary>

@@ -57,5 +57,5 @@ internal interface IImageMemory : IPageMemory
     /// <param name="modified">The pages that differ from the file.</param>
     /// <param name="isHole">Whether a saved page is all zeros.</param>
     /// <returns>The cost of each step, in pages. Pages may be modified between steps.</returns>
-    IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole);
+    IEnumerable<int> RemapToFile(PageSet saved, PageSet modified, Func<long, bool> isHole);
 }

@@ -21,7 +21,7 @@ internal sealed unsafe class MappedDigests : StoredDigests
         : base(file)
     {
         _bytes = file.Length;
-        void* start = LibC.MapPlain(null, _bytes, LibC.ProtNone);
+        void* start = LibC.MapAnonymousMemory(null, _bytes, LibC.ProtNone);
         Memory = start == LibC.MapFailed || !file.TryMap((byte*)start, _bytes, 0)
             ? throw LibC.MappingError("mapping state.digests") : (byte*)start;
         _copied = new PageSet((_bytes + PageBytes - 1) / PageBytes);
@@ -31,7 +31,7 @@ internal sealed unsafe class MappedDigests : StoredDigests
     /// Once there are many private copies, drops those whose pages have not changed since the save. Interior nodes are
     /// few, and stay.
     /// </summary>
-    public override IEnumerable<int> ShowFile(PageSet saved, PageSet modified)
+    public override IEnumerable<int> RemapToFile(PageSet saved, PageSet modified)
     {
         for (long page = saved.Next(0); page >= 0; page = saved.Next((page | (DigestsPerPage - 1)) + 1))
         {

@@ -70,7 +70,7 @@ internal sealed unsafe class MappedImage : IImageMemory
         _firstHole = _chunks;
         (_modified, _anonymous) = (new PageSet(_chunks), new PageSet(_chunks));
         _spares = new SpareChunks(ChunkBytes);
-        void* reserved = LibC.MapPlain(null, bytes + ChunkBytes, LibC.ProtNone);
+        void* reserved = LibC.MapAnonymousMemory(null, bytes + ChunkBytes, LibC.ProtNone);
         _reserved = reserved == LibC.MapFailed
             ? throw LibC.MappingError("reserving memory for state.image") : (byte*)reserved;
         byte* start = LibC.Align(_reserved, ChunkBytes);
@@ -116,7 +116,7 @@ internal sealed unsafe class MappedImage : IImageMemory
             // A hole has nothing to copy.
             memory[content.Length..].Clear();
         }
-        else if (LibC.MapPlain(start, ChunkBytes, LibC.ProtRead | LibC.ProtWrite) == start)
+        else if (LibC.MapAnonymousMemory(start, ChunkBytes, LibC.ProtRead | LibC.ProtWrite) == start)
         {
             _ = LibC.Advise(start, (nuint)ChunkBytes, LibC.MadvHugePage);
         }
@@ -159,7 +159,7 @@ internal sealed unsafe class MappedImage : IImageMemory
         {
             new Span<byte>(start, PageBytes).Clear();
         }
-        else if (LibC.MapPlain(start, PageBytes, LibC.ProtRead | LibC.ProtWrite) == start)
+        else if (LibC.MapAnonymousMemory(start, PageBytes, LibC.ProtRead | LibC.ProtWrite) == start)
         {
             _unreadable.Add(page);
         }
@@ -173,7 +173,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     /// Drops the private copies of saved pages that have not been modified since, and prefaults the file's cached pages
     /// in their place: readers take no fault, and the kernel evicts mapped pages later than unmapped ones.
     /// </summary>
-    public IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
+    public IEnumerable<int> RemapToFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
     {
         for (long chunk = _anonymous.Next(0); chunk >= 0; chunk = _anonymous.Next(chunk + 1))
         {

@@ -20,7 +20,7 @@ internal sealed unsafe class SpareChunks : IDisposable
     public SpareChunks(int chunkBytes)
     {
         _chunkBytes = chunkBytes;
-        void* reserved = LibC.MapPlain(null, MaxBytes + chunkBytes, LibC.ProtNone);
+        void* reserved = LibC.MapAnonymousMemory(null, MaxBytes + chunkBytes, LibC.ProtNone);
         if (reserved != LibC.MapFailed)
         {
             _reserved = (byte*)reserved;

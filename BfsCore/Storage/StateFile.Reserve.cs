@@ -12,7 +12,7 @@ public sealed partial class StateFile
     public const long UsualJournalBytes = 128 << 20;
 
     /// <summary>
-    /// <see cref="JournalBytes"/> on a disk with free space; see <see cref="VoteLogFile.BusyBytes"/>.
+    /// <see cref="JournalBytes"/> on a disk with free space; see <see cref="VoteLogFile.MaxRetainedBytes"/>.
     /// </summary>
     internal const long BusyJournalBytes = 256 << 20;
 
@@ -28,7 +28,7 @@ public sealed partial class StateFile
         _hasReserve ? Math.Max(0, _disk.Length(StatePart.Journal) - ReserveBytes) : -ReserveBytes;
 
     /// <summary>Truncates the space that only large saves need. Must not be called during a save.</summary>
-    internal void GiveBack()
+    internal void TruncateIdleJournal()
     {
         if (_disk.Length(StatePart.Journal) > UsualJournalBytes)
         {
@@ -67,7 +67,7 @@ public sealed partial class StateFile
         {
             // A journal that is truncated loses its reserve.
             _hasReserve &= _disk.Length(StatePart.Journal) <= JournalBytes;
-            StateJournal.Void(_disk, JournalBytes);
+            StateJournal.Invalidate(_disk, JournalBytes);
         }
         catch (IOException)
         {

@@ -147,8 +147,8 @@ public sealed unsafe partial class StateFile
     {
         ThrowIfFailed();
         ImageSave save = _save!;
-        save.Remapping ??= _image.ShowFile(State.Saving, State.Dirty, page => State.CurrentPageDigest(page).IsZero)
-            .Concat(_digests.ShowFile(State.Saving, State.Dirty)).GetEnumerator();
+        save.Remapping ??= _image.RemapToFile(State.Saving, State.Dirty, page => State.CurrentPageDigest(page).IsZero)
+            .Concat(_digests.RemapToFile(State.Saving, State.Dirty)).GetEnumerator();
         for (; pages > 0; pages -= save.Remapping.Current)
         {
             if (!save.Remapping.MoveNext())

@@ -336,7 +336,7 @@ public sealed unsafe partial class StateFile : IDisposable
             State.ExpectZerosFrom(_meta.Used);
             _image.ExpectHoleFrom(_meta.Used);
             WriteMeta(_meta);
-            StateJournal.Void(_disk, JournalBytes);
+            StateJournal.Invalidate(_disk, JournalBytes);
             // Otherwise a stale header would match again when the same checkpoint is saved once more, before its new
             // pages are durable.
             _disk.Sync(StatePart.Journal);

@@ -69,7 +69,7 @@ internal sealed class StateJournal
     /// Invalidates the journal on disk. Its blocks are retained unless they are many, because overwriting is cheaper
     /// than allocating.
     /// </summary>
-    public static void Void(IStateDisk disk, long maxRetainedBytes)
+    public static void Invalidate(IStateDisk disk, long maxRetainedBytes)
     {
         long length = disk.Length(StatePart.Journal);
         if (length > maxRetainedBytes)

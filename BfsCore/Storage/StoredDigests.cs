@@ -21,8 +21,8 @@ internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
 
     public IOException Reject() => Reject("it is not what was saved");
 
-    /// <summary>Like <see cref="IImageMemory.ShowFile"/>, for the digests of the saved pages.</summary>
-    public abstract IEnumerable<int> ShowFile(PageSet saved, PageSet modified);
+    /// <summary>Like <see cref="IImageMemory.RemapToFile"/>, for the digests of the saved pages.</summary>
+    public abstract IEnumerable<int> RemapToFile(PageSet saved, PageSet modified);
 
     public abstract void Dispose();
 

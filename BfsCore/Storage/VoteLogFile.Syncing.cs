@@ -47,7 +47,7 @@ public sealed partial class VoteLogFile
             }
             catch (IOException)
             {
-                CountEndAsLost();
+                MarkTailAsLost();
                 throw;
             }
             Volatile.Write(ref _syncedGeneration, generation);
@@ -71,7 +71,7 @@ public sealed partial class VoteLogFile
         catch (IOException failure)
         {
             _syncHasFailed = true;
-            CountEndAsLost();
+            MarkTailAsLost();
             SyncFailed?.Invoke(failure);
             return;
         }

@@ -22,7 +22,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// <see cref="KeptBytes"/> on a disk with free space: enough for bulk writes, because truncating blocks the
     /// replica, for 0.1 s on a file system that discards.
     /// </summary>
-    internal const long BusyBytes = 256L << 20;
+    internal const long MaxRetainedBytes = 256L << 20;
 
     private readonly IStorageSystem _system;
     private readonly string _directory;
@@ -53,7 +53,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// The size that a file retains when it is reused. It should exceed a generation of bulk writes: freeing and
     /// reallocating blocks costs a third of a replica's system time. Lowered when the disk is nearly full.
     /// </summary>
-    public long KeptBytes { get; set; } = BusyBytes;
+    public long KeptBytes { get; set; } = MaxRetainedBytes;
 
     /// <summary>The size of both files beyond their reserve; negative if the reserve could not be allocated.</summary>
     public long ExcessBytes => _parts[0].Length + _parts[1].Length - (2 * ReserveBytes);
@@ -200,7 +200,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     }
 
     /// <summary>Truncates the space that only bulk writes need; called when the replica is idle.</summary>
-    internal void GiveBack()
+    internal void TruncateIdle()
     {
         foreach (VoteLogPart part in _parts)
         {
@@ -269,7 +269,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         }
         catch (IOException e)
         {
-            CountEndAsLost();
+            MarkTailAsLost();
             throw new StateFileException($"cannot sync the vote log in {_directory}: {e.Message}", e);
         }
     }
@@ -278,7 +278,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// A sync failed. The kernel marks the pages clean anyway and reports the error only once, so the next start must
     /// treat the log as after a power failure.
     /// </summary>
-    internal void CountEndAsLost()
+    internal void MarkTailAsLost()
     {
         _boot = Guid.Empty;
         Array.ForEach(_parts, MarkEndAsLost);

@@ -8,8 +8,8 @@ namespace BfsCore.Hosting.Storage;
 /// </summary>
 /// <param name="Boot">The boot id of the last writer. Unsynced records of an earlier boot may be lost.</param>
 /// <param name="IsClean">Nothing was appended after the last sync.</param>
-/// <param name="BegunTo">The end of the generation's initial records.</param>
-internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool IsClean, long BegunTo)
+/// <param name="InitialEnd">The end of the generation's initial records.</param>
+internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool IsClean, long InitialEnd)
 {
     private const ulong Mark = 0x5345544F56534642;
     private const ulong OverwrittenMark = 0x4E55474542534642;
@@ -36,7 +36,7 @@ internal readonly record struct VoteLogHeader(ulong Generation, Guid Boot, bool 
         BinaryPrimitives.WriteUInt64LittleEndian(bytes[8..], Generation);
         _ = Boot.TryWriteBytes(bytes[16..]);
         BinaryPrimitives.WriteUInt64LittleEndian(bytes[32..], IsClean ? 1UL : 0);
-        BinaryPrimitives.WriteInt64LittleEndian(bytes[40..], BegunTo);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes[40..], InitialEnd);
         file.Write(0, bytes);
     }
 

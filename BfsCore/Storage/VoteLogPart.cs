@@ -63,7 +63,7 @@ internal sealed class VoteLogPart : IDisposable
     private long End => _next.Offset;
 
     /// <summary>A power failure cut the generation's initial records.</summary>
-    public bool IsTorn => End < Header.BegunTo;
+    public bool IsTorn => End < Header.InitialEnd;
 
     /// <summary>Bytes of records.</summary>
     public long Bytes => End - HeaderBytes;

@@ -8,12 +8,12 @@ namespace BfsCore.Hosting.Recovery;
 /// </summary>
 public static class OtherReplicas
 {
-    internal static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    internal static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>Asks the others.</summary>
     /// <returns>Why the recovery must wait; null if it may start.</returns>
     public static async Task<string?> FirstObstacleAsync(ClusterConfig config, ReplicaId self) =>
-        FirstObstacle(await MonitorClient.AskAllAsync(config, Patience).ConfigureAwait(false), self);
+        FirstObstacle(await MonitorClient.AskAllAsync(config, AnswerTimeout).ConfigureAwait(false), self);
 
     /// <param name="answers">One for each replica; null for one that does not answer.</param>
     public static string? FirstObstacle(IReadOnlyList<MonitorAnswer?> answers, ReplicaId self)

@@ -184,7 +184,7 @@ internal sealed class RecoveryMonitor : IDisposable
             ClusterConfig present = await CheckAsync(cause).ConfigureAwait(false);
             using ProcessLock? turn = TakeTurn();
             MonitorAnswer?[] answers =
-                await MonitorClient.AskAllAsync(present, OtherReplicas.Patience).ConfigureAwait(false);
+                await MonitorClient.AskAllAsync(present, OtherReplicas.AnswerTimeout).ConfigureAwait(false);
             if (answers.Where((answer, i) => i != _id.Value && answer is { IsBlank: true }).Count() > _config.F)
             {
                 throw new MonitorException($"more than {_config.F} other replicas are blank, so replica {_id.Value} "
@@ -515,7 +515,7 @@ internal sealed class RecoveryMonitor : IDisposable
         {
             await Task.Delay(RetryInterval, Stopping).ConfigureAwait(false);
         }
-        while (waited.Elapsed < FullDiskTimeout && (host.FreeBytes < HostSpace.LeastBytes || !MayRestart()));
+        while (waited.Elapsed < FullDiskTimeout && (host.FreeBytes < HostSpace.MinFreeBytes || !MayRestart()));
     }
 
     private bool MayRestart()

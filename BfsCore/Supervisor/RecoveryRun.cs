@@ -185,7 +185,7 @@ internal sealed class RecoveryRun(ClusterConfig config, ReplicaId id, IMonitored
     {
         ClusterConfig present = await check.RunAsync().ConfigureAwait(false);
         MonitorAnswer?[] answers =
-            await MonitorClient.AskAllAsync(present, OtherReplicas.Patience).ConfigureAwait(false);
+            await MonitorClient.AskAllAsync(present, OtherReplicas.AnswerTimeout).ConfigureAwait(false);
         int suppliers =
             OtherReplicas.CountHealthy(answers, id, new StateFiles(directory.Replica(id)).Checkpoint ?? default);
         if (suppliers < config.Quorum)

@@ -86,7 +86,7 @@ internal sealed class Simulation : ISimulation
             i => NewClient(i, random.Fork(), secret, _faultyWorkload, unknown))];
         _nodes = [.. _replicas, .. _clients, .. _faultyClients];
         Agreement.IsSilent = replica => _replicas[replica.Value]?.IsSilent == true;
-        Agreement.IsAdopting = replica => _replicas[replica.Value]?.Replica?.IsAdopting == true;
+        Agreement.IsAdopting = replica => _replicas[replica.Value]?.Replica?.IsProvisional == true;
         Agreement.Committed = OnCommitted;
         _faults = new FaultPlan(Config, Options, faults, _events, _network, _replicas, Agreement, Tally)
         {
@@ -348,7 +348,7 @@ internal sealed class Simulation : ISimulation
         string.Join("; ", _replicas.Select(r => $"replica {r.Address}{(IsCorrect(r) ? "" : " (faulty)")}"
         + $"{(r.Crashed ? " down" : "")} in "
         + $"{r.Replica.View}{(r.Replica.ViewActive ? "" : " (changing)")}{(r.Replica.IsSilent ? " silent" : "")}"
-        + $"{(r.Replica.IsAdopting ? " adopting" : "")}"
+        + $"{(r.Replica.IsProvisional ? " adopting" : "")}"
         + $"{Recovering(r)}, executed {r.Replica.LastExecuted} committed {r.Replica.LastCommitted} "
         + $"stable {r.Replica.StableCheckpoint}"));
 

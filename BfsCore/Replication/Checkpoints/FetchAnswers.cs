@@ -126,7 +126,7 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
     /// <summary>
     /// The oldest checkpoint to retain: the stable one or, within bounds, an earlier one that is pinned.
     /// </summary>
-    public SeqNum KeepFrom(SeqNum stable)
+    public SeqNum OldestNeeded(SeqNum stable)
     {
         SeqNum keepFrom = stable;
         for (int i = 0; i < core.N; i++)

@@ -48,7 +48,7 @@ internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machi
         {
             return;
         }
-        machine.ForgetCommitted(checkpoint.Next, Seq);
+        machine.DiscardCommitted(checkpoint.Next, Seq);
         sync.ForgetAbove(checkpoint);
         Set(checkpoint > core.Marks.Stable ? checkpoint : default);
         core.Wal.Mark(VoteRecordKind.Undone, checkpoint);

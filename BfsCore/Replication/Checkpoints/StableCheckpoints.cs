@@ -12,7 +12,7 @@ internal sealed class StableCheckpoints(ReplicaCore core, PagedState pages, Stat
         if (machine.LastCommitted >= core.Marks.High)
         {
             // The primary could order nothing while the log was full.
-            core.Timeouts.Disregard(core.NowMicros);
+            core.Timeouts.DiscardSample(core.NowMicros);
         }
         SeqNum previous = core.Marks.Stable;
         Digest digest = pages.CheckpointDigest(seq);
@@ -42,7 +42,7 @@ internal sealed class StableCheckpoints(ReplicaCore core, PagedState pages, Stat
 
     private void Discard(SeqNum previous, SeqNum stable)
     {
-        pages.DiscardBefore(fetchAnswers.KeepFrom(stable));
+        pages.DiscardBefore(fetchAnswers.OldestNeeded(stable));
         sets.DiscardThrough(stable);
         oldBatches.DiscardThrough(stable);
         reproposals.DiscardThrough(stable);

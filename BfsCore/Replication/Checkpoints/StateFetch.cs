@@ -68,7 +68,7 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
         && core.NowMicros - _lastFetchedMicros >= StalledTimeouts * _timeoutMicros;
 
     /// <summary>No valid answer has arrived for so long that the previous state may be the only one left.</summary>
-    public bool IsHopeless =>
+    public bool ShouldGiveUp =>
         _transfer is not null && core.NowMicros - _lastFetchedMicros >= GiveUpTimeouts * _timeoutMicros;
 
     /// <summary>Cancels the transfer, in order to return to the previous state.</summary>

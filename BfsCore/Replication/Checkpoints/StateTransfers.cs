@@ -92,7 +92,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
     public void Tick()
     {
         // Fetched pages are not thrown away because the network is down.
-        if (fetch.IsHopeless && (core.Mode.IsAfterColdRestart || fetch.Pages == 0) && !machine.Diverged
+        if (fetch.ShouldGiveUp && (core.Mode.IsAfterColdRestart || fetch.Pages == 0) && !machine.Diverged
             && core.Marks.Floor <= core.Marks.Stable)
         {
             Abandon();

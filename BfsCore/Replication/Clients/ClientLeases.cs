@@ -26,7 +26,7 @@ internal sealed class ClientLeases(ReplicaCore core, LeaseTable table, DurableRe
         table.Tick(_startMicros);
         if ((core.Keys.HadClients || !core.Mode.IsVoting) && AreSafe)
         {
-            table.BeQuietSince(_startMicros);
+            table.StartQuietPeriod(_startMicros);
         }
     }
 
@@ -36,7 +36,7 @@ internal sealed class ClientLeases(ReplicaCore core, LeaseTable table, DurableRe
         table.EverythingChanges();
         if (AreSafe)
         {
-            table.BeQuietSince(_startMicros);
+            table.StartQuietPeriod(_startMicros);
         }
     }
 

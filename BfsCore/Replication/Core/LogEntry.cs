@@ -171,7 +171,7 @@ public sealed class LogEntry
     internal long ExecutedMicros { get; set; }
 
     /// <summary>At a backup: since when a request of the batch has been missing; zero if none was.</summary>
-    internal long LackingSinceMicros { get; set; }
+    internal long MissingSinceMicros { get; set; }
 
     /// <summary>The prepared certificate is complete; a commit has been sent.</summary>
     public bool Prepared { get; internal set; }
@@ -193,7 +193,7 @@ public sealed class LogEntry
     internal bool Unconfirmed { get; set; }
 
     /// <summary>At the primary: when enough backups had reported that they cannot prepare it; zero if never.</summary>
-    internal long DoubtedSinceMicros { get; set; }
+    internal long RejectedSinceMicros { get; set; }
 
     public ReadOnlySpan<byte> PrePrepareMessage => _prePrepare.AsSpan(0, _prePrepareBytes);
 
@@ -229,7 +229,7 @@ public sealed class LogEntry
     {
         ReleaseBodies(pool);
         HasPrePrepare = Anew = Unconfirmed = false;
-        DoubtedSinceMicros = LackingSinceMicros = 0;
+        RejectedSinceMicros = MissingSinceMicros = 0;
         ItemCount = 0;
         _prePrepareBytes = 0;
     }

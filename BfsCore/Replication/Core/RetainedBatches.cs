@@ -53,7 +53,7 @@ internal sealed class RetainedBatches
     /// <summary>
     /// Discards the batches from the first number at which a new view has a different batch, or none.
     /// </summary>
-    public void HoldTo(in NewView newView)
+    public void ReconcileWith(in NewView newView)
     {
         SeqNum start = newView.Checkpoint;
         if (_checkpoints.TryGetValue(start.Value, out Digest state) && state != newView.CheckpointDigest)

@@ -9,7 +9,7 @@ internal sealed class RoundTrips(ReplicaId id, ClusterConfig config, INetwork ne
     /// The round-trip time to the f-th nearest replica other than the primary. If the primary is faulty, one of those f
     /// is correct, so the primary and its accomplices cannot make the network look slower than it is.
     /// </summary>
-    public long Beside(ReplicaId primary)
+    public long ToBackups(ReplicaId primary)
     {
         for (int i = 0; i < _micros.Length; i++)
         {

@@ -39,7 +39,7 @@ public sealed class StoredRequest
     public bool Proven { get; internal set; }
 
     /// <summary>The request is in the queue of suspected clients.</summary>
-    internal bool OfSuspect { get; set; }
+    internal bool IsFromSuspect { get; set; }
 
     /// <summary>The client retransmitted the request, and gets the full reply (§5.1.1).</summary>
     public bool WantsFullReply { get; internal set; }
@@ -110,7 +110,7 @@ public sealed class RequestPool(MessageFormat format)
         stored.Digest = request.Digest;
         stored.OperationBytes = request.OperationBytes;
         stored.Authentic = authentic;
-        stored.OfSuspect = false;
+        stored.IsFromSuspect = false;
         stored.WantsFullReply = (request.Flags & RequestFlags.Retransmission) != 0;
         stored.Ordered = false;
         stored.OrderableMicros = 0;

@@ -102,7 +102,7 @@ public sealed class ViewChangeSets(int f)
     /// no other replica may have such a batch in Q, and with one replica down it would block every later view's
     /// decision.
     /// </summary>
-    internal void HoldTo(in NewView newView)
+    internal void ReconcileWith(in NewView newView)
     {
         foreach (ViewChangeEntry p in _prepared.Values.ToList())
         {

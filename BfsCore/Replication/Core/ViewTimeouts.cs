@@ -47,7 +47,7 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrip
     private const int CooldownTimeouts = 32;
 
     private readonly FailureDetector _detector = new(id, config.N, config.Quorums);
-    private readonly PrimaryWatch _watch = new(config.N) { RoundTripMicros = roundTrips.Beside };
+    private readonly PrimaryWatch _watch = new(config.N) { RoundTripMicros = roundTrips.ToBackups };
     private readonly long _configuredMicros = config.ViewChangeTimeoutMillis * 1000L;
     private long _deadlineMicros = long.MaxValue;
     private Wait _batchWait;
@@ -113,7 +113,7 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, RoundTrip
     /// <summary>
     /// Discards the current throughput sample: this replica was catching up, or nothing could be ordered.
     /// </summary>
-    public void Disregard(long nowMicros) => _watch.Disregard(nowMicros);
+    public void DiscardSample(long nowMicros) => _watch.Disregard(nowMicros);
 
     /// <summary>A sync of the log has started.</summary>
     public void SyncBegan(long nowMicros) => _syncSinceMicros = nowMicros;

@@ -46,14 +46,14 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
         Own = _claims[self.Value] = committed > Own ? committed : Own;
 
     /// <summary>Rolls back: the batches committed above this number differ from the other replicas'.</summary>
-    public void GoBack(SeqNum committed)
+    public void RollBack(SeqNum committed)
     {
         Own = _claims[self.Value] = committed < Own ? committed : Own;
         _sync = _sync is { } sync && sync.Committed > committed ? sync with { Committed = committed } : _sync;
     }
 
     /// <summary>Discards what is known of the other replicas' disks above this number.</summary>
-    public void ForgetDurableAbove(SeqNum seq)
+    public void ResetDurableAbove(SeqNum seq)
     {
         Durable = seq < Durable ? seq : Durable;
         Marked = seq < Marked ? seq : Marked;
@@ -126,7 +126,7 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     {
         Array.Clear(_claims);
         _claims[self.Value] = Own;
-        ForgetDurableAbove(default);
+        ResetDurableAbove(default);
         UpdateDurable();
     }
 

@@ -63,7 +63,7 @@ internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, Dis
     /// <summary>The batches above a number are not those that the disks were known to have.</summary>
     public void LowerTo(SeqNum seq)
     {
-        disk.ForgetDurableAbove(seq);
+        disk.ResetDurableAbove(seq);
         if (Seq > seq)
         {
             Seq = seq;

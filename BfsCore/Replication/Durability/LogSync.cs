@@ -114,7 +114,7 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
     /// <summary>This replica's history ends at a number: what its disk holds beyond that is void.</summary>
     public void ForgetAbove(SeqNum seq)
     {
-        disk.GoBack(seq);
+        disk.RollBack(seq);
         reports.ForgetAbove(seq);
         Announced = SeqNum.Min(Announced, seq);
         replies.ForgetAbove(seq);

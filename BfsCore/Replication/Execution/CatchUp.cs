@@ -96,7 +96,7 @@ internal sealed class CatchUp(ReplicaCore core, StateMachine machine, OldBatches
         executor.ExecuteCommitted(seq, digest);
         core.Counters.Learned++;
         status.NoteLearned();
-        core.Timeouts.Disregard(core.NowMicros);
+        core.Timeouts.DiscardSample(core.NowMicros);
     }
 
     private bool IsClaimed(SeqNum seq, out Digest digest) =>

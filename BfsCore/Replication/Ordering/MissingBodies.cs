@@ -21,7 +21,7 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     {
         if (entry.HasPrePrepare && !entry.Complete)
         {
-            entry.LackingSinceMicros = core.NowMicros;
+            entry.MissingSinceMicros = core.NowMicros;
             DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + WaitMicros);
         }
     }
@@ -55,11 +55,11 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     /// This replica's link is congested: the client's copy is queued there, and a second would be too.
     /// </summary>
     private bool MayBeQueued(LogEntry entry) => core.Links is { AreQueueing: true }
-        && core.NowMicros < entry.LackingSinceMicros + (core.Config.ViewChangeTimeoutMillis * 1000L);
+        && core.NowMicros < entry.MissingSinceMicros + (core.Config.ViewChangeTimeoutMillis * 1000L);
 
     /// <summary>The batch prepares without this replica, whose path from the client is slower.</summary>
     private bool OthersProceed(LogEntry entry) =>
         entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary) >= core.Quorums.Prepares(entry.Anew)
-        && core.NowMicros < entry.LackingSinceMicros + LongWaitMicros
+        && core.NowMicros < entry.MissingSinceMicros + LongWaitMicros
         && core.Log.Find(entry.Seq + (core.Config.LogSize / LongWaitPartOfLog)) is not { HasPrePrepare: true };
 }

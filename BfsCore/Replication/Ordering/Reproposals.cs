@@ -86,11 +86,11 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
         {
             return;
         }
-        if (entry.DoubtedSinceMicros == 0)
+        if (entry.RejectedSinceMicros == 0)
         {
-            entry.DoubtedSinceMicros = core.NowMicros;
+            entry.RejectedSinceMicros = core.NowMicros;
         }
-        else if (core.NowMicros - entry.DoubtedSinceMicros >= GraceMicros)
+        else if (core.NowMicros - entry.RejectedSinceMicros >= GraceMicros)
         {
             sets.Add(entry);
             oldBatches.Keep(entry);

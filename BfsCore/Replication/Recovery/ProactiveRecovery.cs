@@ -118,7 +118,7 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
             schedule.Reset();
         }
         core.Log.ForgetAbove(bound);
-        machine.ForgetCommitted(bound.Next, new SeqNum(Limits.MaxNumber));
+        machine.DiscardCommitted(bound.Next, new SeqNum(Limits.MaxNumber));
         agreement.Recount();
         if (sets.DiscardAbove(bound) && !core.View.IsActive)
         {
@@ -165,9 +165,9 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
     private void Complete()
     {
         core.Marks.LiftBound();
-        machine.ForgetReadsBeforeStart();
+        machine.ResetReadBound();
         core.Log.ForgetThrough(core.Marks.Stable);
-        machine.ForgetCommitted(default, core.Marks.Stable);
+        machine.DiscardCommitted(default, core.Marks.Stable);
         _report = _report with { CheckAndFetchMicros = Enter(RecoveryPhase.Recovered), ViewAfter = core.View.Current };
     }
 }

@@ -85,7 +85,8 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
     /// in the first start of a cluster.
     /// </summary>
     private bool IsQuorumLost(StableEstimate others) =>
-        (!core.Mode.IsBlank && others.MostForgot) || (others.NoneHasHistory && !(HasHistory && others.AnyIsBlank));
+        (!core.Mode.IsBlank && others.MostMayHaveLostVotes)
+        || (others.NoneHasHistory && !(HasHistory && others.AnyIsBlank));
 
     private void OnQuorumLost(StableEstimate others)
     {

@@ -64,10 +64,10 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
     /// lost votes (a power failure of all, or a cluster's first start) and no quorum is left to contradict; or no
     /// replica has any history.
     /// </summary>
-    public bool IsPointless => MostForgot || NoneHasHistory;
+    public bool IsPointless => MostMayHaveLostVotes || NoneHasHistory;
 
     /// <summary>2f others may have lost the tail of their logs, but no more.</summary>
-    internal bool MostForgot => BitOperations.PopCount(_nonVoting & ~_withoutLog) >= _quorums.RestOfQuorum;
+    internal bool MostMayHaveLostVotes => BitOperations.PopCount(_nonVoting & ~_withoutLog) >= _quorums.RestOfQuorum;
 
     /// <summary>All others have answered, and nothing has prepared at any of them.</summary>
     internal bool NoneHasHistory => BitOperations.PopCount(_withoutHistory & ~(1UL << self.Value)) == n - 1;

@@ -30,12 +30,13 @@ internal sealed class PendingRequests(ReplicaCore core)
     /// <summary>Stores an authentic request, in place of an earlier one of its slot.</summary>
     /// <param name="proven">Its signature was verified.</param>
     /// <param name="orderableMicros">Not before this is it ordered.</param>
-    public StoredRequest Add(in Request request, int requester, bool proven, bool ofSuspect = false,
+    public StoredRequest Add(in Request request, int requester, bool proven, bool fromSuspect = false,
         long orderableMicros = 0)
     {
         Remove(At(requester, request.Slot));
         StoredRequest stored = core.Pool.Keep(request, requester, authentic: true, proven);
-        (stored.ArrivedMicros, stored.OrderableMicros, stored.OfSuspect) = (core.NowMicros, orderableMicros, ofSuspect);
+        (stored.ArrivedMicros, stored.OrderableMicros, stored.IsFromSuspect) =
+            (core.NowMicros, orderableMicros, fromSuspect);
         QueueOf(stored).Append(stored);
         return _slots[core.PlaceOf(requester, request.Slot)] = stored;
     }
@@ -110,5 +111,5 @@ internal sealed class PendingRequests(ReplicaCore core)
         }
     }
 
-    private RequestQueue QueueOf(StoredRequest request) => request.OfSuspect ? Suspects : Queue;
+    private RequestQueue QueueOf(StoredRequest request) => request.IsFromSuspect ? Suspects : Queue;
 }

@@ -115,8 +115,8 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
             core.View.LeaveFor(record.View);
             ForgetVotesOfView();
         }
-        retained.HoldTo(newView);
-        sets.HoldTo(newView);
+        retained.ReconcileWith(newView);
+        sets.ReconcileWith(newView);
         core.View.SetNewView(message.ToArray());
         core.View.TakeOver(newView);
         core.View.Enter();

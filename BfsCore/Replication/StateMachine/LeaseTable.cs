@@ -84,7 +84,7 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     /// <summary>
     /// Withholds all replies for one lease term: this server may have lost leases that it granted before it started.
     /// </summary>
-    public void BeQuietSince(long startMicros) => _quietUntilMicros = startMicros + TermMicros;
+    public void StartQuietPeriod(long startMicros) => _quietUntilMicros = startMicros + TermMicros;
 
     /// <summary>Invalidates all parts.</summary>
     public void EverythingChanges()

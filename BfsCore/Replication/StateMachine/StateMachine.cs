@@ -140,7 +140,7 @@ internal sealed class StateMachine
     }
 
     /// <summary>Drops the part of the read bound that dates from before this replica started.</summary>
-    public void ForgetReadsBeforeStart() => ReadsFrom = _readsFromOwn;
+    public void ResetReadBound() => ReadsFrom = _readsFromOwn;
 
     /// <summary>
     /// Marks the state whole and passes it to the service, for the first time if the initial image was damaged.
@@ -378,7 +378,7 @@ internal sealed class StateMachine
     }
 
     /// <summary>Stops reporting the batches at these numbers to other replicas as committed.</summary>
-    public void ForgetCommitted(SeqNum from, SeqNum through)
+    public void DiscardCommitted(SeqNum from, SeqNum through)
     {
         foreach (ref (SeqNum Seq, Digest Digest) committed in _committed.AsSpan())
         {

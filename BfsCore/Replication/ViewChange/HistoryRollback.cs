@@ -79,7 +79,7 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
 
     private void UndoAbove(SeqNum agreed)
     {
-        machine.ForgetCommitted(agreed.Next, new SeqNum(Limits.MaxNumber));
+        machine.DiscardCommitted(agreed.Next, new SeqNum(Limits.MaxNumber));
         claims.Clear();
         checkpointVotes.Clear();
         sync.ForgetAbove(agreed);

@@ -22,7 +22,7 @@ internal sealed class ViewEntry(ReplicaCore core, StateMachine machine, ViewChan
         rollback.UndoProvisional(newView);
         sync.EnterView();
         start.Reach(newView);
-        sets.HoldTo(newView);
+        sets.ReconcileWith(newView);
         start.FetchIfMissing(newView, s);
         ResumeOrdering(newView);
     }

@@ -24,7 +24,7 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
             catchUp.ExecuteLogged(retained, start);
             sync.ConfirmRetained();
         }
-        retained.HoldTo(newView);
+        retained.ReconcileWith(newView);
     }
 
     /// <summary>Fetches the view's checkpoint unless it is here.</summary>

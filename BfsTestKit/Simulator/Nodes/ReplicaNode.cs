@@ -51,7 +51,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         Disk = new ReplicaDisk(config, events, _random.Fork(), options);
         _process = Disk.StartProcess(() => !Crashed);
         Open(recover: false);
-        _storage.RestoreLog(Replica);
+        _storage.ReplayLog(Replica);
     }
 
     public Replica Replica { get; private set; } = null!;
@@ -254,7 +254,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
             Replica.VoteAnyway();
         }
         _readsOldLog = _storage.MayHaveLostVotes;
-        string? problem = _storage.RestoreLog(Replica);
+        string? problem = _storage.ReplayLog(Replica);
         _readsOldLog = false;
         SimulationException.Require(problem is null, $"replica {Address}: {problem}");
     }

@@ -52,7 +52,7 @@ internal sealed class DurableContent(SimFileSystem disk)
             using var content = new DurableFile(file);
             VoteLogHeader header = VoteLogHeader.Read(content);
             Generation part = _parts[i] = _parts[i].Number == header.Generation ? _parts[i] : new(header.Generation);
-            if (part.Number > _log.Number && part.ReadOn(content) >= header.BegunTo)
+            if (part.Number > _log.Number && part.ReadOn(content) >= header.InitialEnd)
             {
                 _log = part;
             }

@@ -91,7 +91,7 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
         }
 
         /// <summary>As with a real mapping, the process continues with the file's content, right or wrong.</summary>
-        public IEnumerable<int> ShowFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
+        public IEnumerable<int> RemapToFile(PageSet saved, PageSet modified, Func<long, bool> isHole)
         {
             for (long page = saved.Next(0); page >= 0; page = saved.Next(page + 1))
             {
@@ -131,7 +131,7 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
         }
 
         /// <summary>A real mapping also retains its private copies until there are many.</summary>
-        public override IEnumerable<int> ShowFile(PageSet saved, PageSet modified) => [];
+        public override IEnumerable<int> RemapToFile(PageSet saved, PageSet modified) => [];
 
         public override void Dispose() => _memory.Dispose();
     }

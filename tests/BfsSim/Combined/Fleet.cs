@@ -27,7 +27,7 @@ internal sealed class Fleet(World world, SimRandom random)
     /// <summary>A cold restart needs no operator: 2f+1 sound replicas report that they lost their votes.</summary>
     public bool CanRestartCold => !Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring))
         && !(_someKeptVotes && Array.Exists(_machines, m => m.Has(Flaws.Gone)))
-        && _machines.Count(m => m.Flaws == Flaws.None && m.IsUp && m.Replica.HasForgotten) >= world.Config.Quorum;
+        && _machines.Count(m => m.Flaws == Flaws.None && m.IsUp && m.Replica.MayHaveLostVotes) >= world.Config.Quorum;
 
     /// <summary>Whether one more flaw at this machine leaves 2f+1 that vote.</summary>
     public bool Tolerates(Machine victim) => _machines.Count(m => m != victim && m.IsImpaired) < world.Config.F;
@@ -62,7 +62,7 @@ internal sealed class Fleet(World world, SimRandom random)
     }
 
     private static bool IsComplete(Machine machine) =>
-        machine.Replica is { IsSilent: false, ImageNeeded: false, StateIsWhole: true, IsAdopting: false };
+        machine.Replica is { IsSilent: false, ImageNeeded: false, StateIsWhole: true, IsProvisional: false };
 
     /// <summary>Ends the process, and starts another one after a while.</summary>
     /// <param name="cleanly">It saves first, as on SIGTERM.</param>

@@ -61,7 +61,7 @@ internal sealed class Machine(ReplicaNode node)
     public override string ToString() =>
         $"replica {Address}{(Flaws == Flaws.None ? "" : $" ({Flaws})")}{(IsUp ? "" : " down")} in {Replica.View}"
         + $"{(Replica.ViewActive ? "" : " (changing)")}{(Replica.IsSilent ? " silent" : "")}"
-        + $"{(Replica.IsAdopting ? " adopting" : "")}{(Replica.StateIsWhole ? "" : " without state")}"
+        + $"{(Replica.IsProvisional ? " adopting" : "")}{(Replica.StateIsWhole ? "" : " without state")}"
         + $"{(Node.IsRecovering ? $" recovery {Replica.Recovery.Phase} to {Replica.Recovery.Point}" : "")}"
         + $", executed {Replica.LastExecuted} committed {Replica.LastCommitted} stable {Replica.StableCheckpoint}"
         + $" version {Replica.VersionInForce} changes {Replica.MembersInForce.Changes.Count}";

@@ -44,7 +44,7 @@ public sealed class ReplicaProcessTests
     [Fact]
     public void It_is_time_to_save_when_nothing_more_is_executed()
     {
-        var quiet = new QuietTime();
+        var quiet = new IdleDetector();
         quiet.Saved(100);
         Assert.Equal("------", Seconds(quiet, 100, 100, 100, 100, 100, 100));
         Assert.Equal("-----", Seconds(quiet, 101, 102, 103, 103, 104));
@@ -56,6 +56,6 @@ public sealed class ReplicaProcessTests
         Assert.Equal("---", Seconds(quiet, 104, 104, 104));
     }
 
-    private static string Seconds(QuietTime quiet, params long[] executed) =>
+    private static string Seconds(IdleDetector quiet, params long[] executed) =>
         string.Concat(executed.Select(e => quiet.IsTimeToSave(e) ? 's' : '-'));
 }

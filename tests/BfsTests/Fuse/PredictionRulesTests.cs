@@ -74,6 +74,7 @@ public sealed class PredictionRulesTests : IDisposable
     [InlineData(238, 1, 300, true)]
     [InlineData(13, 1, 800, false, 3)]
     [InlineData(14, 5, 100, false, 3)]
+    [Trait("Category", "Slow")]
     public void Results_are_as_predicted_and_no_mount_sees_less_than_was_acknowledged(ulong seed, int together,
         int leastForeseen,
         bool hasLimits = false, int? version = null)

@@ -211,9 +211,9 @@ public sealed class SlowPrimaryTests
         ClusterConfig config = new() { Replicas = new ReplicaInfo[7], Clients = [] };
         long[] micros = [90_000, 0, 80_000, 300, 200, 400, 500];
         var trips = new RoundTrips(new ReplicaId(1), config, new NoNetwork { RoundTripsMicros = micros });
-        Assert.Equal(300, trips.Beside(new ReplicaId(0)));
+        Assert.Equal(300, trips.ToBackups(new ReplicaId(0)));
         (micros[3], micros[4], micros[5]) = (30_000, 40_000, 50_000);
-        Assert.Equal(30_000, trips.Beside(new ReplicaId(0)));
+        Assert.Equal(30_000, trips.ToBackups(new ReplicaId(0)));
     }
 
     /// <summary>A client with occasional requests also waits for the primary, but for little time in total.</summary>

@@ -37,7 +37,7 @@ public sealed class MappedImageTests : IDisposable
             Write(chunk * ChunkPages, 7);
         }
         // As if a save had ended after which all of that was modified again.
-        Assert.NotEmpty(image.ShowFile(saved, modified, _ => false).ToList());
+        Assert.NotEmpty(image.RemapToFile(saved, modified, _ => false).ToList());
         for (int chunk = 0; chunk < Chunks; chunk++)
         {
             Write((chunk * ChunkPages) + 1, 8);
@@ -78,7 +78,7 @@ public sealed class MappedImageTests : IDisposable
             }
             saved.AddAll(modified);
             modified.Clear();
-            Assert.NotEmpty(image.ShowFile(saved, modified, _ => false).ToList());
+            Assert.NotEmpty(image.RemapToFile(saved, modified, _ => false).ToList());
             for (long page = 0; page < (round + 1) * 10 * ChunkPages; page++)
             {
                 Assert.Equal(-1, new Span<byte>(image.Memory + (page * PagedState.PageBytes), PagedState.PageBytes)

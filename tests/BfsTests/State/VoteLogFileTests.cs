@@ -80,7 +80,7 @@ public sealed class VoteLogFileTests : IDisposable
         using (VoteLogFile log = VoteLogFile.Open(_directory))
         {
             Append(log, "one");
-            log.CountEndAsLost();
+            log.MarkTailAsLost();
             Append(log, "two");
         }
         using VoteLogFile again = VoteLogFile.Open(_directory);
@@ -298,7 +298,7 @@ public sealed class VoteLogFileTests : IDisposable
             log.KeepBoth();
             log.Switch();
             Assert.True(log.ExcessBytes > 80 << 20);
-            log.GiveBack();
+            log.TruncateIdle();
             Assert.InRange(log.ExcessBytes, 0, VoteLogFile.UsualBytes);
             Append(log, large, "two");
         }

@@ -3,7 +3,7 @@ namespace BfsCore.Hosting.Replicas;
 /// <summary>
 /// Detects idleness, polled once a second: it is time to save when something was executed, but nothing recently.
 /// </summary>
-internal sealed class QuietTime
+internal sealed class IdleDetector
 {
     private const int IdleSeconds = 2;
     private const int SecondsAfterFailure = 30;
