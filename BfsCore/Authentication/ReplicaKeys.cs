@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.Messages;
 
 namespace BfsCore.Crypto;
@@ -10,6 +11,7 @@ namespace BfsCore.Crypto;
 /// In BFT-PK (§2.3) what goes to all replicas or to clients is signed with the long-term key instead; session keys
 /// remain for what one replica tells another and nobody else needs to believe.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ReplicaKeys
 {
     private const long AnswerIntervalMicros = 100_000;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Security.Cryptography;
 using System.Text;
 using BfsCore.Crypto;
@@ -5,6 +6,7 @@ using BfsCore.Crypto;
 namespace BfsCore.Hosting;
 
 /// <summary>Long-term keys (§4.2): P-256 private keys as PKCS#8 PEM in files that only their owner may read.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class KeyFiles
 {
     private const UnixFileMode Others = UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute

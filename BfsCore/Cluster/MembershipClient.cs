@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 
 namespace BfsCore.Hosting;
@@ -14,6 +15,7 @@ public sealed class MembershipException : Exception
 }
 
 /// <summary>The administrator's client: has the replicas agree on a membership change.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class MembershipClient
 {
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);

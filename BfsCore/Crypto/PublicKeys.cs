@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using System.Security.Cryptography;
 
 namespace BfsCore.Crypto;
 
 /// <summary>P-256 keys: points are 65 bytes (0x04, X, Y), signatures 64 (r, s), secrets 32.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class PublicKeys
 {
     public const int PointBytes = 65;
@@ -49,6 +51,7 @@ public static class PublicKeys
 }
 
 /// <summary>An imported public key, for repeated use on one thread.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class PublicKey(ReadOnlySpan<byte> point)
 {
     private readonly ECDsa? _key = TryImport(point);
@@ -80,6 +83,7 @@ public sealed class PublicKey(ReadOnlySpan<byte> point)
 }
 
 /// <summary>A signer whose private key is in this process.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class KeySigner : ISigner, IDisposable
 {
     private readonly ECDsa _signing;

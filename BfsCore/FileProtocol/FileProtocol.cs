@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using System.Runtime.InteropServices;
 
 namespace BfsCore.FileProtocol;
 
 /// <summary>Operations that the relay sends and snfsd executes. Numbers are frozen; new ones go at the end.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FileOp : ushort
 {
     Lookup = 1,
@@ -104,6 +106,7 @@ public enum FileOp : ushort
 }
 
 /// <summary>The subject of a SetQuota.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum QuotaKind : byte
 {
     User = 0,
@@ -111,6 +114,7 @@ public enum QuotaKind : byte
 }
 
 /// <summary>What Seek looks for.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum SeekTarget : byte
 {
     Data = 0,
@@ -120,6 +124,7 @@ public enum SeekTarget : byte
 }
 
 /// <summary>What Allocate does with a range.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum AllocateChange : byte
 {
     /// <summary>Allocates the range, and extends the file to cover it.</summary>
@@ -133,6 +138,7 @@ public enum AllocateChange : byte
 }
 
 /// <summary>What SetExtended does.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum ExtendedChange : byte
 {
     Set = 0,
@@ -149,6 +155,7 @@ public enum ExtendedChange : byte
 
 /// <summary>Flags in a file's attributes.</summary>
 [Flags]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum AttributeFlags : uint
 {
     None = 0,
@@ -172,6 +179,7 @@ public enum AttributeFlags : uint
 }
 
 /// <summary>The mode of a lock.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum LockKind : byte
 {
     None = 0,
@@ -186,6 +194,7 @@ public enum LockKind : byte
 /// handle gets ESTALE. Packed into the FUSE node identifier.
 /// </summary>
 [StructLayout(LayoutKind.Sequential, Pack = 4)]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct FileHandle(uint Inode, uint Generation)
 {
     public const int SizeBytes = 8;
@@ -203,6 +212,7 @@ public readonly record struct FileHandle(uint Inode, uint Generation)
 /// strictly increases with each change of the inode, so it also serves as its version (close-to-open).
 /// </summary>
 [StructLayout(LayoutKind.Sequential, Pack = 8)]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public struct FileAttributes
 {
     public const int WireBytes = 96;
@@ -277,6 +287,7 @@ public struct FileAttributes
 
 /// <summary>Which fields SetAttr sets.</summary>
 [Flags]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum SetAttrMask : uint
 {
     None = 0,
@@ -305,6 +316,7 @@ public enum SetAttrMask : uint
 
 /// <summary>Flags of Rename: the values of renameat2(2).</summary>
 [Flags]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum RenameFlags : uint
 {
     None = 0,
@@ -318,6 +330,7 @@ public enum RenameFlags : uint
 }
 
 /// <summary>errno values of Linux, part of the agreed result.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum Errno
 {
     Ok = 0,
@@ -369,6 +382,7 @@ public enum Errno
 }
 
 /// <summary>Bounds of the file protocol.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class FileLimits
 {
     /// <summary>The user and group that root is mapped to for a client with "rootSquash".</summary>

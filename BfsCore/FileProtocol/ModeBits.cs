@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace BfsCore.FileProtocol;
 
 /// <summary>Bits of a mode, as in stat(2), and what they allow.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ModeBits
 {
     public const uint TypeMask = 0xf000;

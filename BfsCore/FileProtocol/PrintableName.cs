@@ -1,10 +1,12 @@
 using System.Buffers;
+using System.ComponentModel;
 using System.Globalization;
 using System.Text;
 
 namespace BfsCore.FileProtocol;
 
 /// <summary>Names of files for logs and terminals.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class PrintableName
 {
     /// <summary>What is not printable UTF-8, and the backslash, becomes <c>\ooo</c> for each byte.</summary>

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
@@ -18,6 +19,7 @@ public sealed class KeyHolderException : IOException
 /// one local round trip.
 /// </summary>
 [SupportedOSPlatform("linux")]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class KeyHolderClient : ISigner, IDisposable
 {
     private const int CallMillis = 10_000;

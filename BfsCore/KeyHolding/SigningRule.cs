@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.Messages;
 using static BfsCore.Messages.MessageHeader;
 
@@ -9,6 +10,7 @@ namespace BfsCore.Hosting.KeyHolding;
 /// signs the replica's statements of the last membership change and of a client's counter, which do not claim
 /// freshness.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class SigningRule
 {
     private const int RequestClientAt = 48;

@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using static BfsCore.Messages.MessageHeader;
 
 namespace BfsCore.Messages;
 
 /// <summary>Checks a replica's signature of a message's header.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public delegate bool SignatureCheck(ReplicaId signer, ReadOnlySpan<byte> header, ReadOnlySpan<byte> signature);
 
 /// <summary>
@@ -13,6 +15,7 @@ public delegate bool SignatureCheck(ReplicaId signer, ReadOnlySpan<byte> header,
 /// (64), then 2f votes of backups. A vote is replica u16, zero (6), signature (64); votes are in ascending order of
 /// replica.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Certificate
 {
     public const int VoteBytes = 8 + MessageFormat.SignatureBytes;

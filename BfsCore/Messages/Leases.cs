@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using static BfsCore.Messages.MessageHeader;
 
 namespace BfsCore.Messages;
@@ -10,6 +11,7 @@ namespace BfsCore.Messages;
 ///   16 incarnation u64 of the lease that it holds; 0: none
 ///   24 number i64 of the last acknowledged invalidation   32 client u32, zero u32   40 one tag
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct Lease
 {
     public const int HeaderBytes = 40;
@@ -63,6 +65,7 @@ public readonly ref struct Lease
 ///   32 client u32, replica u16, count u16
 ///   40 count part numbers u16, zeros up to a multiple of 8; then one tag, over all that precedes it
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct Grant
 {
     public const int FixedBytes = 40;

@@ -1,10 +1,12 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 
 namespace BfsCore.Messages;
 
 /// <summary>
 /// What kind of message follows (§6.1). Frozen numbers; below 0x7f00, where the transport's own begin.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum MessageTag : ushort
 {
     Request = 1,
@@ -59,6 +61,7 @@ public enum MessageTag : ushort
 /// The first eight bytes of every message: tag u16, flags u16 (specific to the tag), total size u32 including the
 /// authenticator. Integers are little-endian; padding is zero and checked.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class MessageHeader
 {
     public const int SizeBytes = 8;

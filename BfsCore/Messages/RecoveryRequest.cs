@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using static BfsCore.Messages.MessageHeader;
 
 namespace BfsCore.Messages;
@@ -8,6 +9,7 @@ namespace BfsCore.Messages;
 ///
 ///      0 "RECOVERY" u64   8 H_M i64
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class RecoveryRequest
 {
     public const int SizeBytes = 16;

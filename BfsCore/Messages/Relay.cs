@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.Crypto;
 using static BfsCore.Messages.MessageHeader;
 
@@ -11,6 +12,7 @@ namespace BfsCore.Messages;
 ///     16 digest of the request message (32)
 ///     48 the REQUEST, then one MAC
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct Relay
 {
     public const int HeaderBytes = 48;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.State;
 using static BfsCore.Messages.MessageHeader;
 
@@ -16,6 +17,7 @@ public enum RequestKind : ushort
 }
 
 [Flags]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum RequestFlags : ushort
 {
     None = 0,
@@ -45,6 +47,7 @@ public enum RequestFlags : ushort
 ///     72 opSize u32, zero u32 80 operation, then n tags of 8 bytes, then, if signed, the signature of the header (64);
 ///                             in BFT-PK the signature alone
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct Request
 {
     public const int HeaderBytes = 80;

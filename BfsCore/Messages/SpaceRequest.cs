@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using static BfsCore.Messages.MessageHeader;
 
 namespace BfsCore.Messages;
@@ -8,6 +9,7 @@ namespace BfsCore.Messages;
 ///
 ///      0 "HOSTDISK" u64   8 bytes of the service's state that may be in use i64
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class SpaceRequest
 {
     public const int SizeBytes = 16;

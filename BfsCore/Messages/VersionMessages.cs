@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using static BfsCore.Messages.MessageHeader;
 
 namespace BfsCore.Messages;
@@ -8,6 +9,7 @@ namespace BfsCore.Messages;
 ///
 ///      0 "SPEAKING" u64   8 version i64   16 time i64 (the sender's clock, nanoseconds since 1970)
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class VersionStatement
 {
     public const int SizeBytes = 24;
@@ -34,6 +36,7 @@ public static class VersionStatement
 /// The operation with which the replicas switch to a later version: "VERSIONS" u64, then each replica's REQUEST with
 /// its <see cref="VersionStatement"/>, in the order of their numbers.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class VersionRequest
 {
     private const ulong Magic = 0x534E_4F49_5352_4556; // "VERSIONS"

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.Crypto;
 using static BfsCore.Messages.MessageHeader;
 
@@ -6,6 +7,7 @@ namespace BfsCore.Messages;
 /// <summary>
 /// A sequence number with a digest: of a checkpoint (C), or of a batch with the view it was last seen in (P, Q).
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct ViewChangeEntry(SeqNum Seq, Digest Digest, View View);
 
 /// <summary>
@@ -21,6 +23,7 @@ public readonly record struct ViewChangeEntry(SeqNum Seq, Digest Digest, View Vi
 /// In BFT-PK (§2.3.5) C is the stable checkpoint h alone, nothing while h is zero, there is no Q, and the payload goes
 /// on with what proves C and each entry of P (<see cref="Certificate"/>).
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct ViewChange
 {
     public const int HeaderBytes = 64;
@@ -192,6 +195,7 @@ public readonly ref struct ViewChange
 ///
 ///      0 tag, flags, size   8 view i64   16 replica u16, subject u16, zero u32   24 identity (32)   56 n tags
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct ViewChangeAck
 {
     public const int HeaderBytes = 56;
@@ -249,6 +253,7 @@ public readonly ref struct ViewChangeAck
 /// number the primary's signature (64) of <see cref="PrePrepareHeader"/>, the pre-prepare that it would send in the new
 /// view (O and N of §2.3.5).
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct NewView
 {
     public const int HeaderBytes = 96;

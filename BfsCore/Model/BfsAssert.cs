@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 
@@ -14,6 +15,7 @@ public sealed class BfsAssertException : Exception
 }
 
 /// <summary>Assertions that are on in Release too.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class BfsAssert
 {
     public static void That([DoesNotReturnIf(false)] bool condition,

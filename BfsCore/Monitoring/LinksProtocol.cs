@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using BfsCore.Hosting.Net;
 
 namespace BfsCore.Hosting;
@@ -8,6 +9,7 @@ namespace BfsCore.Hosting;
 /// header of <see cref="MonitorProtocol"/>, with kinds 4 and 5. The answer continues: id i32, zero u32, then for each
 /// replica packets sent i64, retransmissions i64, round-trip time i64 (microseconds).
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class LinksProtocol
 {
     private const int HeaderBytes = 24;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
@@ -7,6 +8,7 @@ using BfsCore.Hosting.Net;
 namespace BfsCore.Hosting;
 
 /// <summary>Queries the status of a cluster's replicas.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class MonitorClient
 {
     private const int ResendMillis = 100;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using System.Globalization;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
@@ -8,6 +9,7 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsCore.Hosting;
 
 /// <summary>The credentials of a Unix socket's peer.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct SocketPeer(int Pid, uint Uid);
 
 /// <summary>
@@ -15,6 +17,7 @@ public readonly record struct SocketPeer(int Pid, uint Uid);
 /// directory, which may then have any name.
 /// </summary>
 [SupportedOSPlatform("linux")]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class UnixSockets
 {
     private const int SocketLevel = 1;

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.ComponentModel;
 using BfsCore.Messages;
 using BfsCore.State;
 
@@ -35,6 +36,7 @@ public interface IServerEngine
 /// a retransmitted request executes once. With a log it is as durable as the replicas: each request is logged before
 /// its reply, and synced first if it is a durable request.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class NoRepServer : IServerEngine
 {
     private readonly ClusterConfig _config;

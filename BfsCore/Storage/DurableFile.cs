@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Security.Cryptography;
 using BfsCore.Hosting.Storage;
 using Microsoft.Win32.SafeHandles;
@@ -5,6 +6,7 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsCore.Hosting;
 
 /// <summary>Replaces files atomically: a crash leaves the old content or the new, never a mixture.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class DurableFile
 {
     /// <summary>Writes a temporary file, syncs it, renames it and syncs the directory.</summary>

@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using BfsCore.State;
 
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>What opening found on disk.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum StateFileStatus
 {
     /// <summary>Nothing: the state is blank.</summary>
@@ -34,6 +36,7 @@ public sealed class StateFileException : IOException
 /// <param name="ComparedBytes">The length of the prefix that is verified against its digests at once.</param>
 /// <param name="ComputesDigests">Recomputes all digests, which reads the whole image; for a recovery.</param>
 /// <param name="OnProgress">Called periodically with the number of pages read to compute digests.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct StateFileOptions(Digest Cluster = default, long ComparedBytes = 0,
     bool ComputesDigests = false, Action<long>? OnProgress = null);
 
@@ -42,6 +45,7 @@ public readonly record struct StateFileOptions(Digest Cluster = default, long Co
 /// never changes the file. <see cref="Save"/> moves it to a later stable checkpoint through a redo journal, so a crash
 /// at any moment leaves one checkpoint or the other. Linux only.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed unsafe partial class StateFile : IDisposable
 {
     /// <summary>The dirty bytes at which the state should be saved, to bound memory use.</summary>

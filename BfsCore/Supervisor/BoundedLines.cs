@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Runtime.InteropServices;
 using System.Text;
 
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>Reads UTF-8 lines from an untrusted source. A line that is too long ends the input.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class BoundedLines(Stream stream, int maxBytes)
 {
     private readonly byte[] _buffer = new byte[4096];

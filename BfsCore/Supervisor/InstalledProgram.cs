@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Reflection;
 using System.Runtime.Versioning;
 using Microsoft.Win32.SafeHandles;
@@ -5,6 +6,7 @@ using Microsoft.Win32.SafeHandles;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>What installing a program has changed.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum InstallResult
 {
     /// <summary>This version was installed already.</summary>
@@ -23,6 +25,7 @@ public enum InstallResult
 /// <summary>A program file that did not match the manifest.</summary>
 /// <param name="Problem">"changed", "missing" or "extra".</param>
 /// <param name="SavedAs">Where the found file is kept for analysis; null when there was none.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record TamperedFile(string Name, string Problem, string? SavedAs);
 
 /// <summary>
@@ -31,6 +34,7 @@ public sealed record TamperedFile(string Name, string Problem, string? SavedAs);
 /// </summary>
 /// <param name="entryFile">The file that is run.</param>
 [SupportedOSPlatform("linux")]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
     string entryFile = InstalledProgram.EntryFile)
 {

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
 using System.Text;
@@ -6,6 +7,7 @@ namespace BfsCore.Hosting.Recovery;
 
 /// <summary>Sends a command to the recovery monitor of a local replica.</summary>
 [SupportedOSPlatform("linux")]
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class MonitorConnection
 {
     /// <summary>A record with thousands of damaged pages fits.</summary>

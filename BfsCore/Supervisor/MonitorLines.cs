@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>A command on a recovery monitor's socket: one line of JSON.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record MonitorCommand
 {
     public const string Start = "start";
@@ -18,6 +21,7 @@ public sealed record MonitorCommand
 }
 
 /// <summary>A line of a recovery monitor's reply: any number of progress lines, then a final one.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record MonitorLine
 {
     /// <summary>Progress, for the operator.</summary>

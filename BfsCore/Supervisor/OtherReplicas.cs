@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.Replication;
 
 namespace BfsCore.Hosting.Recovery;
@@ -6,6 +7,7 @@ namespace BfsCore.Hosting.Recovery;
 /// Decides whether a replica may recover now. A recovering replica uses up the tolerance of n = 3f+1, so all others
 /// must participate (pitfall 40).
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class OtherReplicas
 {
     internal static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);

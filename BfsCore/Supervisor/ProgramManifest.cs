@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 using System.Security.Cryptography;
 using System.Text;
 
@@ -8,6 +9,7 @@ namespace BfsCore.Hosting.Recovery;
 /// A program's files and their SHA-256 digests, which §4.2 keeps in read-only memory. The text format is that of
 /// sha256sum.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ProgramManifest
 {
     private const int HexDigits = 64;

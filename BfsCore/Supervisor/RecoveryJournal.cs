@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using System.Text;
 
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>The append-only file of one replica's recovery records.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class RecoveryJournal
 {
     private const int MaxFileBytes = 256 << 20;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
@@ -5,6 +6,7 @@ using System.Text.Json.Serialization.Metadata;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>Single-line JSON for recovery records and the monitor's messages.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static partial class RecoveryJson
 {
     /// <summary>Callers may pass their own types, which need reflection.</summary>

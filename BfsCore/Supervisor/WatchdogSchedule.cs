@@ -1,3 +1,5 @@
+using System.ComponentModel;
+
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
@@ -5,6 +7,7 @@ namespace BfsCore.Hosting.Recovery;
 /// clock alone, so recovery monitors agree on them without communication. Turns go from the last replica to the first:
 /// views count upwards, so a primary never hands over to the replica that recovers next.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class WatchdogSchedule
 {
     /// <summary>A replica's first turn after a moment; null if there is no watchdog.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Numerics;
 
 namespace BfsCore.State;
@@ -7,6 +8,7 @@ namespace BfsCore.State;
 /// congestion window. A timeout halves the window and a reply widens it, so that network buffers do not overflow and a
 /// dead replica gets few requests. A replica that sent a wrong reply is used only if there is no other.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FetchSources
 {
     /// <summary>The initial, smallest and largest (2 MB) window: pages in flight from one replica.</summary>

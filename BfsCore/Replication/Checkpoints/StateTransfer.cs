@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Numerics;
 using BfsCore.Messages;
 
 namespace BfsCore.State;
 
 /// <summary>One thing to fetch: the children of a partition, or (with a mask) pages of a family.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FetchItem
 {
     public int Level { get; internal init; }
@@ -46,6 +48,7 @@ public sealed class FetchItem
 /// <param name="Settled">Pages that arrived; META-DATA counts as one.</param>
 /// <param name="Complete">Everything that was requested has arrived.</param>
 /// <param name="Wrong">The reply does not match its digest.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct FetchAnswer(FetchItem? Item, int Settled, bool Complete, bool Wrong);
 
 /// <summary>
@@ -57,6 +60,7 @@ public readonly record struct FetchAnswer(FetchItem? Item, int Settled, bool Com
 /// The state must be that of its newest checkpoint (rolled back to it) when a transfer starts, and nothing else may
 /// change it until <see cref="Done"/>.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class StateTransfer
 {
     private readonly PagedState _pages;

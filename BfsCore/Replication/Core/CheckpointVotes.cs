@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.Messages;
 
 namespace BfsCore.Replication;
@@ -6,6 +7,7 @@ namespace BfsCore.Replication;
 /// CHECKPOINT messages above the stable checkpoint: the votes between the water marks, and each replica's latest
 /// announcements at any number, which show this replica that it has fallen behind (§5.3.2).
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class CheckpointVotes
 {
     private sealed class Row(int n)

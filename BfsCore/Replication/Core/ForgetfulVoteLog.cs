@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace BfsCore.Replication;
 
 /// <summary>A log that discards its records, for benchmarks and for tests without restarts.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ForgetfulVoteLog : IVoteLog
 {
     private byte[] _buffer = new byte[4096];

@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Numerics;
 using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
 /// <summary>A request of a batch in the log.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public struct BatchItem
 {
     /// <summary>The client's index in the cluster file; negative if the request names no client.</summary>
@@ -34,6 +36,7 @@ public struct BatchItem
 
 /// <summary>The votes of one kind for one sequence number: each replica's first digest in the current view.</summary>
 /// <param name="signed">Stores signatures too, for transferable certificates (BFT-PK).</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class VoteSet(int n, bool signed = false)
 {
     private readonly Digest[] _digests = new Digest[n];
@@ -138,6 +141,7 @@ public sealed class VoteSet(int n, bool signed = false)
 /// The log's state for one sequence number (§2.3.3): the pre-prepare with its batch, the votes, and the batch's phase.
 /// Entries are reused round-robin, with their buffers.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LogEntry
 {
     private byte[] _prePrepare = [];
@@ -321,6 +325,7 @@ public sealed class LogEntry
 /// The message log. It holds the sequence numbers between the water marks and, until their entries are reused, the L
 /// numbers below the low one, for retransmission to replicas that are slightly behind.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class MessageLog
 {
     private readonly LogEntry[] _entries;

@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
 /// <summary>A complete batch: its pre-prepare as first received, and the separately transmitted requests.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record OldBatch(SeqNum Seq, Digest Digest, byte[] PrePrepare, IReadOnlyList<byte[]> Bodies)
 {
     /// <summary>As <see cref="LogEntry.WholeBytes"/>.</summary>
@@ -13,6 +15,7 @@ public sealed record OldBatch(SeqNum Seq, Digest Digest, byte[] PrePrepare, IRea
 /// The batches of earlier views that PSet and QSet refer to (§3.2.4), which a new view may need. Bounded by f+2 batches
 /// for each sequence number of the log.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class OldBatches(ClusterConfig config)
 {
     private readonly Dictionary<(long Seq, Digest Digest), OldBatch> _batches = [];

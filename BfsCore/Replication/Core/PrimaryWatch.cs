@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Numerics;
 using System.Runtime.InteropServices;
 
@@ -13,6 +14,7 @@ namespace BfsCore.Replication;
 /// faster, and it is reset after f+1 of them, one of which is correct. So a false positive costs a view change or two,
 /// at least <see cref="GraceMicros"/> apart.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class PrimaryWatch(int n)
 {
     /// <summary>The minimum length of a throughput measurement window.</summary>

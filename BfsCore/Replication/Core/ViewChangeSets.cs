@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.Messages;
 
 namespace BfsCore.Replication;
@@ -6,6 +7,7 @@ namespace BfsCore.Replication;
 /// PSet and QSet (§3.2.4, Figure 3-2): the batches that prepared and that pre-prepared here in earlier views, for the
 /// numbers of the log. Sorted by sequence number, as in a VIEW-CHANGE.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ViewChangeSets(int f)
 {
     private readonly SortedDictionary<long, ViewChangeEntry> _prepared = [];

@@ -1,8 +1,11 @@
+using System.ComponentModel;
+
 namespace BfsCore.Replication;
 
 /// <summary>
 /// The replies to a recovery request: the sequence number and view in which each replica executed it (§4.3.2).
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RecoveryReplies(int n)
 {
     private readonly SeqNum[] _seq = new SeqNum[n];

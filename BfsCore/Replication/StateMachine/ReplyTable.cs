@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Runtime.InteropServices;
 using BfsCore.Messages;
 using BfsCore.State;
@@ -13,6 +14,7 @@ namespace BfsCore.Replication;
 /// Then comes a 512-byte record per slot, with short results inline; then a sparse 64 KB area per slot for long
 /// results. No result fills an area: the ends of a client's first two areas hold its verifiers.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ReplyTable
 {
     private const int RecordBytes = 512;

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using BfsCore.Messages;
 
 namespace BfsCore.Replication;
@@ -6,6 +7,7 @@ namespace BfsCore.Replication;
 /// The decision procedure of Figure 3-3, as a pure function of the set S of view-changes. The primary computes the
 /// decision; backups check that it is one that S supports.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class NewViewDecision
 {
     /// <summary>
