@@ -23,6 +23,9 @@ public class CallToken
     /// <summary>Durable, and sent only for that: any result will do, so it recalls no delegation.</summary>
     internal static readonly CallToken Barrier = new();
 
+    /// <summary>Takes the next free slot: a lease or a recall cannot wait for minutes of queued writes.</summary>
+    internal static readonly CallToken Priority = new();
+
     /// <summary>The caller has given up: operations that were not sent yet fail with EINTR.</summary>
     public bool Interrupted { get; set; }
 

@@ -63,7 +63,7 @@ internal sealed class RecallingInvoker(IInvoker inner, Credentials self, Action<
     {
         for (TimeSpan backoff = s_minBackoff; ; backoff = backoff < s_maxBackoff ? 2 * backoff : backoff)
         {
-            InvokeResult result = await inner.InvokeAsync(_recall, readOnly: false, default);
+            InvokeResult result = await inner.InvokeAsync(_recall, readOnly: false, default, CallToken.Priority);
             if (result.Status != Errno.EDELEGATED)
             {
                 return result.Status;

@@ -9,14 +9,15 @@ namespace BfsClient.Rpc;
 
 /// <summary>
 /// Queue, slots and timeouts in front of a client that takes a bounded number of operations; the rest wait in FIFO
-/// order. With a soft timeout, an operation without a timely result fails with EIO and its late result is ignored. Its
-/// slot stays busy until then, since the client itself never gives up.
+/// order, behind those of <see cref="CallToken.Priority"/>. With a soft timeout, an operation without a timely result
+/// fails with EIO and its late result is ignored. Its slot stays busy until then, since the client never gives up.
 /// </summary>
 public abstract class SlotInvoker : IInvoker
 {
     private readonly List<Slot> _slots = [];
     private readonly Stack<int> _freeSlots = new();
     private readonly Queue<Ticket> _queue = new();
+    private readonly Queue<Ticket> _priorityQueue = new();
     private readonly Queue<Ticket> _deadlines = new();
     private readonly Stack<Invocation> _pool = new();
     private readonly Func<long> _nowMicros;
@@ -64,9 +65,10 @@ public abstract class SlotInvoker : IInvoker
             _deadlines.Enqueue(new Ticket(invocation, invocation.Generation, _nowMicros() + _timeoutMicros));
             SetTimer();
         }
-        if (_queue.Count > 0 || !TrySend(invocation))
+        Queue<Ticket> queue = call == CallToken.Priority ? _priorityQueue : _queue;
+        if (queue.Count + _priorityQueue.Count > 0 || !TrySend(invocation))
         {
-            _queue.Enqueue(new Ticket(invocation, invocation.Generation, 0));
+            queue.Enqueue(new Ticket(invocation, invocation.Generation, 0));
         }
         return task;
     }
@@ -109,7 +111,7 @@ public abstract class SlotInvoker : IInvoker
         {
             _deadlines.Enqueue(new Ticket(invocation, invocation.Generation, 0));
         }
-        foreach (Ticket ticket in _queue)
+        foreach (Ticket ticket in _priorityQueue.Concat(_queue))
         {
             _deadlines.Enqueue(ticket);
         }
@@ -160,9 +162,10 @@ public abstract class SlotInvoker : IInvoker
             return;
         }
         _sendingQueued = true;
-        while (_queue.TryPeek(out Ticket ticket) && (!ticket.IsCurrent || TrySend(ticket.Invocation)))
+        while ((_priorityQueue.Count > 0 ? _priorityQueue : _queue) is var queue && queue.TryPeek(out Ticket ticket)
+            && (!ticket.IsCurrent || TrySend(ticket.Invocation)))
         {
-            _queue.Dequeue();
+            queue.Dequeue();
         }
         _sendingQueued = false;
     }

@@ -122,6 +122,6 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
         {
             writer.Handle(FileHandle.Unpack(file));
         }
-        return rpc.ControlAsync(buffer.Written(writer), call: null);
+        return rpc.ControlAsync(buffer.Written(writer), CallToken.Priority);
     }
 }

@@ -57,7 +57,8 @@ internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable 
         {
             await FlushAsync();
         }
-        InvokeResult result = await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body);
+        InvokeResult result =
+            await rpc.InvokeAsync(request.Operation, readOnly: false, request.Body, CallToken.Priority);
         var reply = LockReply.Read(result.Status, request.Result(result));
         rpc.Return(request);
         return reply;
