@@ -14,17 +14,17 @@ internal readonly record struct LostMutation(FileHandle File, string Path, Errno
     /// <returns>Null if nothing is lost, as when a name to be removed is gone already.</returns>
     public static LostMutation? Of(Mutation mutation, FileHandle created, Errno status,
         PathSnapshot paths) => mutation switch
-    {
-        RemoveMutation when status == Errno.ENOENT => null,
-        RemoveMutation remove => new LostMutation(mutation.File, paths.PathOf(mutation.File, remove.Name), status),
-        CreateMutation file => new LostMutation(created, paths.PathOf(mutation.File, file.Name), status),
-        RenameMutation rename => new LostMutation(rename.SecondDirectory,
-            paths.PathOf(rename.SecondDirectory, rename.NewName), status),
-        LinkMutation link => new LostMutation(link.SecondDirectory,
-            paths.PathOf(link.SecondDirectory, link.Name), status),
-        WriteMutation or SetAttrMutation => new LostMutation(mutation.File, paths.PathOf(mutation.File), status),
-        _ => null,
-    };
+        {
+            RemoveMutation when status == Errno.ENOENT => null,
+            RemoveMutation remove => new LostMutation(mutation.File, paths.PathOf(mutation.File, remove.Name), status),
+            CreateMutation file => new LostMutation(created, paths.PathOf(mutation.File, file.Name), status),
+            RenameMutation rename => new LostMutation(rename.SecondDirectory,
+                paths.PathOf(rename.SecondDirectory, rename.NewName), status),
+            LinkMutation link => new LostMutation(link.SecondDirectory,
+                paths.PathOf(link.SecondDirectory, link.Name), status),
+            WriteMutation or SetAttrMutation => new LostMutation(mutation.File, paths.PathOf(mutation.File), status),
+            _ => null,
+        };
 
     /// <summary>For the log.</summary>
     public override string ToString() => $"{Path}: an acknowledged change is lost: "
