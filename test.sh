@@ -123,6 +123,8 @@ trap 'exit 130' INT TERM
 arguments=(--nologo --results-directory "$scratch/results" --logger trx --logger "console;verbosity=normal")
 [ -z "$filter" ] || arguments+=(--filter "$filter")
 code=0
+# The tests start thousands of short-lived processes, which this spares from mapping all compiled code twice.
+export DOTNET_EnableWriteXorExecute=0
 TMPDIR=$scratch dotnet test tests/BfsTests/bin/Release/net10.0/BfsTests.dll "${arguments[@]}" |
   tee "$scratch/output" || code=$?
 

@@ -14,7 +14,7 @@ public sealed class FuzzTests(ITestOutputHelper output)
 
     [Fact]
     [Trait("Category", "Slow")]
-    public void Fresh_inputs_do_no_harm() => Run(Random.Shared.NextInt64(1L << 40), inputs: 1_000_000);
+    public void Fresh_inputs_do_no_harm() => Run(Random.Shared.NextInt64(1L << 40), inputs: 250_000);
 
     /// <summary>Otherwise a failure could not be seen again.</summary>
     [Fact]

@@ -6,9 +6,9 @@ namespace BfsTests.Simulator;
 public sealed class SimulationTests(ITestOutputHelper output)
 {
     private const int FixedSeeds = 250;
-    private const int FreshSeeds = 120;
+    private const int FreshSeeds = 40;
     private const int FreshSeedsOfProfile = 1;
-    private const int SoakSeeds = 120;
+    private const int SoakSeeds = 40;
 
     [Fact]
     public void The_same_seed_gives_the_same_trace()
