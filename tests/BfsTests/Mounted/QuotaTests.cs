@@ -59,12 +59,13 @@ public sealed class QuotaTests : IDisposable
         // With the directory in which they are.
         Assert.Equal(((1L << 20) + 4096, 13), Taken());
 
+        // Close reports a failed background write; a write that comes after the failure is refused too.
         Assert.Equal("""
-            dd: closing output file 'data': Disk quota exceeded
+            dd: Disk quota exceeded
             fallocate: fallocate failed: Disk quota exceeded
             fits
             """, UserWork("""
-            ! dd if=/dev/zero of=data bs=1M count=6 status=none
+            ! dd if=/dev/zero of=data bs=1M count=6 status=none 2>&1 | sed 's/: .*:/:/' | uniq
             rm data
             ! fallocate -l 6M room
             rm room
