@@ -14,7 +14,7 @@ internal readonly record struct Quorums(int Missing, int Lying)
     /// <summary>n - u: so many always answer, and any two such sets share a replica that does not lie.</summary>
     public int Quorum => Missing + Lying + 1;
 
-    /// <summary>r + 1: equal answers of so many are true.</summary>
+    /// <summary>r + 1, a weak certificate: at least one of its replicas does not lie.</summary>
     public int Weak => Lying + 1;
 
     /// <summary>What a quorum needs beside one replica that is counted already.</summary>
