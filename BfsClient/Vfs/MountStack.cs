@@ -44,7 +44,7 @@ internal sealed class MountStack
         Prefetcher prefetcher = new(cache);
         InodeReader = new InodeReader(rpc, ordered, cache, prefetcher);
         DirectoryReader = new DirectoryReader(rpc, ordered, cache, InodeReader, prefetcher);
-        Statfs = new StatfsCache(rpc, cache, queue, budget, mutator, nowMicros);
+        Statfs = new StatfsCache(rpc, ordered, cache, queue, budget, mutator, nowMicros);
         FileReader reader = new(options, rpc, cache, InodeReader, _work, nowMicros, after);
         _session = new MountSession(ordered, cache, Syncer, InodeReader, self);
 

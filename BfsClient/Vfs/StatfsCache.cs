@@ -10,8 +10,8 @@ namespace BfsClient.Vfs;
 /// for writing.
 /// </summary>
 /// <param name="nowMicros">A monotonic clock.</param>
-internal sealed class StatfsCache(RpcClient rpc, ClientCache cache, MutationQueue queue, QuotaBudget quotas,
-    Mutator mutator, Func<long> nowMicros)
+internal sealed class StatfsCache(RpcClient rpc, OrderedRpc ordered, ClientCache cache, MutationQueue queue,
+    QuotaBudget quotas, Mutator mutator, Func<long> nowMicros)
 {
     /// <summary>The figures also change by themselves: blocks of removed files are freed in the background.</summary>
     private const long TtlMicros = 1_000_000;
@@ -30,7 +30,18 @@ internal sealed class StatfsCache(RpcClient rpc, ClientCache cache, MutationQueu
             cache.NoteHit();
             return cached;
         }
-        // Not flushed: the reply may lack the mutations of the last milliseconds.
+        // The reply may lack the mutations of the last milliseconds, but the replicas must know the file.
+        if (!ordered.IsFlushedFor(file))
+        {
+            if (isCached && isWholeDrive)
+            {
+                file = FileHandle.Root;
+            }
+            else
+            {
+                await ordered.FlushAsync();
+            }
+        }
         OpBuffer buffer = rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.Statfs, cred, file);
         InvokeResult result =

@@ -138,6 +138,36 @@ public sealed class PredictionTests : IDisposable
         Assert.InRange(asked, 2, 20);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Statfs_works_on_a_file_whose_creation_is_still_queued(bool hasQuota)
+    {
+        FileHandle directory = new WireReader(MakeDirectory(FileHandle.Root, 0).AsSpan(sizeof(int))).Handle();
+        if (hasQuota)
+        {
+            Assert.Equal(new byte[sizeof(int)], Invoke(TestVolume.Operation(FileOp.SetQuota, (ref WireWriter w) =>
+            {
+                w.Handle(directory);
+                w.U8((byte)QuotaKind.Directory);
+                w.U32(0);
+                w.U64(1 << 30);
+                w.U64(0);
+            }), readOnly: false)[..sizeof(int)]);
+            _service.DoChores();
+            directory = new WireReader(MakeDirectory(directory, 0).AsSpan(sizeof(int))).Handle();
+        }
+        for (int i = 0; i < 70; i++)
+        {
+            FileHandle created = new WireReader(MakeDirectory(directory, i).AsSpan(sizeof(int))).Handle();
+            byte[] result = Invoke(TestVolume.Operation(FileOp.Statfs, (ref WireWriter w) => w.Handle(created)),
+                readOnly: true);
+            Assert.Equal(Errno.Ok, (Errno)BitConverter.ToInt32(result));
+            RunLater();
+        }
+        Assert.InRange(_invoker.Predicted, 10, 70);
+    }
+
     private byte[] MakeDirectory(FileHandle parent, int name) =>
         Invoke(TestVolume.Operation(FileOp.Mkdir, (ref WireWriter w) =>
         {
