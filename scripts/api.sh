@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Updates the lists of the libraries' public API. See usage below.
+# Updates the lists of the public API. See usage below.
 set -euo pipefail
 
 BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
@@ -9,7 +9,7 @@ usage() {
   cat <<'END'
 Usage: scripts/api.sh
 
-Makes PublicAPI.Unshipped.txt of BfsCore, BfsHosting and BfsTestKit match the source, and prints what changed.
+Makes PublicAPI.Unshipped.txt of each library and program match the source, and prints what changed.
 Fails if the source lacks a line of a PublicAPI.Shipped.txt: programs written against a release need it.
 END
 }
@@ -28,13 +28,15 @@ cd "$BFS_ROOT"
 build=$(mktemp -d "${TMPDIR:-/tmp}/bfs-api-XXXXXX")
 trap 'rm -rf -- "$build"' EXIT
 say "building ..."
-DOTNET_CLI_UI_LANGUAGE=en dotnet build scripts/library.slnf --nologo -v quiet --tl:off --artifacts-path "$build" \
-  -p:TreatWarningsAsErrors=false -p:EnableNETAnalyzers=false -p:EnforceCodeStyleInBuild=false >"$build/log" 2>&1 ||
-  { cat "$build/log"; die "the libraries do not build"; }
+for filter in library run; do
+  DOTNET_CLI_UI_LANGUAGE=en dotnet build scripts/$filter.slnf --nologo -v quiet --tl:off --artifacts-path "$build" \
+    -p:TreatWarningsAsErrors=false -p:EnableNETAnalyzers=false -p:EnforceCodeStyleInBuild=false -p:CompileAhead=false \
+    >>"$build/log" 2>&1 || { cat "$build/log"; die "the source does not build"; }
+done
 
 export LC_ALL=C
 broken=no
-for project in BfsCore BfsHosting BfsTestKit; do
+for project in BfsCore BfsHosting BfsTestKit BfsClient BfsReplica; do
   list=$project/PublicAPI.Unshipped.txt
   reported $project RS0017 >"$build/removed"
   { echo '#nullable enable'; { sed 1d $list; reported $project RS0016; } | sort -u | comm -23 - "$build/removed"; } \

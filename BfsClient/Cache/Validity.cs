@@ -26,7 +26,7 @@ internal readonly record struct CacheStamp(long Lease, long Micros, long Mutatio
 /// <param name="lease">Null if nothing may be cached under one.</param>
 /// <param name="ttlMicros">The TTL of unleased replies; 0: they are never served.</param>
 /// <param name="nowMicros">A monotonic clock.</param>
-internal sealed class Validity(IResultLease? lease, long ttlMicros, Func<long> nowMicros)
+internal sealed class Validity(ICacheLease? lease, long ttlMicros, Func<long> nowMicros)
 {
     /// <summary>Replies to requests from before this mutation are invalid.</summary>
     public long InvalidatedAt { get; set; }

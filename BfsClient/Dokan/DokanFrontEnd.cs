@@ -54,7 +54,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     /// <summary>The front end of a relay.</summary>
     /// <param name="user">The credentials of all users of this machine.</param>
     /// <param name="warn">Receives errors that cannot be returned to programs.</param>
-    public static DokanFrontEnd Over(EventLoop loop, IFileOperations operations, Caller user, RelayOptions options,
+    public static DokanFrontEnd Over(EventLoop loop, IVfsOperations operations, Caller user, RelayOptions options,
         Action<string> warn)
     {
         user = EffectiveUser.Of(user, options.Rights);

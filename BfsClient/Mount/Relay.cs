@@ -44,7 +44,7 @@ public sealed class Relay : IDisposable
             self = new Caller(options.Users[0], self.Gid);
         }
         ClusterInvoker? cluster = _cluster = invoker as ClusterInvoker;
-        FileSystemOptions files = FileSystemOptions.For(options.Mount, self, invoker as IResultLease) with
+        MountStackOptions files = MountStackOptions.For(options.Mount, self, ReleasedLease.Of(invoker)) with
         {
             Rights = options.Rights,
             Rollbacks = cluster?.Rollbacks,
@@ -52,8 +52,18 @@ public sealed class Relay : IDisposable
         };
         _stack = new MountStack(invoker, files, () => loop.Now.MonotonicMicros, loop.AddTimer,
             line => Warn?.Invoke(line));
-        cluster?.Superseded += _ => Warn?.Invoke($"calls on {options.MountPoint} fail with EIO: {cluster.Failure}");
+        if (cluster is not null)
+        {
+            EventPump.Drain(cluster.Supersessions, counter =>
+            {
+                KeyCounter?.SkipPast(counter);
+                Warn?.Invoke($"calls on {options.MountPoint} fail with EIO: {cluster.Failure}");
+            });
+        }
     }
+
+    /// <summary>Skips the values that another machine has used with this client's key.</summary>
+    internal FileCounter? KeyCounter { get; init; }
 
     /// <summary>Takes log lines about failures that no program is told of.</summary>
     public Action<string>? Warn { get; init; }

@@ -1,4 +1,5 @@
 using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.Hosting;
@@ -6,12 +7,13 @@ using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.FileSystem;
 
 /// <summary>
 /// Invokes operations on a cluster: the client's state machine and its transport, driven by the relay's event loop.
 /// </summary>
-public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandler, ILoopClient, IResultLease
+public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandler, ILoopClient, ICacheLease,
+    IResultLease
 {
     private readonly EventLoop _loop;
     private readonly ClusterConfig _config;
@@ -43,7 +45,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     }
 
     /// <summary>See <see cref="KeyWatch"/>. From then on operations fail with EIO.</summary>
-    internal event Action<ulong>? Superseded;
+    internal EventQueue<ulong> Supersessions { get; } = new();
 
     /// <summary>A message that says why the replicas ignore this client; null while they do not.</summary>
     internal string? Failure { get; private set; }
@@ -84,20 +86,30 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
 
     public void Completed(long tag, ReadOnlySpan<byte> result) => Complete(tag, result, _client.ResultMayBeKept);
 
-    long IResultLease.TakeStamp()
+    public long TakeStamp()
     {
         _client.Lease.Use(_loop.Now.MonotonicMicros);
         return _client.Lease.Stamp;
     }
 
-    bool IResultLease.Holds(uint part, long stamp)
+    public bool Holds(uint part, long stamp)
     {
         long now = _loop.Now.MonotonicMicros;
         _client.Lease.Use(now);
         return _client.Lease.Holds(part, stamp, now);
     }
 
-    EventQueue<long> IResultLease.Breaks => _leaseBreaks;
+    EventQueue<long> ICacheLease.Breaks => _leaseBreaks;
+
+    Action? IResultLease.Changed
+    {
+        get;
+        set
+        {
+            field = value;
+            EventPump.Drain(_leaseBreaks, _ => value?.Invoke());
+        }
+    }
 
     public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
     {
@@ -145,7 +157,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     {
         Failure = KeyWatch.Explain(_client.Id);
         GiveUp();
-        Superseded?.Invoke(counter);
+        Supersessions.Post(counter);
     }
 
     private void ReportRollback()

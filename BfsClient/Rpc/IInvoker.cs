@@ -1,12 +1,16 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.FileSystem;
 
 /// <summary>The reply to an operation of the file protocol.</summary>
 /// <param name="Status">The agreed status; EIO after the soft timeout; EINTR if cancelled before it was sent.</param>
 /// <param name="BodyBytes">How much of the caller's buffer the body fills.</param>
-/// <param name="IsLeased">The reply may be cached until the lease reports a change.</param>
-public readonly record struct InvokeResult(Errno Status, int BodyBytes, bool IsLeased = false);
+/// <param name="MayBeKept">See <see cref="IsLeased"/>.</param>
+public readonly record struct InvokeResult(Errno Status, int BodyBytes, bool MayBeKept = false)
+{
+    /// <summary>The reply may be cached until the lease reports a change.</summary>
+    public bool IsLeased => MayBeKept;
+}
 
 /// <summary>
 /// Identifies one call of a front end, so that its operations can be cancelled when the caller is interrupted. A call
@@ -16,6 +20,9 @@ public class CallToken
 {
     /// <summary>No caller waits for the operation, so the relay need not spin for its result.</summary>
     public static readonly CallToken Background = new();
+
+    /// <summary>The released name of <see cref="Background"/>.</summary>
+    public static readonly CallToken Nobody = Background;
 
     /// <summary>The result comes when the operation and all before it are durable.</summary>
     public static readonly CallToken Durable = new();
@@ -37,6 +44,13 @@ public class CallToken
 
     /// <summary>The call succeeds on its file even if another mount has removed it since the lookup.</summary>
     public bool AcceptsRemoved { get; set; }
+
+    /// <summary>The released name of <see cref="AcceptsRemoved"/>.</summary>
+    public bool TakesRemoved
+    {
+        get => AcceptsRemoved;
+        set => AcceptsRemoved = value;
+    }
 }
 
 /// <summary>

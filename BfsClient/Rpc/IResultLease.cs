@@ -1,19 +1,17 @@
-using BfsClient.Async;
+using System.ComponentModel;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.FileSystem;
 
-/// <summary>
-/// The lease under which results may be cached: the replicas promise to report changes (docs/protocol.md, "Leases").
-/// Each inode is one part of the state, identified by its number.
-/// </summary>
-internal interface IResultLease
+/// <summary>The released form of <see cref="Rpc.ICacheLease"/>, for invokers that programs supply.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
+public interface IResultLease
 {
-    /// <summary>Posts the new stamp when other clients have changed something, or the lease has ended.</summary>
-    EventQueue<long> Breaks { get; }
+    /// <summary>Called when other clients have changed something.</summary>
+    Action? Changed { get; set; }
 
-    /// <summary>For an operation that is about to be invoked. Stamps grow as other clients make changes.</summary>
+    /// <inheritdoc cref="Rpc.ICacheLease.TakeStamp"/>
     long TakeStamp();
 
-    /// <summary>Whether a part is unchanged since a stamp, apart from this client's own mutations.</summary>
+    /// <inheritdoc cref="Rpc.ICacheLease.Holds"/>
     bool Holds(uint part, long stamp);
 }

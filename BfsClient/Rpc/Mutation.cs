@@ -2,10 +2,6 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Rpc;
 
-/// <summary>What SetAttr changes: the fields whose bits are set in the mask.</summary>
-public readonly record struct AttributeChange(SetAttrMask Mask, uint Mode, uint Uid, uint Gid, ulong SizeBytes,
-    long AtimeNanos, long MtimeNanos);
-
 /// <summary>
 /// An operation that changes the drive (docs/file-protocol.md). It is encoded once, into the buffer that it is sent
 /// from.

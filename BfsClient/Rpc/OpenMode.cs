@@ -1,4 +1,4 @@
-namespace BfsClient.Rpc;
+namespace BfsClient.FileSystem;
 
 /// <summary>How a file is opened.</summary>
 [Flags]

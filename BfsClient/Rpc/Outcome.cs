@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.FileSystem;
 
 /// <summary>An error or a value.</summary>
 [StructLayout(LayoutKind.Auto)]

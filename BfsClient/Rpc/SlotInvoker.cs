@@ -5,7 +5,7 @@ using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Messages;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.FileSystem;
 
 /// <summary>
 /// Queue, slots and timeouts in front of a client that takes a bounded number of operations; the rest wait in FIFO
@@ -44,7 +44,12 @@ public abstract class SlotInvoker : IInvoker
     protected bool IsAwaited => Outstanding > _notUrgent;
 
     /// <summary>Sends an operation, or returns false if all slots are busy.</summary>
-    protected abstract bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag);
+    protected virtual bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
+        TrySubmit(operation, kind == RequestKind.ReadOnly, tag);
+
+    /// <summary>For subclasses written against the first release, which had no durable requests.</summary>
+    protected virtual bool TrySubmit(ReadOnlySpan<byte> operation, bool readOnly, long tag) =>
+        throw new NotSupportedException("a subclass must override one TrySubmit");
 
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null)
@@ -85,7 +90,7 @@ public abstract class SlotInvoker : IInvoker
     }
 
     /// <summary>To be called with every result, once for each tag that was submitted.</summary>
-    protected void Complete(long tag, ReadOnlySpan<byte> result, bool isLeased = false)
+    protected void Complete(long tag, ReadOnlySpan<byte> result, bool mayBeKept = false)
     {
         int index = (int)tag;
         BfsAssert.That((uint)index < (uint)_slots.Count && _slots[index].Busy);
@@ -94,7 +99,7 @@ public abstract class SlotInvoker : IInvoker
         _freeSlots.Push(index);
         if (invocation is not null)
         {
-            Finish(invocation, Read(result, invocation.Body) with { IsLeased = isLeased });
+            Finish(invocation, Read(result, invocation.Body) with { MayBeKept = mayBeKept });
         }
         SendQueued();
     }

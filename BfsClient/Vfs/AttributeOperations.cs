@@ -8,7 +8,7 @@ namespace BfsClient.Vfs;
 /// <summary>
 /// Lookup, getattr, setattr and access. The attributes that it returns cover every acknowledged write.
 /// </summary>
-internal sealed class AttributeOperations(FileSystemOptions options, OrderedRpc rpc, ClientCache cache, Mutator mutator,
+internal sealed class AttributeOperations(MountStackOptions options, OrderedRpc rpc, ClientCache cache, Mutator mutator,
     LockLeases leases, WriteBuffer writes, InodeReader inodeReader, DirectoryReader directories, OpenInodeTable open,
     ListingOperations listings, UnreportedLosses losses)
 {

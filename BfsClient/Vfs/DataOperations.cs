@@ -7,10 +7,10 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Vfs;
 
 /// <summary>Reads through the data cache, and writes into it and into the write buffer.</summary>
-internal sealed class DataOperations(FileSystemOptions options, ClientCache cache, CacheUpdater updater,
+internal sealed class DataOperations(MountStackOptions options, ClientCache cache, CacheUpdater updater,
     WriteBuffer writes, FileReader reader)
 {
-    /// <inheritdoc cref="IFileOperations.ReadAsync"/>
+    /// <inheritdoc cref="IVfsOperations.ReadAsync"/>
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
     {
         if (file.HasLostLocks)
@@ -27,7 +27,7 @@ internal sealed class DataOperations(FileSystemOptions options, ClientCache cach
             ? reader.ReadAsync(file, offset, destination, call) : FlushThenReadAsync(file, offset, destination, call);
     }
 
-    /// <inheritdoc cref="IFileOperations.WriteAsync"/>
+    /// <inheritdoc cref="IVfsOperations.WriteAsync"/>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends, bool mayContinue)
     {
@@ -58,7 +58,7 @@ internal sealed class DataOperations(FileSystemOptions options, ClientCache cach
             : AcknowledgeAsync();
     }
 
-    /// <inheritdoc cref="IFileOperations.TryGetDirtySize"/>
+    /// <inheritdoc cref="IVfsOperations.TryGetDirtySize"/>
     public bool TryGetDirtySize(OpenFile file, out FileAttributes attributes)
     {
         attributes = file.Inode.Cached.Last;

@@ -13,7 +13,7 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
     InodeReader inodeReader, StatfsCache statfs, PendingRemovals removals, Heartbeat heartbeat, LockManager locks,
     ListingOperations listings, AttributeOperations attributes, XattrOperations xattrs, NameOperations names,
     OpenFiles files, OpenOperations opens, DataOperations contents, SeekOperations seeks, RangeOperations ranges,
-    QuotaOperations quotas, SyncOperations syncs, FrontEndEvents events) : IFileOperations
+    QuotaOperations quotas, SyncOperations syncs, FrontEndEvents events) : IVfsOperations
 {
     public FrontEndEvents Events => events;
 

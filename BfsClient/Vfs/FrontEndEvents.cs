@@ -13,6 +13,9 @@ internal sealed class FrontEndEvents(EventQueue<Unit> updates)
     /// <summary>The system's attributes of an open file are stale, as when a write has cleared setuid.</summary>
     public EventQueue<FileHandle> StaleAttributes { get; } = new();
 
+    /// <summary>The locks on a file were lost to another machine.</summary>
+    public EventQueue<FileHandle> LostLocks { get; } = new();
+
     /// <summary>Write back the pages of a file that programs have changed through memory maps.</summary>
     public RequestQueue<FileHandle> PageWriteBacks { get; } = new();
 

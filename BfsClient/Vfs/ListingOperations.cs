@@ -12,7 +12,7 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
     private const int MaxPageBytes = FileLimits.MaxTransferBytes;
     private const int MinPageBytes = 4096;
 
-    /// <inheritdoc cref="IFileOperations.ReadDirectoryAsync"/>
+    /// <inheritdoc cref="IVfsOperations.ReadDirectoryAsync"/>
     public ValueTask<Errno> ReadAsync(OpenFile directory, ulong cookie, int wantedBytes, CallToken? call)
     {
         if (cookie == FileLimits.EndCookie)
@@ -38,7 +38,7 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
         return FetchPageAsync(directory, cookie, bytes, call);
     }
 
-    /// <inheritdoc cref="IFileOperations.TryPeekEntry"/>
+    /// <inheritdoc cref="IVfsOperations.TryPeekEntry"/>
     public bool TryPeekEntry(OpenFile directory, out DirectoryEntry entry)
     {
         if (directory.Page is not { } page || !page.TryPeek(out DirectoryPage.Entry next))

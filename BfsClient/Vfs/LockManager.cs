@@ -34,7 +34,7 @@ internal sealed class LockManager
         EventPump.Drain(leases.Losses, OnLocksLost);
     }
 
-    /// <inheritdoc cref="IFileOperations.SetLockAsync"/>
+    /// <inheritdoc cref="IVfsOperations.SetLockAsync"/>
     public async ValueTask<Errno> SetAsync(OpenFile file, FileLock wanted, bool waits, CallToken? call)
     {
         if (call is { Interrupted: true })
@@ -85,7 +85,7 @@ internal sealed class LockManager
         }
     }
 
-    /// <inheritdoc cref="IFileOperations.FindLockAsync"/>
+    /// <inheritdoc cref="IVfsOperations.FindLockAsync"/>
     public async ValueTask<Outcome<FileLock?>> FindAsync(OpenFile file, FileLock wanted)
     {
         await AwaitReleasesAsync(file);
@@ -268,6 +268,7 @@ internal sealed class LockManager
         inode.NoteLoss();
         InvalidateFenced(inode);
         _log.NoteLocksLost(inode.Handle);
+        _frontEnd.LostLocks.Post(inode.Handle);
     }
 
     /// <summary>The caches may hold writes that were refused.</summary>

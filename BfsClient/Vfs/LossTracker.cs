@@ -58,6 +58,14 @@ internal sealed class LossTracker
         }
     }
 
+    public void NoteLossOfOpenFiles()
+    {
+        foreach (OpenInode inode in _open.All)
+        {
+            NoteLoss(inode.Handle);
+        }
+    }
+
     private void OnMisprediction(LostMutation? lost)
     {
         NoteMisprediction(lost?.File);

@@ -20,7 +20,7 @@ internal sealed class MountStack
     /// <param name="nowMicros">A monotonic clock.</param>
     /// <param name="after">Runs an action on the loop's thread after a delay.</param>
     /// <param name="warn">Takes lines for the relay's log.</param>
-    public MountStack(IInvoker invoker, FileSystemOptions options, Func<long> nowMicros, Action<TimeSpan, Action> after,
+    public MountStack(IInvoker invoker, MountStackOptions options, Func<long> nowMicros, Action<TimeSpan, Action> after,
         Action<string> warn)
     {
         Credentials self = new(options.Self.Uid, options.Self.Gid, []);

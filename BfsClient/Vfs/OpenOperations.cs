@@ -7,7 +7,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Vfs;
 
 /// <summary>Opens and creates files and directories, with close-to-open consistency.</summary>
-internal sealed class OpenOperations(FileSystemOptions options, ClientCache cache, Mutator mutator, LockLeases leases,
+internal sealed class OpenOperations(MountStackOptions options, ClientCache cache, Mutator mutator, LockLeases leases,
     WriteBuffer writes, InodeReader inodeReader, OpenInodeTable inodes, OpenFiles files, PendingRemovals removals,
     Heartbeat heartbeat, ListingOperations listings, AttributeOperations attributes)
 {

@@ -4,16 +4,13 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Vfs;
 
-/// <summary>A directory entry.</summary>
-public readonly record struct FoundName(FileHandle Directory, FileHandle Entry, ReadOnlyMemory<byte> Name);
-
 /// <summary>Sets and lists quotas, and finds the names of the directories that have one.</summary>
 internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles files, OpenOperations opens,
     ListingOperations listings, AttributeOperations attributes)
 {
     private delegate bool EntryTest(in DirectoryEntry entry, FileHandle wanted);
 
-    /// <inheritdoc cref="IFileOperations.SetQuotaAsync"/>
+    /// <inheritdoc cref="IVfsOperations.SetQuotaAsync"/>
     public ValueTask<Errno> SetAsync(in Credentials cred, FileHandle file, QuotaKind kind, uint uid, ulong maxBytes,
         ulong maxFiles, CallToken? call)
     {
@@ -26,7 +23,7 @@ internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles
         return mutator.MutateAsync(new OpaqueMutation(FileOp.SetQuota, cred, file, arguments), call);
     }
 
-    /// <inheritdoc cref="IFileOperations.GetQuotasAsync"/>
+    /// <inheritdoc cref="IVfsOperations.GetQuotasAsync"/>
     public async ValueTask<Outcome<int>> ListAsync(Credentials cred, FileHandle file, ulong first,
         Memory<byte> destination, CallToken? call)
     {

@@ -10,17 +10,17 @@ namespace BfsClient.Vfs;
 /// mutations of this mount durable.
 /// </summary>
 /// <param name="self">The credentials of operations without a caller.</param>
-internal sealed class SyncOperations(FileSystemOptions options, InodeTable inodes, Syncer syncer, WriteBuffer writes,
+internal sealed class SyncOperations(MountStackOptions options, InodeTable inodes, Syncer syncer, WriteBuffer writes,
     UnreportedLosses losses, LockManager locks, RollbackRecovery recovery, Credentials self)
 {
     // The mutation counter before the last successful sync.
     private long _syncedThrough;
 
-    /// <inheritdoc cref="IFileOperations.FlushAsync"/>
+    /// <inheritdoc cref="IVfsOperations.FlushAsync"/>
     public ValueTask<Errno> FlushAsync(OpenFile file, ulong lockOwner) =>
         file.Inode.Locked is not null ? FlushThenUnlockAsync(file, lockOwner) : FlushDataAsync(file);
 
-    /// <inheritdoc cref="IFileOperations.FsyncAsync"/>
+    /// <inheritdoc cref="IVfsOperations.FsyncAsync"/>
     public async ValueTask<Errno> FsyncAsync(OpenFile file)
     {
         Errno status = await SyncThenTakeErrorAsync(file);
@@ -30,7 +30,7 @@ internal sealed class SyncOperations(FileSystemOptions options, InodeTable inode
         return hasLost || file.HasLostLocks ? Errno.EIO : status;
     }
 
-    /// <inheritdoc cref="IFileOperations.SyncFsAsync"/>
+    /// <inheritdoc cref="IVfsOperations.SyncFsAsync"/>
     public async ValueTask<Errno> SyncFsAsync()
     {
         Errno status = await WriteBackAsync();

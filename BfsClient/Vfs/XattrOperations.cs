@@ -8,7 +8,7 @@ namespace BfsClient.Vfs;
 internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuffer writes, OpenInodeTable open,
     AttributeOperations attributes)
 {
-    /// <inheritdoc cref="IFileOperations.GetXattrAsync"/>
+    /// <inheritdoc cref="IVfsOperations.GetXattrAsync"/>
     public ValueTask<Outcome<int>> GetAsync(in Credentials cred, FileHandle file, ReadOnlySpan<byte> name,
         Memory<byte> value, CallToken? call)
     {
@@ -21,7 +21,7 @@ internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuff
         return ReadIfFlaggedAsync(cred, buffer.Written(writer), value, flag, Errno.ENODATA, call);
     }
 
-    /// <inheritdoc cref="IFileOperations.ListXattrAsync"/>
+    /// <inheritdoc cref="IVfsOperations.ListXattrAsync"/>
     public ValueTask<Outcome<int>> ListAsync(in Credentials cred, FileHandle file, Memory<byte> names, CallToken? call)
     {
         OpBuffer buffer = rpc.Rent();
@@ -40,7 +40,7 @@ internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuff
         return FlushThenSetAsync(new OpaqueMutation(FileOp.SetExtended, cred, file, arguments), call);
     }
 
-    /// <inheritdoc cref="IFileOperations.ProtectAsync"/>
+    /// <inheritdoc cref="IVfsOperations.ProtectAsync"/>
     public async ValueTask<Outcome<FileAttributes>> ProtectAsync(Credentials cred, FileHandle file,
         AttributeFlags protection, CallToken? call)
     {

@@ -12,7 +12,7 @@ internal static class DirectoryListing
     public delegate void Visitor(string name, in FileAttributes attributes, bool settled);
 
     /// <summary>Visits all entries but "." and "..".</summary>
-    public static async ValueTask<Errno> ReadAsync(IFileOperations files, Caller caller, FileHandle directory,
+    public static async ValueTask<Errno> ReadAsync(IVfsOperations files, Caller caller, FileHandle directory,
         Visitor visit)
     {
         Outcome<OpenFile> opened = await files.OpenDirectoryAsync(caller, directory);
@@ -32,7 +32,7 @@ internal static class DirectoryListing
         return error;
     }
 
-    private static bool VisitAll(IFileOperations files, OpenFile open, Visitor visit, ref ulong cookie)
+    private static bool VisitAll(IVfsOperations files, OpenFile open, Visitor visit, ref ulong cookie)
     {
         ulong before = cookie;
         while (files.TryPeekEntry(open, out DirectoryEntry entry))

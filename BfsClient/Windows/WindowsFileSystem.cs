@@ -22,7 +22,7 @@ internal readonly record struct Opening(NtStatus Status, OpenedFile? File = null
 /// </summary>
 internal sealed partial class WindowsFileSystem
 {
-    private readonly IFileOperations _files;
+    private readonly IVfsOperations _files;
     private readonly Caller _caller;
     private readonly FoldedNames _folded;
     private readonly PathWalk _walk;
@@ -32,7 +32,7 @@ internal sealed partial class WindowsFileSystem
 
     /// <param name="caller">The credentials of all users of this machine.</param>
     /// <param name="nowMicros">A clock that never goes back, microseconds.</param>
-    public WindowsFileSystem(IFileOperations files, Caller caller, Func<long> nowMicros)
+    public WindowsFileSystem(IVfsOperations files, Caller caller, Func<long> nowMicros)
     {
         (_files, _caller) = (files, caller);
         _folded = new FoldedNames(files, caller, nowMicros);

@@ -42,7 +42,7 @@ internal sealed class Delegation
     private const long UnleasedMicros = 400_000;
 
     private readonly IInvoker _invoker;
-    private readonly IResultLease _lease;
+    private readonly ICacheLease _lease;
     private readonly Credentials _self;
     private readonly MutationQueue _queue;
     private readonly Func<long> _nowMicros;
@@ -72,7 +72,7 @@ internal sealed class Delegation
     /// <param name="queue">The mutations that were acknowledged under the delegation.</param>
     /// <param name="nowMicros">A monotonic clock.</param>
     /// <param name="after">Runs an action after a delay.</param>
-    public Delegation(IInvoker invoker, IResultLease lease, Credentials self, MutationQueue queue, Func<long> nowMicros,
+    public Delegation(IInvoker invoker, ICacheLease lease, Credentials self, MutationQueue queue, Func<long> nowMicros,
         Action<TimeSpan, Action> after)
     {
         (_invoker, _lease, _self, _queue, _nowMicros, _after) = (invoker, lease, self, queue, nowMicros, after);

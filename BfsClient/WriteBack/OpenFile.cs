@@ -1,8 +1,9 @@
 using BfsClient.Cache;
 using BfsClient.Rpc;
+using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.FileSystem;
 
 /// <summary>An open file or directory. As in POSIX, its operations run with the opener's credentials.</summary>
 public sealed class OpenFile
@@ -28,6 +29,9 @@ public sealed class OpenFile
 
     /// <summary>It is the only open file of its inode on this mount.</summary>
     public bool IsOnlyOpen => Inode.OpenCount == 1;
+
+    /// <summary>The released name of <see cref="IsOnlyOpen"/>.</summary>
+    public bool IsOnlyOpening => IsOnlyOpen;
 
     /// <summary>Its writes go to the end of the file.</summary>
     public bool Appends => (Mode & OpenMode.Append) != 0;

@@ -2,19 +2,6 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>A record lock of fcntl(2), or a whole-file lock of flock(2).</summary>
-/// <param name="Owner">The kernel's lock owner.</param>
-/// <param name="First">The first byte.</param>
-/// <param name="Last">The last byte.</param>
-/// <param name="Pid">The process that requested it.</param>
-public readonly record struct FileLock(LockKind Kind, bool OfWhole, ulong Owner, ulong First, ulong Last, uint Pid = 0)
-{
-    /// <summary>Ignores the owners.</summary>
-    public bool ConflictsWith(in FileLock other) =>
-        OfWhole == other.OfWhole && First <= other.Last && other.First <= Last
-            && (Kind == LockKind.Exclusive || other.Kind == LockKind.Exclusive);
-}
-
 /// <summary>
 /// The locks that programs on this machine hold on one file, by the rules of fcntl(2) and flock(2): an owner's new lock
 /// replaces its earlier ones where they overlap. Immutable, so that a refused set can be discarded.

@@ -50,7 +50,6 @@ internal static class RelayProcess
                         change.Principal);
                 },
             };
-            invoker.Superseded += signer.Counter.SkipPast;
             MountOptions mount = OperatingSystem.IsWindows() ? NameUser(plan.Mount, config.FindClient(client)!)
                 : plan.Mount.Source == new MountOptions().Source ? plan.Mount with { Source = SourceOf(plan.Directory) }
                 : plan.Mount;
@@ -63,6 +62,7 @@ internal static class RelayProcess
             };
             using var relay = new Relay(invoker, loop, options)
             {
+                KeyCounter = signer.Counter,
                 Warn = Warn,
                 Inform = line => log.LogInformation("{Text}", UserText.Of(line)),
             };

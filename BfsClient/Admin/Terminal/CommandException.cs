@@ -1,4 +1,4 @@
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands;
 
 /// <summary>A command has failed; the message tells the user what to do.</summary>
 public sealed class CommandException : Exception

@@ -8,7 +8,7 @@ using BfsCore.Messages;
 namespace BfsSim.Mounts;
 
 /// <summary>What <see cref="ClusterInvoker"/> is to a relay, on the virtual network.</summary>
-internal sealed class SimInvoker : SlotInvoker, IClientHandler, IResultLease
+internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
 {
     private readonly Func<long> _nowMicros;
     private readonly Dictionary<long, FileOp> _submitted = [];

@@ -21,7 +21,7 @@ internal sealed class CachingMount : IDisposable
 
     public CachingMount(bool delegates = false)
     {
-        FileSystemOptions options = new(1_000_000, Strict: false, FileSystemFixture.Root)
+        MountStackOptions options = new(1_000_000, Strict: false, FileSystemFixture.Root)
         {
             Lease = Service,
             HasDelegation = () => delegates,

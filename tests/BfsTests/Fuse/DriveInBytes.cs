@@ -22,7 +22,7 @@ internal sealed class DriveInBytes : IInvoker
     public DriveInBytes(LeasingService service, int maxInodes = 1 << 17, ManualTimers? timers = null, uint uid = 0)
     {
         _service = service;
-        FileSystemOptions options = new(AttributeMicros: 0, Strict: false, new Caller(uid, uid))
+        MountStackOptions options = new(AttributeMicros: 0, Strict: false, new Caller(uid, uid))
         {
             Lease = service,
             UsesDelegation = timers is not null,

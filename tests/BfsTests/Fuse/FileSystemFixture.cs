@@ -25,7 +25,7 @@ internal sealed class FileSystemFixture : IDisposable
         SynchronizationContext.SetSynchronizationContext(null);
         Invoker = new TestInvoker(Loop, service ?? Drive.Execute, slots, turns: 2, timeoutMicros, clock);
         clock ??= () => Loop.Now.MonotonicMicros;
-        FileSystemOptions options = new(attributeMicros, strict, Root)
+        MountStackOptions options = new(attributeMicros, strict, Root)
         {
             MaxInodes = maxInodes,
             MaxDataBytes = maxDataBytes,

@@ -20,7 +20,7 @@ public sealed class InternalErrorTests : IDisposable, IInvoker, IFuseReplies
 
     public InternalErrorTests()
     {
-        var options = FileSystemOptions.For(new BfsClient.MountOptions(), FileSystemFixture.Root, lease: null);
+        var options = MountStackOptions.For(new BfsClient.MountOptions(), FileSystemFixture.Root, lease: null);
         MountStack stack = new(this, options, () => 0, (_, _) => { }, _log.Add);
         _session = new FuseSession(stack.Files, this,
             new FuseSessionOptions { AttributeMicros = 0, EntryMicros = 0, Strict = false, ReadaheadBytes = 0 },

@@ -13,7 +13,7 @@ namespace BfsTests.Fuse;
 /// The real file service, and a lease that tells at once which parts others change. May hold operations and complete
 /// them in any order.
 /// </summary>
-internal sealed class LeasingService : IInvoker, IResultLease, IDisposable
+internal sealed class LeasingService : IInvoker, ICacheLease, IDisposable
 {
     private const long SizeBytes = 1 << 28;
 
@@ -126,7 +126,7 @@ internal sealed class LeasingService : IInvoker, IResultLease, IDisposable
 
     public EventQueue<long> Breaks { get; } = new();
 
-    bool IResultLease.Holds(uint part, long stamp) => IsLeased && stamp >= _changed[part % TouchedParts.Count];
+    bool ICacheLease.Holds(uint part, long stamp) => IsLeased && stamp >= _changed[part % TouchedParts.Count];
 
     /// <summary>The lease has ended, and there is another one.</summary>
     public void Break()

@@ -318,7 +318,7 @@ public sealed class MutationQueueTests
                 Execute(ref reader, ref body);
             }
             LeasingService.RunContinuationsHere();
-            task.SetResult(new InvokeResult(status, status == Errno.Ok ? body.Length : 0, IsLeased: true));
+            task.SetResult(new InvokeResult(status, status == Errno.Ok ? body.Length : 0, MayBeKept: true));
             return true;
         }
 

@@ -23,7 +23,7 @@ public sealed class PredictedWriteTests : IDisposable
     {
         var timers = new ManualTimers(() => _service.TimeNanos);
         long Now() => _service.TimeNanos / 1000;
-        FileSystemOptions options = new(1_000_000, Strict: false, s_root) { Lease = _service, UsesDelegation = true };
+        MountStackOptions options = new(1_000_000, Strict: false, s_root) { Lease = _service, UsesDelegation = true };
         MountStack stack = new(_service, options, Now, timers.After, new TestLog().Add);
         (_mutator, _files) = (stack.Mutator, stack.Files);
         for (int i = 0; i < 10; i++)

@@ -50,7 +50,7 @@ internal sealed class VolatileDrive : IDisposable
     {
         Connection connection = new(this, new ClientId(Limits.FirstClientId + _connections.Count));
         _connections.Add(connection);
-        FileSystemOptions options = new(1_000_000, Strict: false, FileSystemFixture.Root)
+        MountStackOptions options = new(1_000_000, Strict: false, FileSystemFixture.Root)
         {
             Lease = connection,
             UsesDelegation = delegates,
@@ -140,7 +140,7 @@ internal sealed class VolatileDrive : IDisposable
         TouchedParts parts = new();
         int length = _service.Execute(context with { Parts = parts }, operation, _result);
         _result.AsSpan(sizeof(int), length - sizeof(int)).CopyTo(body);
-        InvokeResult result = new((Errno)BitConverter.ToInt32(_result), length - sizeof(int), IsLeased: true);
+        InvokeResult result = new((Errno)BitConverter.ToInt32(_result), length - sizeof(int), MayBeKept: true);
         if (!readOnly)
         {
             _log.Add((context, operation.ToArray()));
@@ -155,7 +155,7 @@ internal sealed class VolatileDrive : IDisposable
     }
 
     /// <summary>Executes an operation at once, and gives the result when time passes next.</summary>
-    private sealed class Connection(VolatileDrive drive, ClientId id) : IInvoker, IResultLease
+    private sealed class Connection(VolatileDrive drive, ClientId id) : IInvoker, ICacheLease
     {
         public ClientId Id => id;
         public bool HasLost { get; set; }

@@ -21,6 +21,17 @@ public sealed class EarlierProgramTests : IDisposable
     }
 
     [Fact]
+    public void A_program_uses_the_drive_through_the_released_types_of_the_mount()
+    {
+        using var drive = new Fuse.FileSystemFixture();
+        byte[] content = [.. Enumerable.Range(0, 100_000).Select(i => (byte)i)];
+        (byte[] read, ulong size) = drive.Wait(EarlierFiles.WriteAndReadAsync(drive.Invoker, content,
+            () => drive.Loop.Now.MonotonicMicros, drive.Loop.AddTimer));
+        Assert.Equal(content, read);
+        Assert.Equal((ulong)content.Length, size);
+    }
+
+    [Fact]
     public async Task A_host_that_syncs_its_vote_log_in_the_background_may_then_rotate_it()
     {
         using VoteLogFile log = VoteLogFile.Open(Directory.CreateDirectory(_directory.File("replica")).FullName);

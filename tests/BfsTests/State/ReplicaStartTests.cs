@@ -5,6 +5,7 @@ using BfsSim;
 using BfsSim.Nodes;
 using BfsSim.Storage;
 using Microsoft.Extensions.Logging.Abstractions;
+using OpenMode = BfsCore.Hosting.Storage.OpenMode;
 
 namespace BfsTests.State;
 

@@ -1,6 +1,7 @@
 using BfsCore.Hosting.Storage;
 using BfsSim;
 using BfsSim.Storage;
+using OpenMode = BfsCore.Hosting.Storage.OpenMode;
 
 namespace BfsTests.State;
 

@@ -6,7 +6,7 @@ using BfsCore.FileProtocol;
 using BfsCore.State;
 using BfsReplica.Snfsd;
 using BfsTests.Fuse;
-using Caller = BfsClient.Vfs.Caller;
+using Caller = BfsClient.FileSystem.Caller;
 
 namespace BfsTests.Windows;
 

@@ -4,38 +4,11 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Vfs;
 
-/// <summary>The user behind a call.</summary>
-/// <param name="Pid">The calling thread, whose supplementary groups apply; 0 if unknown.</param>
-/// <param name="Call">Identifies the call for interruption; null if it cannot be interrupted.</param>
-public readonly record struct Caller(uint Uid, uint Gid, uint Pid = 0, CallToken? Call = null)
-{
-    /// <summary>
-    /// The kernel has allowed it more than its user may do: see <see cref="FileLimits.CapableGroup"/>.
-    /// </summary>
-    public bool IsCapable { get; init; }
-}
-
-/// <summary>The reply to a Statfs.</summary>
-public readonly record struct DriveStatistics(uint BlockBytes, uint NameMax, ulong Blocks, ulong BlocksFree,
-    ulong BlocksAvailable, ulong Inodes, ulong InodesFree);
-
-/// <summary>An entry of a listing, valid until the directory is read further.</summary>
-/// <param name="nextCookie">Where the listing continues after this entry.</param>
-/// <param name="hasValidAttributes">False if the attributes may lack local writes or mutations.</param>
-public readonly ref struct DirectoryEntry(ulong nextCookie, FileAttributes attributes, bool hasValidAttributes,
-    ReadOnlySpan<byte> name)
-{
-    public ulong NextCookie { get; } = nextCookie;
-    public FileAttributes Attributes { get; } = attributes;
-    public bool HasValidAttributes { get; } = hasValidAttributes;
-    public ReadOnlySpan<byte> Name { get; } = name;
-}
-
 /// <summary>
 /// The file operations that a front end (FUSE, Dokan) turns its system's calls into. Used by the loop's thread only.
 /// Names and paths are bytes; arguments passed as spans are copied before the call returns. Errors are Linux's.
 /// </summary>
-internal interface IFileOperations
+internal interface IVfsOperations
 {
     ValueTask<Outcome<FileAttributes>> LookupAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name);
 

@@ -9,7 +9,7 @@ namespace BfsClient.Vfs;
 /// <param name="AttributeMicros">The TTL of unleased attributes, microseconds; 0: they are never served.</param>
 /// <param name="Strict">Single operations are linearizable: no write-back, appends at the real end.</param>
 /// <param name="Self">The user of operations without a caller.</param>
-internal sealed record FileSystemOptions(long AttributeMicros, bool Strict, Caller Self)
+internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Caller Self)
 {
     /// <summary>Written data is durable when its file is closed.</summary>
     public bool SyncsOnClose { get; init; }
@@ -18,7 +18,7 @@ internal sealed record FileSystemOptions(long AttributeMicros, bool Strict, Call
     /// Null if nothing may be cached under a lease. With one, the invoker must never fail an operation that may still
     /// be executed.
     /// </summary>
-    public IResultLease? Lease { get; init; }
+    public ICacheLease? Lease { get; init; }
 
     /// <summary>Requests the delegation, and predicts results under it. Needs <see cref="Lease"/>.</summary>
     public bool UsesDelegation { get; init; }
@@ -44,11 +44,11 @@ internal sealed record FileSystemOptions(long AttributeMicros, bool Strict, Call
     public bool MayPrefetch => !Strict && AttributeMicros > 0;
 
     /// <param name="lease">The invoker's, if it has one.</param>
-    public static FileSystemOptions For(MountOptions mount, Caller self, IResultLease? lease)
+    public static MountStackOptions For(MountOptions mount, Caller self, ICacheLease? lease)
     {
         // A soft mount fails operations that may be executed later; a strict one must not rely on clocks.
         lease = mount.Strict || mount.SoftTimeoutMillis > 0 ? null : lease;
-        return new FileSystemOptions(mount.AttributeMillis * 1000, mount.Strict, self)
+        return new MountStackOptions(mount.AttributeMillis * 1000, mount.Strict, self)
         {
             SyncsOnClose = mount.Synchronous,
             Lease = lease,
