@@ -4,7 +4,7 @@ using System.Security.Principal;
 
 namespace BfsClient.Dokan;
 
-/// <summary>Between the text of <see cref="Windows.SecurityText"/> and the descriptors of Windows.</summary>
+/// <summary>Converts between the text of <see cref="Windows.SecurityText"/> and the descriptors of Windows.</summary>
 [SupportedOSPlatform("windows")]
 internal static class Descriptors
 {

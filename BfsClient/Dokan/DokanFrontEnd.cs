@@ -21,7 +21,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
         "install Dokany 2 (Dokan_x64.msi of https://github.com/dokan-dev/dokany/releases), "
         + "restart Windows if it asks for it, and mount again";
 
-    /// <summary>As long as Windows shows labels.</summary>
+    /// <summary>The maximum length of a volume label.</summary>
     private const int MaxLabel = 32;
 
     /// <summary>"B:\"</summary>
@@ -30,7 +30,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     /// <summary>An error names at most this many open files.</summary>
     private const int MaxNamed = 5;
 
-    /// <summary>What Windows needs to free a letter before it can be assigned again.</summary>
+    /// <summary>The time that Windows needs to release a drive letter.</summary>
     private static readonly TimeSpan s_beforeAnotherMount = TimeSpan.FromSeconds(1);
 
     private readonly SleepWatch _sleep = new(loop, sleepBeat ?? TimeSpan.FromSeconds(5));
@@ -101,7 +101,7 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
         return "";
     }
 
-    /// <summary>Dokan has mounted the drive, perhaps elsewhere than it was asked to.</summary>
+    /// <summary>Dokan has mounted the drive, possibly not at the requested mount point.</summary>
     public void OnMounted(string where) => _mountedOn = where;
 
     public void OnUnmounted() => loop.Post(() =>

@@ -13,7 +13,7 @@ using WinAttributes = System.IO.FileAttributes;
 namespace BfsClient.Dokan;
 
 /// <summary>What Windows shows of the drive as a volume.</summary>
-/// <param name="Serial">The same for the same drive, wherever it is mounted: programs know files by it.</param>
+/// <param name="Serial">Stable across mounts of a drive: programs identify files by it.</param>
 internal sealed record Volume(string Label, uint Serial);
 
 /// <summary>
@@ -42,16 +42,16 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     /// </summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>The drive is there; called on a thread of Dokan's.</summary>
+    /// <summary>The drive is mounted; called on a thread of Dokan's.</summary>
     public Action<string>? WhenMounted { get; init; }
 
-    /// <summary>The drive is gone, whoever unmounted it; called on a thread of Dokan's.</summary>
+    /// <summary>The drive was unmounted, by any process; called on a thread of Dokan's.</summary>
     public Action? WhenUnmounted { get; init; }
 
     /// <summary>Takes internal errors of calls, on the loop's thread.</summary>
     public FailureLog? Failures { get; init; }
 
-    /// <summary>Listings are whole before they are handed over.</summary>
+    /// <summary>Listings are read completely before they are returned.</summary>
     public int DirectoryListingTimeoutResetIntervalMs => 0;
 
     /// <summary>
@@ -185,7 +185,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
     public Status SetAllocationSize(ReadOnlyNativeMemory<char> fileNamePtr, long length, ref DokanFileInfo info) =>
         Ask(info, file => files.SetAllocationAsync(file, length));
 
-    /// <summary>Windows' driver keeps locks, unless it is told not to.</summary>
+    /// <summary>By default the driver manages byte-range locks.</summary>
     public Status LockFile(ReadOnlyNativeMemory<char> fileNamePtr, long offset, long length, ref DokanFileInfo info) =>
         Status.NotImplemented;
 
@@ -234,7 +234,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
             string list = descriptor.GetSecurityDescriptorSddlForm(AccessControlSections.Access);
             return Ask(info, file => files.SetSecurityAsync(file, list, security));
         }
-        // Owner and group cannot be changed; labels, attributes and audit rules are accepted and not kept.
+        // Owner and group cannot be changed; labels, attributes and audit rules are accepted and ignored.
         Answer<string> text = Ask(info, file => files.SecurityAsync(file, security));
         return text.Status != NtStatus.Success || Descriptors.HaveSameOwners(text.Value, descriptor, sections)
             ? StatusOf(text.Status) : Status.AccessDenied;
@@ -322,7 +322,7 @@ internal sealed class DokanOperations(EventLoop loop, WindowsFileSystem files, V
 #pragma warning restore CA1031
             {
                 answer.SetException(new Win32Exception(DeviceError));
-                // Thrown from here it would end the process before the relay has said why.
+                // An exception here would end the process before the relay logs the cause.
                 loop.Post(() =>
                 {
                     if (e is UntrustedStateException)

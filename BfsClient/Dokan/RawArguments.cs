@@ -30,7 +30,7 @@ internal sealed unsafe class RawArguments
 
     public RawArguments(DokanInstance instance)
     {
-        // DokanNet has no public way to the table. Its version is pinned, and every test of DokanTests comes by here.
+        // DokanNet does not expose the table. Its version is pinned, and every test of DokanTests runs this.
         var memory = (SafeHandle)typeof(DokanInstance)
             .GetProperty("DokanOperations", BindingFlags.Instance | BindingFlags.NonPublic)!.GetValue(instance)!;
         nint* table = (nint*)memory.DangerousGetHandle();

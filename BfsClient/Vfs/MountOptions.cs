@@ -7,7 +7,7 @@ namespace BfsClient;
 /// <summary>The options of a mount, as "-o" and fstab give them; docs/using.md describes them.</summary>
 public sealed record MountOptions
 {
-    /// <summary>Users other than the one who mounts may use the drive.</summary>
+    /// <summary>Users other than the mounting one may access the drive.</summary>
     public bool AllowOther { get; init; }
 
     public bool ReadOnly { get; init; }
@@ -22,31 +22,31 @@ public sealed record MountOptions
     /// <summary>No caching: every single operation is linearizable.</summary>
     public bool Strict { get; init; }
 
-    /// <summary>Files have extended attributes; then the kernel and "ls -l" ask for those of each.</summary>
+    /// <summary>Enables extended attributes, which the kernel and "ls -l" then query for each file.</summary>
     public bool ExtendedAttributes { get; init; }
 
-    /// <summary>A call that changes something returns when the replicas have executed it.</summary>
+    /// <summary>A mutation returns when the replicas have executed it.</summary>
     public bool Synchronous { get; init; }
 
-    /// <summary>Calls come over io_uring if the kernel offers that.</summary>
+    /// <summary>Uses FUSE over io_uring if the kernel supports it.</summary>
     public bool OverIoUring { get; init; } = true;
 
-    /// <summary>After this a call ends with EIO, milliseconds; 0: calls wait for ever.</summary>
+    /// <summary>The timeout after which a call fails with EIO, milliseconds; 0: none.</summary>
     public long SoftTimeoutMillis { get; init; }
 
-    /// <summary>How long the kernel may use attributes without asking, milliseconds.</summary>
+    /// <summary>The TTL of the kernel's attribute cache, milliseconds.</summary>
     public long AttributeMillis { get; init; } = 1000;
 
-    /// <summary>How long the kernel may use a name without asking, milliseconds.</summary>
+    /// <summary>The TTL of the kernel's dentry cache, milliseconds.</summary>
     public long EntryMillis { get; init; } = 1000;
 
-    /// <summary>How far the kernel reads ahead, KiB.</summary>
+    /// <summary>The kernel's readahead, KiB.</summary>
     public int ReadaheadKib { get; init; } = 1024;
 
     /// <summary>What the mount table shows as the source.</summary>
     public string Source { get; init; } = "bfs";
 
-    /// <summary>Whom everybody on a Windows machine is on the drive; null: its owner.</summary>
+    /// <summary>The uid to which all users of a Windows machine are mapped; null: the drive's owner.</summary>
     public uint? Uid { get; init; }
 
     /// <summary>The group that goes with <see cref="Uid"/>.</summary>
@@ -56,8 +56,8 @@ public sealed record MountOptions
     internal LogLevel? LogLevel { get; init; }
 
     /// <summary>
-    /// Words of fstab that others understand, that say what is the case anyway, or that are about encrypted files, of
-    /// which there are none.
+    /// Ignored options of fstab: those for other programs, those that state a default, and those for encrypted files,
+    /// of which there are none.
     /// </summary>
     private static readonly HashSet<string> s_ignored =
     [
@@ -66,12 +66,12 @@ public sealed record MountOptions
         "silent", "loud", "default_permissions", "hard", "nonempty", "inlinecrypt",
     ];
 
-    /// <summary>Reads "a,b=c". Later words win over earlier ones.</summary>
-    /// <param name="error">What is wrong, for people; empty on success.</param>
+    /// <summary>Reads "a,b=c". Later options override earlier ones.</summary>
+    /// <param name="error">An error message; empty on success.</param>
     public static bool TryParse(string text, out MountOptions options, out string error) =>
         TryParse(text, new MountOptions(), out options, out error);
 
-    /// <param name="basis">What holds where the words say nothing.</param>
+    /// <param name="basis">The defaults.</param>
     public static bool TryParse(string text, MountOptions basis, out MountOptions options, out string error)
     {
         options = basis;

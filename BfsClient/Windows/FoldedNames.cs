@@ -24,7 +24,7 @@ internal sealed class FoldedNames(IVfsOperations files, Caller caller, Func<long
     private readonly Dictionary<FileHandle, Listed> _listed = [];
 
     /// <summary>
-    /// How the name is spelled on the drive; null if there is none like it. Of several the first in their order.
+    /// The name's spelling on the drive, the first in sort order if several match; null if none does.
     /// </summary>
     public async ValueTask<Outcome<string?>> FindAsync(FileHandle directory, string name)
     {
@@ -56,7 +56,7 @@ internal sealed class FoldedNames(IVfsOperations files, Caller caller, Func<long
         return new Outcome<string?>(Errno.Ok, listed.Names.GetValueOrDefault(WindowsName.Fold(name)));
     }
 
-    /// <summary>This mount has made the name.</summary>
+    /// <summary>This mount has created the name.</summary>
     public void Added(FileHandle directory, string name) =>
         _listed.GetValueOrDefault(directory)?.Follow(name, isThere: true);
 
@@ -74,7 +74,8 @@ internal sealed class FoldedNames(IVfsOperations files, Caller caller, Func<long
 
         public long FollowUntil { get; set; }
 
-        /// <remarks>If the directory is as it was listed, followed changes were lost in a power failure.</remarks>
+        /// <remarks>If the directory still matches its listing, the local updates were lost in a power
+        /// failure.</remarks>
         public bool Counts(long ctime, long now) =>
             !_outdated && (_followed ? ctime != ctimeNanos && now < FollowUntil : ctime == ctimeNanos);
 

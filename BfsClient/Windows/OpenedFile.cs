@@ -11,13 +11,13 @@ internal sealed class OpenedFile
 
     public required Place Place { get; set; }
 
-    /// <summary>For reading and writing; null if that was not asked for.</summary>
+    /// <summary>For reading and writing; null if that access was not requested.</summary>
     public OpenFile? Data { get; init; }
 
     /// <summary>See <see cref="CreateOptions.WriteThrough"/>.</summary>
     public bool WritesThrough { get; set; }
 
-    /// <summary>See <see cref="KeptWriteTimes"/>.</summary>
+    /// <summary>See <see cref="PinnedWriteTimes"/>.</summary>
     public bool KeepsWriteTime { get; set; }
 
     /// <summary>
@@ -47,7 +47,7 @@ internal readonly record struct FileDetails(System.IO.FileAttributes Attributes,
     public const uint AnyPermission = 0x1FF;
 
     /// <param name="isLink">
-    /// It was reached through a link: of a directory, programs that delete trees should know.
+    /// It was reached through a link. Programs that delete trees need to know that of a directory.
     /// </param>
     public static FileDetails Of(in FileAttributes file, bool isLink)
     {
@@ -58,7 +58,7 @@ internal readonly record struct FileDetails(System.IO.FileAttributes Attributes,
                 System.IO.FileAttributes.Directory | System.IO.FileAttributes.ReparsePoint,
             ModeBits.Directory => System.IO.FileAttributes.Directory,
             ModeBits.Regular => IsReadOnly(file) ? System.IO.FileAttributes.ReadOnly : System.IO.FileAttributes.Normal,
-            // Devices, pipes, sockets, and links that lead nowhere: nothing to read here.
+            // Devices, pipes, sockets, and dangling links have no content here.
             _ => System.IO.FileAttributes.System,
         };
         long length = type == ModeBits.Regular ? (long)file.SizeBytes : 0;

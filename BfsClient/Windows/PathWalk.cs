@@ -53,7 +53,7 @@ internal sealed class PathWalk(IVfsOperations files, Caller caller, FoldedNames 
     private const int MaxLinks = 40;
 
     /// <summary>Finds the directory that has, or would have, the last name of a path; the root has none.</summary>
-    /// <returns>ENOENT or ENOTDIR if there is no such directory, EINVAL if a name cannot be one.</returns>
+    /// <returns>ENOENT or ENOTDIR if there is no such directory, EINVAL for an invalid name.</returns>
     public async ValueTask<Outcome<(Route Parent, string Name)>> FindParentAsync(string path)
     {
         string[] names = path.Split('\\', StringSplitOptions.RemoveEmptyEntries);
@@ -125,7 +125,7 @@ internal sealed class PathWalk(IVfsOperations files, Caller caller, FoldedNames 
         {
             return read.Failed ? read.Error : route.Links > MaxLinks ? Errno.ELOOP : Errno.ENOENT;
         }
-        // Latin-1 keeps bytes apart, whatever they mean.
+        // Latin-1 maps each byte to one character, whatever the encoding.
         foreach (string name in Encoding.Latin1.GetString(target, 0, read.Value).Split('/',
             StringSplitOptions.RemoveEmptyEntries))
         {

@@ -14,7 +14,7 @@ internal sealed partial class WindowsFileSystem
     /// <summary>Bytes that may be written before free space is queried again.</summary>
     private long _roomBytes;
 
-    /// <summary>Held from asking for a file's size until the write that depends on it is queued.</summary>
+    /// <summary>Held from the query for a file's size until the write that depends on it is queued.</summary>
     private readonly AsyncMutex _atEnd = new();
 
     /// <summary>Bytes read; none at the end of the file and after it.</summary>

@@ -179,7 +179,7 @@ internal sealed partial class WindowsFileSystem
         {
             _folded.Removed(parent, file.Place.Name);
         }
-        // A directory that was opened to be deleted on closing stays if there is something in it.
+        // A directory that was opened for delete-on-close stays if it is not empty.
         return error == Errno.ENOTEMPTY ? Errno.Ok : error;
     }
 }

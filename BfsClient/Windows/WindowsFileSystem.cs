@@ -27,18 +27,18 @@ internal sealed partial class WindowsFileSystem
     private readonly FoldedNames _folded;
     private readonly PathWalk _walk;
     private readonly Permissions _permissions;
-    private readonly KeptWriteTimes _times;
+    private readonly PinnedWriteTimes _times;
     private readonly HashSet<OpenedFile> _open = [];
 
     /// <param name="caller">The credentials of all users of this machine.</param>
-    /// <param name="nowMicros">A clock that never goes back, microseconds.</param>
+    /// <param name="nowMicros">A monotonic clock, microseconds.</param>
     public WindowsFileSystem(IVfsOperations files, Caller caller, Func<long> nowMicros)
     {
         (_files, _caller) = (files, caller);
         _folded = new FoldedNames(files, caller, nowMicros);
         _walk = new PathWalk(files, caller, _folded);
         _permissions = new Permissions(files, caller);
-        _times = new KeptWriteTimes(files, caller);
+        _times = new PinnedWriteTimes(files, caller);
     }
 
     /// <summary>Reports a path and an error that can no longer be returned to a program.</summary>

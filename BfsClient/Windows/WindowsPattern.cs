@@ -1,7 +1,7 @@
 namespace BfsClient.Windows;
 
 /// <summary>
-/// Whether a name fits a pattern of a search, as [MS-FSA] section 2.1.4.4 has it. Beside * and ? there are three
+/// Matches a name against a search pattern ([MS-FSA] section 2.1.4.4). Beside * and ? there are three
 /// characters into which Windows turns what DOS programs mean by "*.", "?" and ".".
 /// </summary>
 internal static class WindowsPattern

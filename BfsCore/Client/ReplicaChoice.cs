@@ -74,7 +74,7 @@ internal sealed class ReplicaChoice(int n, int quorum)
     }
 
     /// <summary>Those preferred do not agree, or not in time: all are asked next.</summary>
-    public void NotEnough() => _readsLeft = 0;
+    public void AskAllNext() => _readsLeft = 0;
 
     public void Succeeded(int replica) => _failures[replica] = 0;
 

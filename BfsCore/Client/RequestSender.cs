@@ -200,7 +200,7 @@ internal sealed class RequestSender
         }
         else
         {
-            _choice.NotEnough();
+            _choice.AskAllNext();
             AskAll(slot);
         }
     }
@@ -311,7 +311,7 @@ internal sealed class RequestSender
         if (preferredOnly)
         {
             _choice.Failed(slot.AnyReply ? unanswered : 0);
-            _choice.NotEnough();
+            _choice.AskAllNext();
         }
         if (preferredOnly && unanswered != 0 && (resultIsComing || (slot.Unanswered & replier) == 0))
         {

@@ -2,10 +2,12 @@ using BfsCore.Crypto;
 
 namespace BfsCore.Hosting.Clients;
 
-/// <summary>One of the cluster's clients, with its key: nobody else on this machine is that client meanwhile.</summary>
+/// <summary>
+/// One of the cluster's clients, with its key: no other process on this machine can use it meanwhile.
+/// </summary>
 internal sealed class ClientIdentity : IDisposable
 {
-    /// <summary>Those of this process: the kernel's lock keeps out other processes only.</summary>
+    /// <summary>The clients that this process uses: the kernel's lock excludes only other processes.</summary>
     private static readonly HashSet<string> s_taken = [];
 
     private readonly string _path;
@@ -26,12 +28,12 @@ internal sealed class ClientIdentity : IDisposable
 
     public FileCounter Counter => _signer.Counter;
 
-    /// <summary>Takes the first that is free and whose key is here.</summary>
+    /// <summary>Takes a free client whose key is on this machine.</summary>
     /// <exception cref="ClusterFileException">There is none, or a key cannot be used.</exception>
     public static ClientIdentity Take(ClusterDirectory directory, ClusterConfig config)
     {
         Directory.CreateDirectory(directory.Clients);
-        // The last first: people mount drives as the first.
+        // In descending order, since mounts take the lowest ids.
         ClientId[] here = [.. config.Clients.Where(client => client.Exists).Select(client => client.Id).Reverse()
             .Where(id => File.Exists(directory.ClientKey(id)))];
         foreach (ClientId id in here)

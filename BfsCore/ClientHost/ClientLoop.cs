@@ -6,7 +6,7 @@ using BfsCore.Messages;
 namespace BfsCore.Hosting.Clients;
 
 /// <summary>
-/// The thread that owns a <see cref="BftClient"/> and its socket. Callers leave their operations in a queue; the client
+/// The thread that owns a <see cref="BftClient"/> and its socket. Callers enqueue their operations; the client
 /// takes as many at a time as it has slots.
 /// </summary>
 internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient, IAsyncDisposable
@@ -22,7 +22,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
     private long _losses;
     private int _isWoken;
 
-    /// <summary>Why nothing can be invoked any more.</summary>
+    /// <summary>The failure that has ended the loop.</summary>
     private volatile Exception? _failure;
 
     public ClientLoop(ClusterDirectory directory, ClusterConfig config, ClientIdentity identity)
@@ -68,7 +68,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
         _arrived.Enqueue(invocation);
         if (_failure is not null)
         {
-            // The thread may have ended before this one came.
+            // The thread may have exited before this operation was enqueued.
             FailAll();
         }
         else if (Interlocked.Exchange(ref _isWoken, 1) == 0)
@@ -105,7 +105,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
 
     void ILoopClient.Flush()
     {
-        // Here and not where one completes: its slot is free only after that.
+        // Not in the completion handler: the slot is freed only after that returns.
         while (_client.FreeSlots > 0 && _arrived.TryDequeue(out Invocation? next))
         {
             if (next.Task.IsCompleted)
@@ -137,7 +137,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
         }
         catch (Exception e)
         {
-            // The counter of signatures cannot be kept, for example. Callers are told.
+            // For example, the signature counter cannot be saved. Callers get the exception.
             failure = e;
         }
         // From here on nobody uses the loop.
@@ -163,7 +163,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
         }
     }
 
-    /// <summary>An operation, and who waits for its result.</summary>
+    /// <summary>An operation and its completion source.</summary>
     private sealed class Invocation : TaskCompletionSource<byte[]>
     {
         private readonly CancellationTokenRegistration _registration;

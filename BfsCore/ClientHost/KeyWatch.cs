@@ -16,7 +16,7 @@ internal sealed class KeyWatch(EventLoop loop, BftClient client, Action<ulong> s
 
     private Task<ulong>? _asking;
 
-    /// <summary>For people: what has happened, and how to go on.</summary>
+    /// <summary>The error message, with its remedy.</summary>
     public static string Explain(ClientId id) => $"the key of client {id.Value} was used on another machine, or this "
         + "machine was restored from a snapshot. Give each machine its own key (bfs client add); then connect or mount "
         + "again, which takes the key back";

@@ -54,10 +54,10 @@ public sealed class ServiceClient : IAsyncDisposable
 
     /// <summary>Has the replicas execute an operation, once.</summary>
     /// <param name="operation">
-    /// At most <see cref="Limits.MaxOperationBytes"/>; not to be changed before the result is there.
+    /// At most <see cref="Limits.MaxOperationBytes"/>; must not change until the result arrives.
     /// </param>
     /// <param name="cancellation">
-    /// Ends the waiting. The operation may be executed all the same, now or later: a request cannot be recalled.
+    /// Cancels the wait. The operation may still be executed: a request cannot be recalled.
     /// </param>
     /// <returns>Its result, which enough replicas agree on.</returns>
     public Task<byte[]> InvokeAsync(ReadOnlyMemory<byte> operation, CancellationToken cancellation = default) =>
@@ -79,7 +79,7 @@ public sealed class ServiceClient : IAsyncDisposable
     /// <param name="operation">
     /// One that the service takes as read-only; others are executed too, and take longer.
     /// </param>
-    /// <param name="cancellation">Ends the waiting.</param>
+    /// <param name="cancellation">Cancels the wait.</param>
     public Task<byte[]> QueryAsync(ReadOnlyMemory<byte> operation, CancellationToken cancellation = default) =>
         _loop.InvokeAsync(operation, RequestKind.ReadOnly, cancellation);
 
@@ -90,7 +90,7 @@ public sealed class ServiceClient : IAsyncDisposable
         _identity.Dispose();
     }
 
-    /// <returns>The members, which may have changed while this machine was away.</returns>
+    /// <returns>The members, which may have changed while this machine was offline.</returns>
     private static async Task<ClusterConfig> AwaitQuorumAsync(ClusterDirectory directory, ClusterConfig config,
         CancellationToken cancellation)
     {

@@ -7,7 +7,7 @@ public static partial class MutantList
 
     private static readonly Mutant[] _leases =
     [
-        new("lease-wait", "no reply shows a change before those know who may have kept what was there",
+        new("lease-wait", "no reply shows a change before the caches of lease holders are invalidated",
             "protocol.md, Leases", Engine("StateMachine/LeaseTable"),
             "holder.FirstPending <= Math.Max(change, _everything)", "holder.FirstPending < 0"),
         new("lease-reads", "nor does a read", "protocol.md, Leases", Engine("Clients/ReadOnlyRequests"),
@@ -24,11 +24,11 @@ public static partial class MutantList
         {
             Survives = "as lease-restart",
         },
-        new("lease-anew", "a lease that is asked for anew releases no reply", "protocol.md, Leases",
+        new("lease-anew", "a lease that is requested again releases no reply", "protocol.md, Leases",
             Engine("StateMachine/LeaseTable"), "holder.Incarnation = NewIncarnation();",
             "holder.Begin(NewIncarnation(), _nowMicros);")
         {
-            Survives = "takes a client that begins anew while a reply waits for it; LeaseTableTests sees it",
+            Survives = "takes a client that restarts while a reply waits for it; LeaseTableTests sees it",
         },
         new("lease-quorum", "what is kept rests on promises of 2f+1 replicas (one)", "protocol.md, Leases",
             ClientLeaseFile,

@@ -15,7 +15,7 @@ public static partial class MutantList
             "if (message.Children.IsEmpty)") { Stops = true },
         new("data", "pages are checked against their digests", "§5.3.2, pitfall 28", TransferFile,
             "if (digests[position] != item.PageDigests![child])", "if (digests.IsEmpty)"),
-        new("diverged", "a replica whose state differs from a quorum's fetches it anew", "§5.3.3",
+        new("diverged", "a replica whose state differs from a quorum's fetches it again", "§5.3.3",
             Engine("Checkpoints/CheckpointAgreement"), "machine.MarkDiverged();", "")
         {
             Survives = "nothing in the simulator changes the memory of a running replica",

@@ -33,7 +33,7 @@ internal sealed class Disk(Run run, string image, string mountPoint)
 
     public void LosePower() => Posix.ShutDown(mountPoint);
 
-    /// <summary>Mounts it anew after <see cref="LosePower"/>.</summary>
+    /// <summary>Remounts it after <see cref="LosePower"/>.</summary>
     public void Restart()
     {
         Detach();

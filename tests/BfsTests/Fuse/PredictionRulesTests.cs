@@ -76,7 +76,7 @@ public sealed class PredictionRulesTests : IDisposable
     [InlineData(14, 5, 100, false, 3)]
     [Trait("Category", "Slow")]
     public void Results_are_as_predicted_and_no_mount_sees_less_than_was_acknowledged(ulong seed, int together,
-        int leastForeseen,
+        int minPredicted,
         bool hasLimits = false, int? version = null)
     {
         _service.Version = version ?? _service.Version;
@@ -106,7 +106,7 @@ public sealed class PredictionRulesTests : IDisposable
             }
         }
         Assert.Equal((0, 0), (_invoker.Mispredicted, _lost.Count));
-        Assert.InRange(_invoker.Predicted, leastForeseen, 40_000);
+        Assert.InRange(_invoker.Predicted, minPredicted, 40_000);
     }
 
     private void SetLimit(SimRandom random)

@@ -139,7 +139,7 @@ public sealed class CapabilityTests : IClassFixture<SharedCluster>, IDisposable
             print(oct(os.stat(f).st_mode))'
             """));
 
-    /// <summary>The kernel lets these calls pass, as it would for who has capabilities.</summary>
+    /// <summary>The kernel lets these calls pass, as it would for a caller with capabilities.</summary>
     [Fact]
     public void Who_has_just_lost_a_right_on_another_machine_is_not_taken_for_capable()
     {

@@ -37,7 +37,7 @@ public sealed class PartitionTests : IDisposable
     {
         string drive = _cluster.Start("--size", "128M").Mount();
         _cluster.Work(drive, "echo before > file");
-        // Who waits for something when the links are cut may still leave the view.
+        // A replica with a pending request when the links are cut may still leave the view.
         WaitFor(() =>
         {
             string before = Executed();

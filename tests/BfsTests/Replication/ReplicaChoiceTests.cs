@@ -20,7 +20,7 @@ public sealed class ReplicaChoiceTests
         Assert.Equal(All, choice.NextReaders());
         choice.AnsweredFirst(0b0111);
         Assert.Equal(0b0111ul, choice.NextReaders());
-        choice.NotEnough();
+        choice.AskAllNext();
         Assert.Equal(All, choice.NextReaders());
     }
 

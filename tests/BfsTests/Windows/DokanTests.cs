@@ -304,7 +304,7 @@ public class DokanTests
         {
             string path = NewPath();
             (WindowsModel.Node? parent, _) = model.Find(path);
-            // Dokan's driver does not tell who has opened something below a directory that it is renamed.
+            // Dokan's driver does not tell open handles below a directory that it is renamed.
             if (handle.Node.DeletePending || parent is { DeletePending: true } || parent?.IsBelow(handle.Node) == true
                 || handle.Node.Children.Values.Any(c => c.IsInUse))
             {

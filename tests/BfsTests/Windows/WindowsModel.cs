@@ -117,7 +117,7 @@ internal sealed class WindowsModel
         return node.Handles.Any(h => Conflicts(h, wanted) || Conflicts(wanted, h)) ? NtStatus.SharingViolation
             : NtStatus.Success;
 
-        // Who asks for attributes only conflicts with nobody.
+        // An open for attributes only conflicts with no other.
         static bool Conflicts(Handle one, Handle other) => (other.Reads || other.Writes || other.Deletes)
             && ((one.Reads && (other.Share & 1) == 0) || (one.Writes && (other.Share & 2) == 0)
                 || (one.Deletes && (other.Share & 4) == 0));

@@ -9,7 +9,7 @@ namespace BfsClient.Windows;
 /// ([MS-FSA] section 2.1.5.15.2). The replicas date every write, so the time is remembered here, shown in place of
 /// theirs, and restored when the handle is flushed or closed.
 /// </summary>
-internal sealed class KeptWriteTimes(IVfsOperations files, Caller caller)
+internal sealed class PinnedWriteTimes(IVfsOperations files, Caller caller)
 {
     private readonly Dictionary<FileHandle, Kept> _kept = [];
 
@@ -46,11 +46,11 @@ internal sealed class KeptWriteTimes(IVfsOperations files, Caller caller)
         {
             Discard(file);
         }
-        // Only the owner sets times; another writer's data counts all the same.
+        // Only the owner sets times; another user's write succeeds regardless.
         return error == Errno.EPERM ? Errno.Ok : error;
     }
 
-    /// <summary>The file has got another time, which stays.</summary>
+    /// <summary>The file's time was set again, and must not be restored.</summary>
     public void Discard(FileHandle file) => _kept.Remove(file);
 
     public void Clear() => _kept.Clear();
