@@ -79,6 +79,12 @@ small delegations not_lost    FILES=1 WRITES=3 VARIANT=BASE_OF_FIRST_GRANT
 small delegations not_undone  FILES=1 VARIANT=EXTEND_BEGINS
 small delegations not_lost    FILES=1 VARIANT=LATE_IGNORES_HOLDERS
 small delegations not_undone  FILES=1 EXPIRIES=0 FAILURES=1 VARIANT=TURN_SUFFICES
+small waivers    holds        TICKS=5
+full  waivers    holds        TICKS=6
+small waivers    current      TICKS=5 VARIANT=ENDS_WHEN_UNLISTED
+small waivers    current      TICKS=5 VARIANT=END_KEEPS_CACHE
+small waivers    current      TICKS=5 VARIANT=END_KEEPS_PROMISE
+small waivers    current      TICKS=5 VARIANT=OLD_LEASE_COUNTS
 CUT
 }
 
@@ -140,7 +146,7 @@ case "${1:-}" in
   "") ;;
   --quick) mode=quick; shift ;;
   --only | --trace)
-    [ -f "$BFS_ROOT/models/${2:-}.pml" ] || misused "$1 needs a model: durability, members, chain or delegations"
+    [ -f "$BFS_ROOT/models/${2:-}.pml" ] || misused "$1 needs a model: durability, members, chain, delegations or waivers"
     mode=${1#--} chosen=$2
     shift 2
     ;;

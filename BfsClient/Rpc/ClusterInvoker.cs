@@ -2,6 +2,7 @@ using BfsClient.Async;
 using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.Client;
+using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
@@ -38,6 +39,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         (_loop, _config, _transport) = (loop, config, transport);
         _client = new BftClient(id, config, transport, new SystemEntropy(), exchange, this);
         _client.OperationsLost = ReportRollback;
+        _client.Lease.MayWaive = DelegationWire.SignalsNoRecall;
         _client.Start(loop.Now);
         loop.AddReader(transport.Descriptor, () => transport.Receive(this));
         loop.AddClient(this);

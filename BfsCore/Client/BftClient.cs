@@ -25,6 +25,7 @@ public sealed class BftClient
     private readonly ClientClock _clock = new();
     private readonly ClientSlots _slotPool;
     private readonly ClientSlot[] _slots;
+    private readonly LossDetector _losses = new();
     private readonly ClientKeys _keys;
     private readonly KeySchedule _schedule;
     private readonly ClientMembers _members;
@@ -43,7 +44,7 @@ public sealed class BftClient
         _schedule = new KeySchedule(config, _clock, links);
         _members = new ClientMembers(id, config, network, exchange, _keys, change => MembersChanged?.Invoke(change));
         Lease = new ClientLease(config.N, config.Quorum, SendLease);
-        var context = new ClientContext(id, config, _clock, _slotPool, _keys, _members, Lease, new LossDetector());
+        var context = new ClientContext(id, config, _clock, _slotPool, _keys, _members, Lease, _losses);
         _requests = new RequestSender(context, network, entropy, _schedule, links);
         _accusations = new ClientAccusations(id, _clock, _keys, _members, network);
         _replies = new ReplyCollector(context, _requests, new ReplyAuditor(context, _accusations), handler);
@@ -254,13 +255,15 @@ public sealed class BftClient
         _replies.ReleaseChecked();
     }
 
-    private void SendLease(int replica, long askedMicros, ulong incarnation, long told)
+    private void SendLease(int replica, long askedMicros, ulong incarnation, long told, ReadOnlySpan<ushort> waived)
     {
-        Span<byte> message = stackalloc byte[Messages.Lease.SizeBytes];
-        Messages.Lease.Write(message, askedMicros, incarnation, told, Id);
+        // Replicas before version 8 reject a LEASE with waivers.
+        waived = _losses.HasVerifiers ? waived : [];
+        Span<byte> message = stackalloc byte[Messages.Lease.SizeFor(waived.Length)];
+        Messages.Lease.Write(message, askedMicros, incarnation, told, Id, waived);
         if (_config.Mode != ClusterMode.NoRep)
         {
-            _keys.To(replica).Sign(message[..Messages.Lease.HeaderBytes], message[Messages.Lease.HeaderBytes..]);
+            _keys.To(replica).Sign(message[..^MessageHeader.TagBytes], message[^MessageHeader.TagBytes..]);
         }
         _network.SendToReplica(new ReplicaId(replica), message);
     }

@@ -27,7 +27,8 @@ public sealed class ClientLease
 
     private readonly int _quorum;
     private readonly Promise[] _promises;
-    private readonly Action<int, long, ulong, long> _ask;
+    private readonly Sender _ask;
+    private readonly LeaseWaivers _waivers;
 
     // Stamps of the parts that changed since everything did last.
     private readonly Dictionary<int, long> _changed = [];
@@ -38,19 +39,26 @@ public sealed class ClientLease
     private long _renewedMicros = -RenewMicros;
     private long _usedMicros = long.MinValue / 2;
 
-    /// <param name="ask">Sends a LEASE to a replica: when that is, which incarnation of a lease it has, and up to which
-    /// change it was told.</param>
-    internal ClientLease(int n, int quorum, Action<int, long, ulong, long> ask)
+    internal ClientLease(int n, int quorum, Sender ask)
     {
         (_quorum, _ask) = (quorum, ask);
         _promises = new Promise[n];
+        _waivers = new LeaseWaivers(quorum, TermMicros);
     }
+
+    /// <summary>Sends a LEASE, which acknowledges the invalidations up to <paramref name="told"/>.</summary>
+    internal delegate void Sender(int replica, long askedMicros, ulong incarnation, long told,
+        ReadOnlySpan<ushort> waived);
 
     private struct Promise
     {
         public ulong Incarnation;
         public long AskedMicros;
         public long UntilMicros;
+        public long RoundTripMicros;
+
+        // The last invalidation received, which tells retransmissions apart.
+        public long Told;
     }
 
     /// <summary>Moves with everything that changes. What is asked for now is of this stamp or a later one.</summary>
@@ -61,6 +69,15 @@ public sealed class ClientLease
 
     /// <summary>How often all cached results were invalidated because a replica's promise ended.</summary>
     public long Breaks { get; private set; }
+
+    /// <summary>
+    /// Selects the parts that may be <see cref="LeaseWaivers">waived</see> while others keep changing them. A waived
+    /// part counts as changed, so one whose change is a signal must not be selected. Null: none.
+    /// </summary>
+    internal Func<uint, bool>? MayWaive { get; set; }
+
+    /// <summary>How many waivers have run their course.</summary>
+    internal long WaiversEnded { get; private set; }
 
     /// <summary>When <see cref="Tick"/> is wanted at the latest.</summary>
     internal long NextDeadlineMicros =>
@@ -82,9 +99,12 @@ public sealed class ClientLease
     /// <summary>Whether a part is as it was at a stamp.</summary>
     /// <param name="nowMicros">The time now, not of the last wake-up: this process may have been suspended
     /// since.</param>
-    public bool Holds(uint part, long stamp, long nowMicros) =>
-        IsHeld(nowMicros) && stamp >= _allChanged
-            && stamp >= _changed.GetValueOrDefault((int)(part & (TouchedParts.Count - 1)));
+    public bool Holds(uint part, long stamp, long nowMicros)
+    {
+        int number = (int)(part & (TouchedParts.Count - 1));
+        return IsHeld(nowMicros) && stamp >= _allChanged && stamp >= _changed.GetValueOrDefault(number)
+            && !_waivers.Contains(number);
+    }
 
     /// <summary>Whether enough replicas have promised to tell of changes.</summary>
     public bool IsHeld(long nowMicros)
@@ -106,6 +126,13 @@ public sealed class ClientLease
 
     internal void Tick(long nowMicros)
     {
+        while (_waivers.TryEnd(nowMicros, out int part))
+        {
+            // A replica that has not granted a later LEASE may still honor the waiver, so its promise must end first.
+            DropEnded(nowMicros);
+            _changed[part] = ++Stamp;
+            WaiversEnded++;
+        }
         if (nowMicros >= NextDeadlineMicros)
         {
             _renewedMicros = nowMicros;
@@ -120,7 +147,9 @@ public sealed class ClientLease
     private void Ask(int replica, long nowMicros, long told)
     {
         _askedMicros = Math.Max(nowMicros, _askedMicros + 1);
-        _ask(replica, _epochMicros + _askedMicros, _promises[replica].Incarnation, told);
+        Span<ushort> waived = stackalloc ushort[Lease.MaxWaived];
+        _ask(replica, _epochMicros + _askedMicros, _promises[replica].Incarnation, told,
+            waived[.._waivers.List(_askedMicros, waived)]);
     }
 
     /// <summary>An authentic GRANT, which is taken note of at once.</summary>
@@ -143,6 +172,11 @@ public sealed class ClientLease
         if (grant.Life != promise.Incarnation)
         {
             Break(bit);
+            promise.Told = 0;
+        }
+        if (askedMicros > promise.AskedMicros)
+        {
+            promise.RoundTripMicros = Math.Clamp(nowMicros - askedMicros, 0, TermMicros);
         }
         (promise.Incarnation, promise.AskedMicros) = (grant.Life, askedMicros);
         if (grant.Renews)
@@ -153,6 +187,7 @@ public sealed class ClientLease
         }
         if (grant.All || grant.Count > 0)
         {
+            NoteContention(grant, ref promise, nowMicros);
             Ask(replica, nowMicros, grant.Number);
         }
     }
@@ -167,6 +202,18 @@ public sealed class ClientLease
         {
             _changed[grant.Part(i)] = ++Stamp;
         }
+    }
+
+    private void NoteContention(in Grant grant, ref Promise promise, long nowMicros)
+    {
+        for (int i = 0; i < grant.Count && grant.Number > promise.Told; i++)
+        {
+            if (MayWaive?.Invoke(grant.Part(i)) == true)
+            {
+                _waivers.NoteInvalidated(grant.Part(i), promise.RoundTripMicros, nowMicros);
+            }
+        }
+        promise.Told = Math.Max(promise.Told, grant.Number);
     }
 
     /// <summary>These replicas promise nothing any more: whatever rests on their word does not count.</summary>

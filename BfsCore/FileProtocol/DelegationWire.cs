@@ -30,4 +30,13 @@ internal static class DelegationWire
 
     /// <summary>32 MB: more than all queued mutations of a mount can take.</summary>
     public const long SpareBlocks = 8192;
+
+    /// <summary>The most clients that have a partial delegation at a time.</summary>
+    public const int MaxHolders = 64;
+
+    /// <summary>The lease part that is invalidated to tell a slot's holder of a recall.</summary>
+    public static uint RecallPart(int slot) => (uint)(TouchedParts.Count - 1 - slot);
+
+    /// <summary>Whether a lease part stands only for inodes. Part 0 signals the recall of the whole drive.</summary>
+    public static bool SignalsNoRecall(uint part) => part != 0 && part < RecallPart(MaxHolders - 1);
 }

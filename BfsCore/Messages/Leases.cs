@@ -9,7 +9,8 @@ namespace BfsCore.Messages;
 ///
 ///    0 tag, flags, size   8 request time i64: increasing, echoed by the GRANT
 ///   16 incarnation u64 of the lease that it holds; 0: none
-///   24 number i64 of the last acknowledged invalidation   32 client u32, zero u32   40 one tag
+///   24 number i64 of the last acknowledged invalidation   32 client u32, count u32 (0 before version 8)
+///   40 count waived part numbers u16, zeros up to a multiple of 8; then one tag, over all that precedes it
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public readonly ref struct Lease
@@ -20,6 +21,9 @@ public readonly ref struct Lease
     /// <summary>How long a lease lasts from the moment that it is requested.</summary>
     internal const long TermMicros = 500_000;
 
+    /// <summary>The most parts that a client waives at a time.</summary>
+    internal const int MaxWaived = 32;
+
     public readonly ReadOnlySpan<byte> Message;
 
     private Lease(ReadOnlySpan<byte> message) => Message = message;
@@ -28,15 +32,21 @@ public readonly ref struct Lease
     public ulong Life => U64(Message, 16);
     public long Told => I64(Message, 24);
     public ClientId Client => new((int)U32(Message, 32));
-    public ReadOnlySpan<byte> Header => Message[..HeaderBytes];
-    public ReadOnlySpan<byte> Mac => Message[HeaderBytes..];
+    public ReadOnlySpan<byte> Header => Message[..^TagBytes];
+    public ReadOnlySpan<byte> Mac => Message[^TagBytes..];
+
+    /// <summary>How many parts the client wants no invalidations of, until its next LEASE.</summary>
+    internal int WaivedCount => (int)U32(Message, 36);
+
+    internal ushort Waived(int index) => U16(Message, HeaderBytes + (index * sizeof(ushort)));
 
     public static bool TryParse(ReadOnlySpan<byte> message, out Lease lease)
     {
         lease = default;
-        if (!Is(message, MessageTag.Lease, HeaderBytes) || message.Length != SizeBytes || !IsNumber(message, 8, 0)
-            || !IsNumber(message, 24, 0)
-            || U32(message, 32) > int.MaxValue || U32(message, 36) != 0)
+        if (!Is(message, MessageTag.Lease, HeaderBytes) || U32(message, 36) > MaxWaived
+            || message.Length != SizeFor((int)U32(message, 36))
+            || !IsNumber(message, 8, 0) || !IsNumber(message, 24, 0) || U32(message, 32) > int.MaxValue
+            || message[(HeaderBytes + ((int)U32(message, 36) * sizeof(ushort)))..^TagBytes].ContainsAnyExcept((byte)0))
         {
             return false;
         }
@@ -45,14 +55,28 @@ public readonly ref struct Lease
     }
 
     /// <summary>Writes everything but the MAC; returns the total size.</summary>
-    public static int Write(Span<byte> buffer, long askedMicros, ulong life, long told, ClientId client)
+    public static int Write(Span<byte> buffer, long askedMicros, ulong life, long told, ClientId client) =>
+        Write(buffer, askedMicros, life, told, client, []);
+
+    internal static int SizeFor(int waived) => SizeBytes + (((waived * sizeof(ushort)) + 7) / 8 * 8);
+
+    /// <summary>Writes everything but the MAC; returns the total size.</summary>
+    internal static int Write(Span<byte> buffer, long askedMicros, ulong life, long told, ClientId client,
+        ReadOnlySpan<ushort> waived)
     {
-        MessageHeader.Write(buffer, MessageTag.Lease, 0, SizeBytes);
+        int size = SizeFor(waived.Length);
+        buffer[HeaderBytes..(size - TagBytes)].Clear();
+        MessageHeader.Write(buffer, MessageTag.Lease, 0, size);
         I64(buffer, 8, askedMicros);
         U64(buffer, 16, life);
         I64(buffer, 24, told);
-        U64(buffer, 32, (uint)client.Value);
-        return SizeBytes;
+        U32(buffer, 32, (uint)client.Value);
+        U32(buffer, 36, (uint)waived.Length);
+        for (int i = 0; i < waived.Length; i++)
+        {
+            U16(buffer, HeaderBytes + (i * sizeof(ushort)), waived[i]);
+        }
+        return size;
     }
 }
 

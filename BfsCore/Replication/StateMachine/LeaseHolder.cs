@@ -10,6 +10,8 @@ internal sealed class LeaseHolder(int client)
 
     private readonly ulong[] _promised = new ulong[TouchedParts.Count / 64];
     private readonly List<(long Number, int Part)> _pending = [];
+    private readonly ushort[] _waived = new ushort[Lease.MaxWaived];
+    private int _waivedCount;
 
     public int Client { get; } = client;
 
@@ -25,7 +27,7 @@ internal sealed class LeaseHolder(int client)
     public long UntilMicros { get; set; }
 
     /// <summary>The timestamp of the last LEASE, on the client's clock.</summary>
-    public long AskedMicros { get; set; }
+    public long AskedMicros { get; private set; }
 
     /// <summary>Since when the client has had unacknowledged invalidations.</summary>
     public long PendingSinceMicros { get; set; }
@@ -56,7 +58,19 @@ internal sealed class LeaseHolder(int client)
         _pending.Clear();
     }
 
-    public bool IsPromised(int part) => (_promised[part >> 6] >> part & 1) != 0;
+    /// <summary>Records the client's latest LEASE, whose waivers replace the earlier ones.</summary>
+    public void NoteRequest(in Lease lease)
+    {
+        (AskedMicros, _waivedCount) = (lease.AskedMicros, lease.WaivedCount);
+        for (int i = 0; i < _waivedCount; i++)
+        {
+            _waived[i] = lease.Waived(i);
+        }
+    }
+
+    /// <summary>Whether the client must acknowledge a change of this part.</summary>
+    public bool IsPromised(int part) =>
+        (_promised[part >> 6] >> part & 1) != 0 && !_waived.AsSpan(0, _waivedCount).Contains((ushort)part);
 
     public void Promise(int part) => _promised[part >> 6] |= 1UL << part;
 

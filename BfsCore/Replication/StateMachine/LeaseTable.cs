@@ -136,7 +136,7 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             _changes++;
             Invalidate(holder, LeaseHolder.Everything);
         }
-        holder.AskedMicros = lease.AskedMicros;
+        holder.NoteRequest(lease);
         holder.ResendMicros = _nowMicros + ResendMicros;
         send(holder, holder.UntilMicros == long.MaxValue);
     }

@@ -1,4 +1,3 @@
-using BfsCore;
 using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
@@ -42,9 +41,6 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     /// <summary>The caller is a holder that has not used up the space that it relies on.</summary>
     public bool HasShareLeft => volume.Own.Exists && volume.GetDelegation(volume.Own.Slot).BlocksTaken < holderBlocks;
 
-    /// <summary>The lease part that is invalidated to tell a slot's holder of a recall.</summary>
-    public static uint RecallPart(int slot) => (uint)(TouchedParts.Count - 1 - slot);
-
     /// <summary>Finds the delegation of a request's client.</summary>
     public void BeginRequest(int client) => volume.Own = Table.ActiveSlotOf(client) is >= 0 and var slot
         ? new OwnDelegation(DelegationMark.Held(slot, Table.Slots[slot].Serial),
@@ -83,8 +79,8 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         own.UsedNanos = caller.ElapsedNanos;
         // Late changes detect conflicts by the time of the last grant, so others' later changes must exceed it.
         volume.ChangeSuper().DelegatedNanos = Math.Max(volume.Super.DelegatedNanos, times.NowNanos(caller));
-        volume.Touched?.Read(RecallPart(volume.Own.Slot));
-        body.U16((ushort)RecallPart(volume.Own.Slot));
+        volume.Touched?.Read(DelegationWire.RecallPart(volume.Own.Slot));
+        body.U16((ushort)DelegationWire.RecallPart(volume.Own.Slot));
         while (handles.Remaining > 0)
         {
             bool isGranted = TryGrant(handles.Handle(), caller);
@@ -191,7 +187,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         }
         own.Recalls += own.RecalledCount > 0 ? 1u : 0;
         (own.RecalledCount, own.RecalledNanos) = (0, 0);
-        volume.Touched?.Read(RecallPart(slot));
+        volume.Touched?.Read(DelegationWire.RecallPart(slot));
         if (ends)
         {
             End(slot);
@@ -263,7 +259,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         if (held.RecalledNanos == 0)
         {
             (held.RecalledNanos, held.PolledNanos) = (Math.Max(1, caller.ElapsedNanos), caller.ElapsedNanos);
-            volume.Touched?.Change(RecallPart(slot));
+            volume.Touched?.Change(DelegationWire.RecallPart(slot));
         }
         held.RecalledNanos += Math.Max(0, caller.ElapsedNanos - held.PolledNanos - MaxPollGapNanos);
         held.PolledNanos = caller.ElapsedNanos;

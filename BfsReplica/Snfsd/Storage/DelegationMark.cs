@@ -1,3 +1,5 @@
+using BfsCore.FileProtocol;
+
 namespace BfsReplica.Snfsd;
 
 /// <summary>
@@ -18,7 +20,7 @@ internal readonly record struct DelegationMark(uint Bits)
     private const uint HasPauseBit = 1 << 18, SwitchedBit = 1 << 19;
     private const uint LowBits = (1 << TickBits) - 1;
 
-    public const int Slots = 1 << SlotBits;
+    public const int Slots = DelegationWire.MaxHolders;
     public const int Serials = 1 << SerialBits;
 
     /// <summary>After a recall, so that the operation which was refused gets its turn.</summary>

@@ -31,6 +31,7 @@ internal sealed class ClientNode : SimNode, IClientHandler
         _port = new NodePort(network, this, config.N);
         Client = new BftClient(id, config, _port, random.Fork(), keys, this);
         _cache = options is { Leases: true, Files: false } ? new ReadCache(Client) : null;
+        Client.Lease.MayWaive = _ => true;
     }
 
     public BftClient Client { get; }

@@ -82,10 +82,10 @@ internal sealed class Attacker(ClusterConfig config, ReplicaId replica, ClientId
                 SealReply(m, to);
                 return;
             case MessageTag.Lease:
-                if (to < config.N && m.Length == Lease.SizeBytes)
+                if (to < config.N && m.Length >= Lease.SizeBytes)
                 {
                     BinaryPrimitives.WriteInt32LittleEndian(m[32..], client.Value);
-                    _clientTo[to]?.Sign(m[..Lease.HeaderBytes], m[Lease.HeaderBytes..]);
+                    _clientTo[to]?.Sign(m[..^MessageHeader.TagBytes], m[^MessageHeader.TagBytes..]);
                 }
                 return;
             case MessageTag.Report:

@@ -50,7 +50,7 @@ internal readonly record struct MessageShape(int View, int Seq, int Sender, int 
         MessageTag.Batch => new(-1, 8, -1, 16, -1, 0, BatchMessage.HeaderBytes, -1, Proof.None),
         MessageTag.Relay => new(-1, -1, 8, 12, -1, 0, Relay.HeaderBytes, -1, Proof.Receiver),
         MessageTag.KeyRequest => new(-1, -1, 8, 16, -1, 0, KeyRequest.SizeBytes, -1, Proof.None),
-        MessageTag.Lease => new(-1, 24, 32, 16, -1, 0, Lease.HeaderBytes, -1, Proof.None),
+        MessageTag.Lease => new(-1, 24, 32, 16, 36, 1, Lease.HeaderBytes, -1, Proof.None),
         MessageTag.Grant => new(-1, 24, 36, 16, 38, 1, Grant.FixedBytes, -1, Proof.None),
         MessageTag.Report => new(-1, -1, 16, 8, -1, 0, ClientReport.HeaderBytes, -1, Proof.None),
         _ => Unknown,

@@ -48,6 +48,9 @@ internal sealed record MountScenario
     /// <summary>From here on every seed with several mounts has partial delegations.</summary>
     private const long FirstOnlyPartialSeed = 1_000_000;
 
+    /// <summary>From here on round trips are so long that mounts soon waive what they contend for.</summary>
+    private const long FirstDistantSeed = 2_000_000;
+
     private static readonly Step[] s_jobs = [Step.Replace, Step.Replace, Step.Create, Step.Visit, Step.SwapLink,
         Step.SwapLinkedDirectory, Step.ExchangeDirectory];
 
@@ -127,6 +130,13 @@ internal sealed record MountScenario
             9 => Draw(random).WithDropouts(random),
             _ => Draw(random),
         };
+        if (seed >= FirstDistantSeed)
+        {
+            scenario = scenario with
+            {
+                Cluster = scenario.Cluster with { ShortestDelayMicros = random.Choose(2_000, 5_000, 12_000) },
+            };
+        }
         return (seed / 10 % 2 == 1 || seed >= FirstOnlyPartialSeed) && scenario.Mounts.Count > 1
             ? scenario.WithPartialDelegations(random) : scenario;
     }

@@ -13,6 +13,7 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
     private readonly Func<long> _nowMicros;
     private readonly Dictionary<long, FileOp> _submitted = [];
     private long _postedStamp;
+    private long _waivers;
     private bool _hasDelegation;
     private bool _isPartial;
 
@@ -20,6 +21,7 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
         : base(nowMicros, after, timeoutMicros: 0)
     {
         (Client, _nowMicros) = (newClient(this), nowMicros);
+        Client.Lease.MayWaive = part => !IsOfEarlierRelease && DelegationWire.SignalsNoRecall(part);
     }
 
     public BftClient Client { get; }
@@ -55,6 +57,10 @@ internal sealed class SimInvoker : SlotInvoker, IClientHandler, ICacheLease
         {
             _postedStamp = Client.Lease.Stamp;
             Breaks.Post(_postedStamp);
+        }
+        for (; _waivers < Client.Lease.WaiversEnded; _waivers++)
+        {
+            Tally.Add("waivers");
         }
     }
 

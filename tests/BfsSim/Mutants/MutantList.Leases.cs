@@ -36,6 +36,8 @@ public static partial class MutantList
                 "BitOperations.PopCount(promised & gave & Promised) >= 1"),
         new("lease-term", "a client counts a lease no longer than replicas do", "protocol.md, Leases", ClientLeaseFile,
             "Lease.TermMicros * 7 / 8", "Lease.TermMicros * 4"),
+        new("lease-waived", "a client caches no part that it has waived", "protocol.md, Leases", ClientLeaseFile,
+            "&& !_waivers.Contains(number)", ""),
         new("lease-life", "a client notices that a replica has forgotten what it promised", "protocol.md, Leases",
             ClientLeaseFile,
             "if (grant.Life != promise.Incarnation)", "if (grant.Life == 0)")

@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Client;
 using BfsCore.Messages;
 using BfsCore.State;
 using ExecutionContext = BfsCore.ExecutionContext;
@@ -22,9 +23,10 @@ public sealed class LeaseTests
     private static int AddressOf(int client) => Limits.FirstClientId + client;
 
     /// <summary>Client 0 has a lease.</summary>
-    private static InMemoryCluster NewCluster(Func<ClusterConfig, ClusterConfig>? adjust = null)
+    private static InMemoryCluster NewCluster(Func<ClusterConfig, ClusterConfig>? adjust = null, int speaks = 1)
     {
-        InMemoryCluster cluster = new InMemoryCluster(adjust, clients: 3, service: _ => new CountingService()).Start();
+        InMemoryCluster cluster =
+            new InMemoryCluster(adjust, clients: 3, service: _ => new CountingService(), speaks: speaks).Start();
         cluster.Clients[0].Lease.Use(cluster.NowMicros);
         cluster.Run();
         Assert.True(cluster.Clients[0].Lease.IsHeld(cluster.NowMicros));
@@ -294,6 +296,112 @@ public sealed class LeaseTests
         Assert.Equal([(all, all ? 0 : count)], told);
         Assert.All(parts, part => Assert.False(Holds(cluster, part, stamp)));
         Assert.Equal(!all, Holds(cluster, 200, other));
+    }
+
+    [Fact]
+    public void Nobody_waits_for_a_part_that_is_waived_and_the_other_parts_stay_cached()
+    {
+        using InMemoryCluster cluster = NewWaivingCluster();
+        long other = Keep(cluster, 2), stamp = Waive(cluster, 1);
+        KeepFromKnowing(cluster);
+        Assert.NotNull(cluster.Invoke(Change(1), client: 1));
+        Assert.Equal((false, true), (Holds(cluster, 1, stamp), Holds(cluster, 2, other)));
+        Assert.Null(cluster.Invoke(Change(1, 2), client: 1));
+    }
+
+    [Fact]
+    public void After_a_waiver_only_new_results_are_cached_and_their_invalidations_are_awaited()
+    {
+        using InMemoryCluster cluster = NewWaivingCluster();
+        long other = Keep(cluster, 2), stamp = Waive(cluster, 1);
+        Assert.NotNull(cluster.Invoke(Change(1), client: 1));
+        cluster.Pass(LeaseWaivers.ListedMicros + TermMicros);
+        Assert.Equal((false, true), (Holds(cluster, 1, stamp), Holds(cluster, 2, other)));
+        Keep(cluster, 1);
+        KeepFromKnowing(cluster);
+        Assert.Null(cluster.Invoke(Change(1), client: 1));
+    }
+
+    [Fact]
+    public void A_part_is_not_cached_while_a_replica_may_have_missed_the_end_of_its_waiver()
+    {
+        using InMemoryCluster cluster = NewWaivingCluster();
+        Waive(cluster, 1);
+        cluster.Filter = (_, _, m) => !Lease.TryParse(m, out Lease lease) || lease.WaivedCount > 0;
+        int unannounced = 0;
+        for (long end = cluster.NowMicros + LeaseWaivers.ListedMicros + TermMicros; cluster.NowMicros < end;)
+        {
+            cluster.Pass(20_000);
+            long stamp = cluster.Clients[0].Lease.Stamp;
+            Assert.NotNull(cluster.Invoke(Read(1), readOnly: true));
+            if (cluster.Results[0].LastMayBeKept)
+            {
+                Assert.NotNull(cluster.Invoke(Change(1), client: 1));
+                Assert.False(Holds(cluster, 1, stamp));
+                unannounced += cluster.Clients[0].Lease.Stamp == stamp ? 1 : 0;
+            }
+        }
+        Assert.InRange(unannounced, 50, 150);
+    }
+
+    [Theory]
+    [InlineData(7, true)]
+    [InlineData(8, false)]
+    public void No_waiver_is_sent_to_replicas_of_an_earlier_version_or_for_a_signal(int version, bool mayWaive)
+    {
+        using InMemoryCluster cluster = NewWaivingCluster(version);
+        cluster.Clients[0].Lease.MayWaive = _ => mayWaive;
+        Assert.Equal(0, Contend(cluster, 1));
+    }
+
+    private static InMemoryCluster NewWaivingCluster(int version = 8)
+    {
+        InMemoryCluster cluster = NewCluster(config => config with { FirstVersion = version }, speaks: version);
+        cluster.Clients[0].Lease.MayWaive = _ => true;
+        Assert.NotNull(cluster.Invoke(Change(9)));
+        return cluster;
+    }
+
+    /// <summary>Client 0 waives a part, and then reads it.</summary>
+    /// <returns>The stamp of that read.</returns>
+    private static long Waive(InMemoryCluster cluster, byte part)
+    {
+        Assert.Equal(1, Contend(cluster, part));
+        long stamp = cluster.Clients[0].Lease.Stamp;
+        Assert.NotNull(cluster.Invoke(Read(part), readOnly: true));
+        return stamp;
+    }
+
+    /// <summary>Client 1 changes a part as often as client 0 reads it, whose LEASE messages take 10 ms.</summary>
+    /// <returns>How many parts its last LEASE waives.</returns>
+    private static int Contend(InMemoryCluster cluster, byte part)
+    {
+        Queue<(int To, byte[] Message)> late = [];
+        int waived = 0;
+        for (int round = 0; round < 8; round++)
+        {
+            cluster.Filter = (to, _, m) =>
+            {
+                if (!Lease.TryParse(m, out Lease lease))
+                {
+                    return true;
+                }
+                waived = lease.WaivedCount;
+                late.Enqueue((to, m));
+                return false;
+            };
+            cluster.Invoke(Read(part), readOnly: true);
+            cluster.Invoke(Change(part), client: 1);
+            cluster.Filter = (_, _, m) => !IsTag(m, MessageTag.Lease);
+            cluster.Pass(10_000);
+            cluster.Filter = (_, _, _) => true;
+            while (late.TryDequeue(out (int To, byte[] Message) next))
+            {
+                cluster.Inject(next.To, AddressOf(0), next.Message);
+            }
+            cluster.Run();
+        }
+        return waived;
     }
 
     /// <summary>Counts the changes of each part; an operation names the parts that it reads or changes.</summary>

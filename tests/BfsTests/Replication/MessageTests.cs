@@ -197,6 +197,9 @@ public sealed class MessageTests
         { "vote record", NewVoteRecord(), "1b008acdc946ed47" },
         { "lease", Written(Lease.SizeBytes, b =>
             Lease.Write(b, 123_456_789, 0x1122334455667788, 42, new ClientId(1025))), "0d4ebea3f5d394eb" },
+        { "lease with waivers", Written(Lease.SizeFor(2), b =>
+            Lease.Write(b, 123_456_789, 0x1122334455667788, 42, new ClientId(1025), [7, 65_000])),
+            "3805707d906e92c4" },
         { "grant", NewGrant(), "17744e815a667bf2" },
         { "grant of all",
             Written(Grant.SizeFor(0), b => Grant.Write(b, all: true, renews: true, 123_456_789, 5, 43,
@@ -544,7 +547,8 @@ public sealed class MessageTests
         if (Lease.TryParse(message, out Lease lease))
         {
             any = true;
-            Assert.True(lease.AskedMicros >= 0 && lease.Told >= 0 && lease.Client.Value >= 0 && lease.Mac.Length == 8);
+            Assert.True(lease.AskedMicros >= 0 && lease.Told >= 0 && lease.Client.Value >= 0 && lease.Mac.Length == 8
+                && (lease.WaivedCount == 0 || lease.Waived(lease.WaivedCount - 1) >= 0));
         }
         if (Grant.TryParse(message, N, out Grant grant))
         {

@@ -84,6 +84,51 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         Assert.InRange(cluster.Mounts.Sum(mount => mount.Invoker.Tally["returns of some inodes"]), 0, 4);
     });
 
+    /// <summary>Lookup, Create, Write and Remove: one round trip for the read, and two for each of the others.</summary>
+    [Fact]
+    public void Mounts_that_share_a_directory_wait_for_no_invalidations_and_keep_their_other_delegations() =>
+        Run(2, async cluster =>
+        {
+            MountNode first = cluster.Mounts[0];
+            int files = 0;
+            bool ends = false;
+            await MkdirAsync(first, "common");
+            Array.ForEach([.. cluster.Mounts], mount => cluster.Scheduler.Spawn(ChurnAsync(mount)));
+            await cluster.Scheduler.SleepAsync(Second);
+            (int before, long breaks) = (files, first.Invoker.Client.Lease.Breaks);
+            await cluster.Scheduler.SleepAsync(6 * Second);
+            long each = 2 * 6 * Second / (files - before);
+            await SaveTenAsync("a/first");
+            long own = await TimeAsync(cluster, () => SaveTenAsync("a/second"));
+            output.WriteLine($"microseconds for a common file {each}, for ten of its own {own}");
+            Assert.Equal(breaks, first.Invoker.Client.Lease.Breaks);
+            Assert.InRange(each, 1, 80 * Millisecond);
+            Assert.InRange(own, 0, 20 * Millisecond);
+
+            ends = true;
+            await cluster.Scheduler.SleepAsync(3 * Second);
+            await SaveTenAsync("common/first");
+            Assert.InRange(await TimeAsync(cluster, () => SaveTenAsync("common/second")), 0, 20 * Millisecond);
+
+            async Task ChurnAsync(MountNode mount)
+            {
+                for (; !ends; files++)
+                {
+                    string path = $"common/{mount.Index}-{files}";
+                    await SaveAsync(mount, path);
+                    await RemoveAsync(mount, path);
+                }
+            }
+
+            async Task SaveTenAsync(string prefix)
+            {
+                for (int i = 0; i < 10; i++)
+                {
+                    await SaveAsync(first, $"{prefix}{i}");
+                }
+            }
+        });
+
     /// <param name="everySecond">What the second mount does.</param>
     private void Compare(int directories, double factor, Func<MountNode, int, Task> everySecond)
     {
