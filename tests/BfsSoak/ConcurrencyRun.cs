@@ -41,7 +41,7 @@ internal static class ConcurrencyRun
                 played.Add(round.Kind);
             }
             Run.InParallel(mounts, m => m.Unmount());
-            if (run.Holders.Problem is { } problem && options.Activities.Contains(Activity.Home))
+            if (run.Holders.Problem is { } problem)
             {
                 run.Fail(problem);
             }

@@ -13,7 +13,10 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
 {
     private const int ReadIntervalMillis = 250;
     private const int RoundIntervalMillis = 1000;
-    private const int RoundsPerHomes = 3;
+    private const int RoundsPerHomes = 4;
+
+    /// <summary>Faults often keep mounts from holding, and the other rounds need their turns.</summary>
+    private const int HolderWaitMillis = 10_000;
 
     /// <summary>The random programs work more slowly than alone, and leave time for the others.</summary>
     private const int RandomPauseMillis = 80;
@@ -152,7 +155,8 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             if (_clients.Working is [_, ..] mounts)
             {
                 Round next = round % RoundsPerHomes == 0 ? homes.Next() : plan.Next();
-                conductor.Play(next with { PauseMillis = RandomPauseMillis }, mounts);
+                conductor.Play(next with { PauseMillis = RandomPauseMillis, HolderWaitMillis = HolderWaitMillis },
+                    mounts);
             }
         }
     }

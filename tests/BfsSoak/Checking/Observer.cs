@@ -27,6 +27,9 @@ internal sealed class Observer(History history) : IDisposable
     /// <summary>The random programs have seen a violation in this round, which awaits <see cref="Decide"/>.</summary>
     public bool HasSuspicion => Current(() => _suspicion is not null);
 
+    /// <inheritdoc cref="RoundModel.MayHideLoss"/>
+    public bool MayHideLoss => Current(() => _programs.MayHideLoss);
+
     public int ProgramSteps => Current(() => _programs.Steps);
 
     /// <summary>What the random programs have done, as "12 locks, 30 writes, ...".</summary>

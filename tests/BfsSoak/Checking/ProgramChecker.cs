@@ -22,6 +22,9 @@ internal sealed class ProgramChecker
     /// <summary>How many lines the programs have recorded.</summary>
     public int Steps => _counts.Values.Sum();
 
+    /// <inheritdoc cref="RoundModel.MayHideLoss"/>
+    public bool MayHideLoss => _round?.MayHideLoss == true;
+
     public bool HasFailed(string actor) => _round?.HasFailed(actor) == true;
 
     public string LastStepOf(string actor) => _lastSteps.TryGetValue(actor, out Entry? last) ? $"{last}" : actor;

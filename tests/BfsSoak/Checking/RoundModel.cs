@@ -22,6 +22,9 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
 
     public int LostLocks { get; private set; }
 
+    /// <summary>A mount was cut off and then killed or revoked: it cannot log that it lost its delegation.</summary>
+    public bool MayHideLoss => _mounts.Values.Any(mount => mount.Has(Excuse.CutOff) && mount.Has(Excuse.Doomed));
+
     public bool HasFailed(string actor) => _programs.GetValueOrDefault(actor)?.HasFailed == true;
 
     /// <summary>Takes note of the faults that are in effect now.</summary>

@@ -225,6 +225,9 @@ internal sealed partial class Cluster : IDisposable
         };
     }
 
+    /// <summary>The output of "bfs sessions --json", also if it has failed.</summary>
+    public string Sessions() => Admin.Bfs("sessions", "--json").Output;
+
     /// <summary>Fails if a process has crashed or a state was set aside: the soak damages none.</summary>
     public void Inspect()
     {

@@ -3,45 +3,60 @@ using System.Text.Json;
 namespace BfsSoak.Machines;
 
 /// <summary>
-/// Samples "bfs sessions" while programs work, to show that a run has had partial delegations. It misses those that
+/// Evaluates outputs of "bfs sessions --json", to show that a run has had partial delegations. It misses those that
 /// begin and end between two samples.
 /// </summary>
 internal sealed class HolderCensus
 {
     /// <summary>From so many samples on, a run without holders side by side is a failure and not bad luck.</summary>
-    private const int EnoughSamples = 50;
+    public const int EnoughSamples = 32;
 
+    private Holder[] _last = [];
     private int _samples;
     private int _sideBySide;
-    private int _recalled;
+    private int _changes;
+    private int _recalls;
     private int _killed;
 
     /// <summary>Null unless the run should have seen what it has not.</summary>
-    public string? Problem => _samples >= EnoughSamples && (_sideBySide == 0 || _recalled == 0)
+    public string? Problem => _samples >= EnoughSamples && (_sideBySide == 0 || _recalls == 0)
         ? $"the run did not exercise {this}" : null;
 
-    public void Sample(Machine asker)
+    /// <summary>False also if the output says nothing about holders.</summary>
+    public static bool LacksHolders(string sessions) => HoldersIn(sessions) is { } holders && !AreSeveral(holders);
+
+    public void Sample(string sessions)
     {
-        if (Holders(asker) is { } holders)
+        if (HoldersIn(sessions) is not { } holders)
         {
-            _samples++;
-            _sideBySide += holders.Count(holder => holder.Changes > 0) > 1 ? 1 : 0;
-            _recalled += holders.Any(holder => holder.Recalls > 0) ? 1 : 0;
+            return;
         }
+        _samples++;
+        _sideBySide += AreSeveral(holders) ? 1 : 0;
+        foreach (Holder holder in holders)
+        {
+            // The counts begin again with each delegation.
+            Holder before = Array.Find(_last, last =>
+                last.Client == holder.Client && last.Changes <= holder.Changes && last.Recalls <= holder.Recalls);
+            _changes += holder.Changes - before.Changes;
+            _recalls += holder.Recalls - before.Recalls;
+        }
+        _last = holders;
     }
 
     /// <summary>A client's relay has just been killed. Its delegation outlives it by two seconds at least.</summary>
-    public void NoteKill(Machine asker, int client) =>
-        Interlocked.Add(ref _killed, Holders(asker)?.Count(holder => holder.Client == client) ?? 0);
+    public void NoteKill(string sessions, int client) =>
+        Interlocked.Add(ref _killed, HoldersIn(sessions)?.Count(holder => holder.Client == client) ?? 0);
 
-    public override string ToString() => $"partial delegations: of {_samples} samples, {_sideBySide} had several "
-        + $"holders at work and {_recalled} a recalled one; {_killed} holders killed";
+    public override string ToString() => $"partial delegations: {_sideBySide} of {_samples} samples had several "
+        + $"holders at work; at least {_changes} changes and {_recalls} recalls; {_killed} holders killed";
 
-    /// <returns>Null if the replicas do not answer, or the build has no such command.</returns>
-    private static (int Client, int Changes, int Recalls)[]? Holders(Machine asker)
+    private static bool AreSeveral(Holder[] holders) => holders.Count(holder => holder.Changes > 0) > 1;
+
+    /// <returns>Null if the replicas did not answer, or the build has no such command.</returns>
+    private static Holder[]? HoldersIn(string sessions)
     {
-        if (asker.Bfs("sessions", "--json").Output.Split('\n')
-            .FirstOrDefault(line => line.StartsWith('{')) is not { } output)
+        if (sessions.Split('\n').FirstOrDefault(line => line.StartsWith('{')) is not { } output)
         {
             return null;
         }
@@ -49,7 +64,9 @@ internal sealed class HolderCensus
         return [.. json.RootElement.GetProperty("clients").EnumerateArray()
             .Where(client => client.GetProperty("hasDelegation").GetBoolean()
                 && !client.GetProperty("holdsDrive").GetBoolean())
-            .Select(client => (client.GetProperty("id").GetInt32(), client.GetProperty("delegatedChanges").GetInt32(),
-                client.GetProperty("recalls").GetInt32()))];
+            .Select(client => new Holder(client.GetProperty("id").GetInt32(),
+                client.GetProperty("delegatedChanges").GetInt32(), client.GetProperty("recalls").GetInt32()))];
     }
+
+    private readonly record struct Holder(int Client, int Changes, int Recalls);
 }

@@ -15,7 +15,8 @@ internal sealed class Activities
     public Activities(Recorder recorder, Inbox inbox, Order order, Random random)
     {
         _space = new Workspace(recorder, order.Directory, order.Slot, random);
-        (_locks, _files, _names, _home) = (new(_space, inbox), new(_space), new(_space), new(_space));
+        (_locks, _files, _names) = (new(_space, inbox), new(_space), new(_space));
+        _home = new HomeActivities(_space, _locks);
     }
 
     public string Directory => _space.Directory;
@@ -44,7 +45,7 @@ internal sealed class Activities
             Activity.Remove => _ => _files.Remove(),
             Activity.Replace => _ => _names.Replace(),
             Activity.Swap => _ => _names.Swap(),
-            Activity.Home => _home.Work,
+            Activity.Home => _ => _home.Work(order.VisitMillis),
             _ => throw new ArgumentOutOfRangeException(nameof(order)),
         };
         perform(order.Generation);

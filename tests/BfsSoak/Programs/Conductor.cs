@@ -12,6 +12,7 @@ internal sealed class Conductor(Run run, Cluster cluster)
 
     private const int LogDelayMillis = 3000;
     private const int MaxExtensions = 4;
+    private const int HolderPollMillis = 3000;
 
     private int _rounds;
     private int _orders;
@@ -37,10 +38,12 @@ internal sealed class Conductor(Run run, Cluster cluster)
             {
                 // A busy machine can cause this fault at any time, and only the relay can tell, afterwards.
                 run.Sleep(LogDelayMillis);
-                excused = Losses() > before;
+                bool isLogged = Losses() > before;
+                excused = isLogged || run.Observer.MayHideLoss;
                 if (excused)
                 {
-                    run.Say($"  {Directory} does not count: a mount stalled, and {LostDelegation}");
+                    run.Say($"  {Directory} does not count: a mount "
+                        + (isLogged ? $"stalled, and {LostDelegation}" : "was cut off, and has ended"));
                 }
             }
         }
@@ -101,17 +104,37 @@ internal sealed class Conductor(Run run, Cluster cluster)
         {
             run.Sleep(phase.Millis);
         }
+        if (phase.AwaitsHolders)
+        {
+            AwaitHolders(round.HolderWaitMillis);
+        }
         if (phase.IsSampled)
         {
-            run.Holders.Sample(cluster.Admin);
+            run.Holders.Sample(cluster.Sessions());
         }
         if (phase.EndsWithKill)
         {
             run.Say($"  the relay of mount {focus.Name} is killed");
             focus.Kill();
-            run.Holders.NoteKill(cluster.Admin, focus.Client.Id);
+            run.Holders.NoteKill(cluster.Sessions(), focus.Client.Id);
         }
         return resume;
+    }
+
+    /// <summary>It may be in vain: faults, a busy machine and a revocation all keep mounts from holding.</summary>
+    private void AwaitHolders(int millis)
+    {
+        double began = run.History.Seconds;
+        while (HolderCensus.LacksHolders(cluster.Sessions()))
+        {
+            if (run.History.Seconds - began > millis / 1000.0)
+            {
+                run.Say($"  {Directory} goes on with fewer than two holders");
+                return;
+            }
+            run.Sleep(HolderPollMillis);
+        }
+        run.Say($"  {Directory} has several holders after {run.History.Seconds - began:F0} s");
     }
 
     private Action? Stop(Stopped stopped, Mount focus)
@@ -146,7 +169,7 @@ internal sealed class Conductor(Run run, Cluster cluster)
         foreach (Player player in players)
         {
             player.Program.Tell(new Order(++_orders, Directory, player.Slot, _generation, part.Mode, part.Activities,
-                round.Signals, round.PauseMillis));
+                round.Signals, round.PauseMillis, part.VisitMillis));
         }
     }
 

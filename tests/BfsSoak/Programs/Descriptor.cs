@@ -59,11 +59,17 @@ internal sealed class Descriptor(Recorder recorder, string subject, int number, 
         }
     }
 
-    public void Append(int version)
+    public void Append(int version) => Append(version, () => Posix.Write(handle, Blocks.Make(subject, 0, 1, version)));
+
+    /// <param name="append">Adds the record.</param>
+    public void Append(int version, Action append)
     {
         Add(Step.Appending, $"{version}");
-        Posix.Write(handle, Blocks.Make(subject, 0, 1, version));
+        append();
     }
+
+    /// <summary>Records the versions of all records that were found.</summary>
+    public void NoteRecords(IEnumerable<string> versions) => Add(Step.GotLog, string.Join(' ', versions));
 
     public void ReadLog() =>
         Add(Step.GotLog, Blocks.Describe(subject, Posix.ReadToEnd(Use())).Replace($"{Blocks.Misplaced}", ""));

@@ -1,83 +1,60 @@
 namespace BfsSoak.Programs;
 
 /// <summary>
-/// Each program works in a directory of its own, so that all mounts hold partial delegations at once. It visits the
-/// others' seldom enough that they get theirs back.
+/// Each program works in a directory of its own, so that all mounts hold partial delegations at once. It visits those
+/// of other mounts at a rate that does not depend on the machine's speed.
 /// </summary>
-internal sealed class HomeActivities(Workspace space)
+internal sealed class HomeActivities(Workspace space, LockActivities locks)
 {
-    /// <summary>A name that is replaced, and a file in which each program has a block.</summary>
-    private const string Note = "note", Data = "data";
+    /// <summary>A name that is replaced, a file in which each program has a block, and one that is locked.</summary>
+    private const string Note = "note", Data = "data", Ledger = "ledger";
 
-    /// <summary>A directory that several mounts have changed is contended for seconds, so programs move on.</summary>
-    private const int GenerationsPerHome = 2;
+    /// <summary>The prefix of names that are only added, so that a listing must have them all.</summary>
+    private const string Mark = "mark-";
 
-    /// <summary>The slots of three mounts. A visitor creates a directory that nobody has.</summary>
-    private const int Neighbours = 3 * RoundPlan.ProgramsPerMount;
+    /// <summary>If a run has fewer, a visitor creates a directory that nobody has.</summary>
+    private const int Mounts = 3;
 
-    private int _era = -1;
+    private bool _hasMovedIn;
+    private long _lastMillis = Environment.TickCount64;
 
-    private string Own => HomeOf(space.Slot, _era);
+    private string Own => HomeOf(space.Slot);
 
-    public void Work(int generation)
+    /// <param name="visitMillis">The mean time between visits; 0 for none.</param>
+    public void Work(int visitMillis)
     {
-        if (_era != generation / GenerationsPerHome)
+        if (!_hasMovedIn)
         {
-            MoveOn(generation / GenerationsPerHome);
+            space.MakeDirectory(Own);
+            _hasMovedIn = true;
         }
-        string theirs = HomeOf(space.Random.Next(Neighbours), _era);
-        // Frequent recalls cost a mount its delegation, so every second era is quieter.
-        switch (space.Random.Next(_era % 2 == 0 ? 200 : 1000))
+        long elapsed = Environment.TickCount64 - _lastMillis;
+        _lastMillis += elapsed;
+        // A slow call must not make each step a visit.
+        if (visitMillis > 0 && space.Random.Next(visitMillis) < Math.Min(elapsed, visitMillis / 4))
         {
-            case 0:
-                space.MakeDirectory(theirs);
-                Publish(theirs);
-                break;
-            case 1:
-                WriteThroughLink(theirs);
-                break;
-            case 2 or 3:
-                ReadNote(theirs);
-                break;
-            case 4 or 5:
-                space.MakeDirectory(theirs);
-                ReadData(theirs);
-                break;
-            case 6:
-                List(theirs);
-                break;
-            case var other:
-                WorkAtHome(other % 4);
-                break;
+            int mount = ((space.Slot / RoundPlan.ProgramsPerMount) + space.Random.Next(1, Mounts)) % Mounts;
+            Visit(HomeOf((mount * RoundPlan.ProgramsPerMount) + space.Random.Next(RoundPlan.ProgramsPerMount)));
+        }
+        else if (visitMillis > 0 && space.OneIn(16))
+        {
+            AddMark();
+        }
+        else
+        {
+            space.OneOf<Action<string>>(Publish, home => Write(home, $"{home}/{Data}"), Lock, ReadNote, ReadData)(Own);
         }
     }
 
-    private static string HomeOf(int slot, int era) => $"home{slot}-{era}";
+    private static string HomeOf(int slot) => $"home{slot}";
 
-    private void MoveOn(int era)
+    private void Visit(string home)
     {
-        space.MakeDirectory(HomeOf(space.Slot, era));
-        _era = era;
+        space.MakeDirectory(home);
+        space.OneOf<Action<string>>(Publish, WriteThroughLink, Lock, Lock, ReadNote, ReadData, List)(home);
     }
 
-    private void WorkAtHome(int choice)
-    {
-        switch (choice)
-        {
-            case 0:
-                Publish(Own);
-                break;
-            case 1:
-                Write(Own, $"{Own}/{Data}");
-                break;
-            case 2:
-                ReadNote(Own);
-                break;
-            default:
-                ReadData(Own);
-                break;
-        }
-    }
+    private void Lock(string home) => locks.Created($"{home}/{Ledger}");
 
     /// <summary>Writes a file at home, and renames it over a directory's note.</summary>
     private void Publish(string home)
@@ -92,7 +69,6 @@ internal sealed class HomeActivities(Workspace space)
     private void WriteThroughLink(string home)
     {
         string link = $"{Own}/link-{space.NextVersion()}";
-        space.MakeDirectory(home);
         ReadData(home);
         Posix.Link(space.PathOf($"{home}/{Data}"), space.PathOf(link));
         Write(home, link);
@@ -117,13 +93,23 @@ internal sealed class HomeActivities(Workspace space)
         file.Close();
     }
 
+    private void AddMark()
+    {
+        int version = space.NextVersion();
+        Descriptor directory = OpenMarks(Own);
+        directory.Append(version, () => Posix.Symlink(Note, space.PathOf($"{Own}/{Mark}{version}")));
+        directory.Close();
+    }
+
     private void List(string home)
     {
-        space.MakeDirectory(home);
-        string[] names = Directory.GetFileSystemEntries(space.PathOf(home));
-        if (names.Distinct().Count() != names.Length)
-        {
-            throw new IOException($"the listing is {string.Join(' ', names.Select(Path.GetFileName))}");
-        }
+        Descriptor directory = OpenMarks(home);
+        directory.NoteRecords(Directory.GetFileSystemEntries(space.PathOf(home), $"{Mark}*")
+            .Select(path => Path.GetFileName(path)[Mark.Length..]));
+        directory.Close();
     }
+
+    /// <summary>The history treats a directory's marks as the records of a log.</summary>
+    private Descriptor OpenMarks(string home) =>
+        space.Recorder.OpenFile(space.NameOf($"{home}/{Mark}*"), Posix.ReadOnly, space.NameOf(home));
 }

@@ -53,6 +53,10 @@ internal sealed class LockActivities(Workspace space, Inbox inbox)
     public void Fresh(int generation) => Transact(space.Kept("fresh", generation, Posix.ReadWrite),
         generation % 2 == 0 ? LockCall.Flock : LockCall.Fcntl, 0, Growth, Growth, mapped: false);
 
+    /// <summary>The first program to come creates the file.</summary>
+    public void Created(string name) =>
+        Transact(space.Kept(name, Posix.ReadWrite | Posix.Create), LockCall.Flock, 0, Growth, Growth, mapped: false);
+
     /// <summary>Reads without a lock, which makes the kernel ask for attributes and pages at bad moments.</summary>
     public void Peek()
     {

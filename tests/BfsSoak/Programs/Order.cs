@@ -71,8 +71,9 @@ internal enum Signals
 /// <param name="Slot">Tells the programs of a round apart; below <see cref="MaxSlots"/>.</param>
 /// <param name="Generation">Part of the names of files that are created while programs compete for them.</param>
 /// <param name="PauseMillis">The longest pause between two activities.</param>
+/// <param name="VisitMillis">See <see cref="Part"/>.</param>
 internal sealed record Order(int Number, string Directory, int Slot, int Generation, Mode Mode, Activity Activities,
-    Signals Signals, int PauseMillis)
+    Signals Signals, int PauseMillis, int VisitMillis)
 {
     public const int MaxSlots = 16;
 
@@ -80,9 +81,10 @@ internal sealed record Order(int Number, string Directory, int Slot, int Generat
     {
         string[] words = line.Split(' ');
         int At(int index) => int.Parse(words[index], CultureInfo.InvariantCulture);
-        return new Order(At(0), words[1], At(2), At(3), (Mode)At(4), (Activity)At(5), (Signals)At(6), At(7));
+        return new Order(At(0), words[1], At(2), At(3), (Mode)At(4), (Activity)At(5), (Signals)At(6), At(7),
+            At(8));
     }
 
     public override string ToString() =>
-        $"{Number} {Directory} {Slot} {Generation} {Mode:D} {Activities:D} {Signals:D} {PauseMillis}";
+        $"{Number} {Directory} {Slot} {Generation} {Mode:D} {Activities:D} {Signals:D} {PauseMillis} {VisitMillis}";
 }

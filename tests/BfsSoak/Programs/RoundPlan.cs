@@ -23,7 +23,8 @@ internal enum Stopped
 }
 
 /// <summary>What some programs do in a phase.</summary>
-internal sealed record Part(Mode Mode, Activity Activities = Activity.None);
+/// <param name="VisitMillis">The mean time between a program's visits to others' homes; 0 for none.</param>
+internal sealed record Part(Mode Mode, Activity Activities = Activity.None, int VisitMillis = 250);
 
 /// <summary>A period in which each program has one order.</summary>
 /// <param name="Lead">For the first program of the round's focus mount.</param>
@@ -37,6 +38,9 @@ internal sealed record Phase(int Millis, Part Lead, Part Neighbours, Part Others
     }
 
     public Stopped Stopped { get; init; }
+
+    /// <summary>It is extended until several mounts hold partial delegations, within the round's bound.</summary>
+    public bool AwaitsHolders { get; init; }
 
     /// <summary>At its end the partial delegations are sampled.</summary>
     public bool IsSampled { get; init; }
@@ -56,6 +60,9 @@ internal sealed record Phase(int Millis, Part Lead, Part Neighbours, Part Others
 /// <param name="Programs">How many programs of each mount take part.</param>
 internal sealed record Round(RoundKind Kind, int Focus, int Programs, Signals Signals, int PauseMillis, Phase[] Phases)
 {
+    /// <summary>By default longer than replicas refuse leases after the contention of earlier rounds.</summary>
+    public int HolderWaitMillis { get; init; } = 70_000;
+
     public Activity Activities => Phases.Select(p => p.Lead.Activities | p.Others.Activities).Union();
 
     public override string ToString() => ($"{Kind}, {Phases.Sum(p => p.Millis) / 1000.0:F1} s; {Programs} on each "
@@ -85,6 +92,9 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
     /// <summary>Programs come upon what a dead mount holds, and its delegation is revoked.</summary>
     private const int RevokeMillis = 5000;
 
+    /// <summary>With rare visits mounts keep their leases, also on a busy machine.</summary>
+    private const int RareVisitMillis = 4000, FrequentVisitMillis = 250;
+
     private static readonly Part s_pause = new(Mode.Pause), s_rest = new(Mode.Rest);
 
     private readonly Part _work = new(Mode.Work, activities.Union());
@@ -93,6 +103,8 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
     private readonly Queue<Activity> _featured = [];
 
     private Part Hold => Restricted(Mode.Hold, ActivitySets.Locks);
+
+    private bool HasHomes => _work.Activities.HasFlag(Activity.Home);
 
     public Round Next()
     {
@@ -134,24 +146,32 @@ internal sealed class RoundPlan(int seed, RoundKind[] kinds, Activity[] activiti
             .. Busy(_work), new(LongMillis, Hold),
             new(LongMillis, Hold) { Stopped = Stopped.Replicas, KeepsNames = true }, .. Busy(_work),
         ],
-        RoundKind.Homes => [.. Homes(), .. Homes(), .. Homes()],
-        RoundKind.Kill => [AtHome(2000), AtHome(1000) with { EndsWithKill = true, KeepsNames = true },
-            AtHome(RevokeMillis) with { KeepsNames = true, IsSampled = false }, AtHome(2000)],
+        RoundKind.Homes => Homes(),
+        RoundKind.Kill =>
+        [
+            Settle(), AtHome(2000, RareVisitMillis) with { EndsWithKill = true },
+            AtHome(RevokeMillis, FrequentVisitMillis) with { IsSampled = false },
+        ],
         _ => throw new ArgumentOutOfRangeException(nameof(kind)),
     };
 
     private Phase[] Busy(Part part) => [.. Enumerable.Range(0, _random.Next(4, 9))
         .Select(_ => new Phase(_random.Next(200, 600), part) { MinSteps = BusySteps })];
 
-    /// <summary>Programs work at home, and then also on common files.</summary>
+    /// <summary>
+    /// Visits become more frequent, and common files come last: the contention may cost the mounts their leases.
+    /// </summary>
     private Phase[] Homes() =>
     [
-        AtHome(_random.Next(500, 2000)),
+        Settle(), AtHome(4000, RareVisitMillis), AtHome(4000, RareVisitMillis), AtHome(4000, RareVisitMillis / 2),
+        AtHome(3000, RareVisitMillis / 4), AtHome(1000, FrequentVisitMillis) with { IsSampled = false },
         new(_random.Next(500, 2000), Restricted(Mode.Work, Activity.Home | NextActivities())) { MinSteps = BusySteps },
     ];
 
-    private Phase AtHome(int millis) =>
-        new(millis, Restricted(Mode.Work, Activity.Home)) { MinSteps = BusySteps, IsSampled = true };
+    private Phase Settle() => AtHome(1000, visitMillis: 0) with { AwaitsHolders = HasHomes, IsSampled = false };
+
+    private Phase AtHome(int millis, int visitMillis) =>
+        new(millis, Restricted(Mode.Work, Activity.Home) with { VisitMillis = visitMillis }) { IsSampled = HasHomes };
 
     /// <summary>After a long rest the focus mount uses only files that it has created.</summary>
     private Phase[] Quiet()

@@ -120,7 +120,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     {
         Drop(mount);
         _unmounted.Add(mount.Client);
-        run.Holders.NoteKill(cluster.Admin, mount.Client.Id);
+        run.Holders.NoteKill(cluster.Sessions(), mount.Client.Id);
     }
 
     /// <summary>Mounts again where a relay was killed.</summary>

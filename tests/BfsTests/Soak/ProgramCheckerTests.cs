@@ -105,9 +105,20 @@ public sealed class ProgramCheckerTests
             found.Evidence.Select(entry => $"{entry.Actor} {entry.Step}"));
     }
 
-    private static Finding?[] Check(string history)
+    [Theory]
+    [InlineData("soak CutOff a; soak Calm; soak Doomed a", true)]
+    [InlineData("soak CutOff a; soak Doomed b", false)]
+    [InlineData("soak CutOff a; soak Doomed a; soak Round s", false)]
+    public void Only_a_mount_that_is_cut_off_and_ends_in_one_round_may_hide_a_loss(string faults, bool mayHide)
     {
         var checker = new ProgramChecker();
+        Check(Open + faults, checker);
+        Assert.Equal(mayHide, checker.MayHideLoss);
+    }
+
+    private static Finding?[] Check(string history, ProgramChecker? checker = null)
+    {
+        checker ??= new ProgramChecker();
         return [.. $"soak Round r; {history}".Split("; ", StringSplitOptions.RemoveEmptyEntries)
             .Select(line => checker.Check(Entry.Parse("0 " + line)))];
     }

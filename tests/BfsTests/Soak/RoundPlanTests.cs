@@ -33,6 +33,18 @@ public sealed class RoundPlanTests
         Assert.DoesNotContain(Parts(rounds), p => p is { Mode: Mode.Work or Mode.Hold, Activities: Activity.None });
     }
 
+    [Fact]
+    public void Rounds_at_home_first_wait_for_holders_without_visits_unless_home_is_left_out()
+    {
+        Assert.All(Rounds(1, "--rounds", "homes,kill"), round =>
+        {
+            Assert.True(round.Phases[0] is { AwaitsHolders: true, Others.VisitMillis: 0 });
+            Assert.Contains(round.Phases, phase => phase is { IsSampled: true, Others.VisitMillis: > 0 });
+        });
+        Assert.DoesNotContain(Rounds(1, "--activities", "no-home").SelectMany(round => round.Phases),
+            phase => phase.AwaitsHolders || phase.IsSampled);
+    }
+
     private static IEnumerable<Part> Parts(Round[] rounds) =>
         rounds.SelectMany(r => r.Phases).SelectMany(p => new[] { p.Lead, p.Neighbours, p.Others });
 
