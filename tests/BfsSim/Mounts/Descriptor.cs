@@ -40,7 +40,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             () => _calls.ReadAsync(Thread, file, OffsetOf(first), count, isSendfile));
         for (int record = first; record <= last && !data.Failed; record++)
         {
-            File.CheckRead(new FileRead(opening, Held, began, call), record,
+            File.CheckRead(new FileRead(opening, Held, began, call, TrustsPages: isSendfile), record,
                 ValueAt(data.Value, OffsetOf(record) - OffsetOf(first)));
         }
     }
@@ -65,7 +65,8 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             () => _calls.LoadAsync(Thread, file, OffsetOf(record), _scenario.RecordBytes))).Outcome);
         if (data.Error is Errno.Ok or FileCalls.BehindEnd)
         {
-            File.CheckRead(new FileRead(opening, Held, began, "a map"), record, ValueAt(data.Value ?? [], 0));
+            File.CheckRead(new FileRead(opening, Held, began, "a map", TrustsPages: true), record,
+                ValueAt(data.Value ?? [], 0));
         }
     }
 
@@ -190,6 +191,11 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             return call();
         });
         writes.ForEach(write => write.EndedMicros = status == Errno.Ok ? process.Tree.NowMicros : long.MaxValue);
+        if (file.WasWriteOvertaken)
+        {
+            file.WasWriteOvertaken = false;
+            writes.ForEach(File.NoteOvertaken);
+        }
         return status;
     }
 
@@ -215,6 +221,10 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             Errno.EINTR => Thread.IsKilled || (expected == Errno.EINTR && Thread.HasSignal),
             var other => other == expected,
         }, $"{name} gives {outcome.Error} on an open file: {process}, {File}");
+        if (!outcome.Failed && name is "fstat" or "read" or "lock")
+        {
+            File.NoteRevalidated(opening.Mount, began, process.Tree.NowMicros);
+        }
         process.Tree.Tally.Add($"calls that gave {outcome.Error}", outcome.Failed ? 1 : 0);
         return (outcome, began);
     }

@@ -88,6 +88,7 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
             $"open reaches a file that the path no longer leads to: {path}, node {opened.Value.Inode.Node:x}, {this}");
         tree.Trace?.Invoke($"{this} has {node.Content}, node {node.Id:x}");
         Descriptor descriptor = new(this, opened.Value, new Opening(ToString(), mount.Absences, node.Content!, began));
+        descriptor.File.NoteRevalidated(mount.Absences, began, tree.NowMicros);
         Descriptors.Add(descriptor);
         return descriptor;
     }

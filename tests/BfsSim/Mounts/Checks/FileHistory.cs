@@ -36,6 +36,9 @@ internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long b
     /// <summary>It was made under a lock, and a later holder did not see it: it must never take effect.</summary>
     public bool WasMissed { get; set; }
 
+    /// <summary>Until then, sendfile and maps on its mount may miss it; see <see cref="FileHistory"/>.</summary>
+    public long HiddenUntilMicros { get; set; } = long.MinValue;
+
     /// <summary>Whether the other one is sure to have taken effect later.</summary>
     public bool Precedes(FileWrite other) => SyncedMicros < other.BeganMicros
         || (by?.Mount == other.By?.Mount && EndedMicros < other.BeganMicros) || under?.Order < other.Under?.Order;
@@ -47,7 +50,9 @@ internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long b
 /// <summary>
 /// The writes to one file, and the check of each read against them. A read may show any write that is not followed by
 /// one which it must see: those closed before it opened the file, those under earlier locks if it holds one, and those
-/// on its own mount.
+/// on its own mount. The one exception is an <em>overtaken</em> write (docs/semantics.md): the kernel unlocks its page
+/// before it sends it, so an open can drop that page, and a reader cache the old data. The relay cannot invalidate the
+/// page before it replies, because the writer may hold its lock.
 /// </summary>
 internal sealed class FileHistory(int number, Discipline discipline, Tally tally)
 {
@@ -55,6 +60,8 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
 
     private readonly List<FileWrite>[] _writes = [.. Enumerable.Range(0, Records).Select(_ =>
         new List<FileWrite> { new(null, 0, null, -1) { EndedMicros = -1, SyncedMicros = -1 } })];
+
+    private readonly List<FileWrite> _overtaken = [];
 
     public Discipline Discipline => discipline;
 
@@ -82,6 +89,22 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
             write.SyncedMicros = write.IsInDoubt ? long.MaxValue : nowMicros;
         }
         by.Unsynced.Clear();
+    }
+
+    public void NoteOvertaken(FileWrite write)
+    {
+        write.HiddenUntilMicros = long.MaxValue;
+        _overtaken.Add(write);
+        tally.Add("writes overtaken by an open and a read");
+    }
+
+    /// <summary>An open, fstat, read or lock has succeeded, and has dropped pages that lack earlier writes.</summary>
+    public void NoteRevalidated(Absences mount, long beganMicros, long nowMicros)
+    {
+        foreach (FileWrite write in _overtaken.Where(w => w.By!.Mount == mount && w.EndedMicros < beganMicros))
+        {
+            write.HiddenUntilMicros = Math.Min(write.HiddenUntilMicros, nowMicros);
+        }
     }
 
     /// <summary>A mount stalls with the delegation. What it has closed since a moment may be unsent.</summary>
@@ -169,6 +192,7 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
     {
         bool isSynced = write.SyncedMicros < read.BeganMicros;
         return write.SyncedMicros < read.By.BeganMicros ? "after close and open"
+            : read.TrustsPages && write.By?.Mount == read.By.Mount && read.BeganMicros < write.HiddenUntilMicros ? null
             : write.EndedMicros >= read.BeganMicros || (!isSynced && write.By!.MayFail) ? null
             : write.Under is not null && read.Under is { MayBeLost: false } held && held.Covers(record) ? "under a lock"
             : write.By!.Mount == read.By.Mount ? "on the writer's mount"
@@ -177,4 +201,6 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
 }
 
 /// <param name="How">The call, in words.</param>
-internal readonly record struct FileRead(Opening By, HeldLock? Under, long BeganMicros, string How);
+/// <param name="TrustsPages">The kernel serves it without checking the attributes: sendfile, or a map.</param>
+internal readonly record struct FileRead(Opening By, HeldLock? Under, long BeganMicros, string How,
+    bool TrustsPages = false);

@@ -228,6 +228,7 @@ internal sealed class FileCalls(Scheduler scheduler, FuseConnection connection, 
         await PageCache.WaitForWritebackAsync(inode, page.Index);
         Errno status = await SendWriteAsync(thread, file, offset, data);
         page.IsUpToDate &= status == Errno.Ok;
+        file.WasWriteOvertaken = page.WasDroppedByOpen && inode.Pages.ContainsKey(page.Index);
         return status;
     }
 

@@ -116,6 +116,9 @@ internal sealed class Page(long index, Scheduler scheduler)
 
     /// <summary>No longer in its inode's cache.</summary>
     public bool IsRemoved { get; set; }
+
+    /// <summary>An open without FOPEN_KEEP_CACHE has removed it.</summary>
+    public bool WasDroppedByOpen { get; set; }
 }
 
 /// <summary>An open file: struct fuse_file.</summary>
@@ -135,6 +138,9 @@ internal sealed class KernelFile(Inode inode, OpenFlags flags, FuseOpenOut opene
     public int References { get; set; } = 1;
 
     public bool HasUsedFlock { get; set; }
+
+    /// <summary>For the checks: an open dropped the page during its last write, and a reader cached it again.</summary>
+    public bool WasWriteOvertaken { get; set; }
 
     /// <summary>Locks of flock(2) belong to the open file, not to a process.</summary>
     public ulong FlockOwner => (1UL << 63) | Handle;

@@ -214,7 +214,7 @@ internal sealed class PathCalls(Scheduler scheduler, FuseConnection connection, 
         }
         else if (!file.KeepsPages)
         {
-            await inodes.Pages.InvalidateAsync(inode);
+            await inodes.Pages.InvalidateAsync(inode, isOpen: true);
         }
         return file;
     }

@@ -1,0 +1,114 @@
+using BfsClient;
+using BfsCore.FileProtocol;
+using BfsSim;
+using BfsSim.Mounts;
+using BfsSim.Mounts.Checks;
+using BfsSim.Mounts.Kernel;
+
+namespace BfsTests.Simulator;
+
+/// <summary>
+/// A limit of docs/semantics.md: an open and a read in the middle of a write can leave the old page in the kernel's
+/// cache. The simulation's checks accept that, and nothing more.
+/// </summary>
+public sealed class OvertakenWriteTests
+{
+    private readonly Absences _here = new(), _elsewhere = new();
+    private readonly FileHistory _file = new(1, Discipline.Unlocked, new Tally());
+    private readonly FileWrite _write;
+
+    public OvertakenWriteTests()
+    {
+        _write = _file.BeginWrite(OpeningOn(_here), record: 0, value: 7, under: null, nowMicros: 10);
+        _write.EndedMicros = 20;
+    }
+
+    [Fact]
+    public void The_seed_that_first_had_this_race_passes()
+    {
+        using MountSimulation simulation = new(1000725);
+        Assert.True(simulation.Run().Tally["call sendfile"] > 0);
+    }
+
+    [Fact]
+    public void Sendfile_misses_only_overtaken_writes_and_only_until_an_fstat()
+    {
+        SimRandom random = new(1);
+        using MountCluster cluster = new(MountScenario.DrawCluster(random, 1), 64 << 20, [new MountOptions()],
+            stallsPerMille: 300, new EventQueue(), random);
+        int missed = 0;
+        cluster.Run(async () =>
+        {
+            KernelModel kernel = cluster.Mounts[0].Kernel;
+            (KernelThread writer, KernelThread reader) = (kernel.NewThread(1), kernel.NewThread(2));
+            KernelFile file = (await kernel.Paths.OpenAsync(writer, "f", OpenFlags.ReadWrite | OpenFlags.Create)).Value;
+            await kernel.Files.WriteAsync(writer, file, 0, [0]);
+            async Task<int> SendfileAsync() =>
+                (await kernel.Files.ReadAsync(writer, file, 0, 1, isSendfile: true)).Value[0];
+            async Task OpenAndReadAsync()
+            {
+                KernelFile same = (await kernel.Paths.OpenAsync(reader, "f", OpenFlags.ReadOnly)).Value;
+                await kernel.Files.ReadAsync(reader, same, 0, 1, isSendfile: true);
+                await kernel.Files.CloseAsync(reader, same);
+            }
+            for (int i = 1; i < 5000 && missed < 3; i++)
+            {
+                // After a change the next open drops the pages. The writer unlocks only a page that is cached.
+                await kernel.Files.WriteAsync(writer, file, 0, new byte[Page.Bytes]);
+                await kernel.Files.StatAsync(writer, file);
+                await SendfileAsync();
+                Task racing = OpenAndReadAsync();
+                await kernel.Files.WriteAsync(writer, file, 0, [1]);
+                while (!racing.IsCompleted)
+                {
+                    await kernel.Scheduler.SleepAsync(1000);
+                }
+                if (await SendfileAsync() != 1)
+                {
+                    missed++;
+                    Assert.True(file.WasWriteOvertaken);
+                    await kernel.Files.StatAsync(writer, file);
+                    Assert.Equal(1, await SendfileAsync());
+                }
+            }
+        });
+        Assert.Equal(3, missed);
+    }
+
+    [Fact]
+    public void An_ordinary_write_must_be_seen() => AssertStale(Sendfile(30));
+
+    [Fact]
+    public void A_read_call_must_see_an_overtaken_write()
+    {
+        _file.NoteOvertaken(_write);
+        AssertStale(Sendfile(30) with { TrustsPages = false });
+    }
+
+    [Fact]
+    public void Only_a_later_revalidation_on_the_writer_s_mount_ends_the_exception()
+    {
+        _file.NoteOvertaken(_write);
+        _file.NoteRevalidated(_here, beganMicros: 15, nowMicros: 25);
+        _file.NoteRevalidated(_elsewhere, beganMicros: 22, nowMicros: 25);
+        _file.NoteRevalidated(_here, beganMicros: 28, nowMicros: 35);
+        _file.CheckRead(Sendfile(30), record: 0, value: 0);
+        AssertStale(Sendfile(40));
+    }
+
+    [Fact]
+    public void Close_to_open_holds_for_an_overtaken_write()
+    {
+        _file.NoteOvertaken(_write);
+        _file.EndSync(_write.By!, succeeded: true, nowMicros: 25);
+        AssertStale(Sendfile(40) with { By = OpeningOn(_here) with { BeganMicros = 30 } });
+    }
+
+    private Opening OpeningOn(Absences mount) => new("a program", mount, _file, BeganMicros: 0);
+
+    private FileRead Sendfile(long micros) => new(OpeningOn(_here), Under: null, micros, "sendfile", TrustsPages: true);
+
+    private void AssertStale(FileRead read) => Assert.Contains("shows stale data",
+        Assert.Throws<SimulationException>(() => _file.CheckRead(read, record: 0, value: 0)).Message,
+        StringComparison.Ordinal);
+}
