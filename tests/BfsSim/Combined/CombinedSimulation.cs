@@ -37,7 +37,7 @@ internal sealed class CombinedSimulation : ISimulation
     public CombinedSimulation(long seed, bool slowLinks = false, bool extended = true, bool holders = true)
     {
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
-        _hasHolders = holders && !slowLinks && seed % 3 == 0;
+        _hasHolders = holders && seed % 3 == 0;
         _enabled = FeatureSet.Draw(_random.Fork());
         var chainRandom = SimRandom.For(seed, ChainStream);
         if (extended)

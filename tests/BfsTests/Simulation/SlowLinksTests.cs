@@ -13,10 +13,8 @@ public sealed class SlowLinksTests
     {
         var results = new SimResult[FixedSeeds];
         Background.For(FixedSeeds, i => results[i] = Run(1 + i));
-        // This profile has no holders of partial delegations.
-        Assert.Empty(FeatureSet.All.Except([Feature.PartialDelegation])
-            .Except(results.Where(result => result.Tally[SlowLinks.QueuedName] > 0)
-                .SelectMany(result => ((CombinedResult)result).Occurred.Members)));
+        Assert.Empty(FeatureSet.All.Except(results.Where(result => result.Tally[SlowLinks.QueuedName] > 0)
+            .SelectMany(result => ((CombinedResult)result).Occurred.Members)));
     }
 
     [Fact]
