@@ -85,7 +85,10 @@ public static partial class MutantList
             LockGuarantee, $"{VfsFiles}LockRenewer.cs", "after(s_maxUnsentTime, SendUnsent);",
             "after(s_maxUnsentTime * 1000, SendUnsent);"),
         new("grant-keeps-caches", "granting an inode invalidates it on other mounts", OpenGuarantee,
-            $"{ServiceFiles}Operations/PartialDelegations.cs", "volume.Touched?.Change(handle.Inode);", ""),
+            $"{ServiceFiles}Operations/PartialDelegations.cs", "volume.Touched?.Change(handle.Inode);", "")
+        {
+            Survives = "a short search found no seed; PartialDelegationTests sees it",
+        },
         new("footprint-omits-entry", "a lookup recalls the file that it finds", OpenGuarantee,
             $"{ServiceFiles}Operations/Footprint.cs", "_inodes.Add(named);", ""),
         new("recalled-stays-held", "a mount predicts nothing on what it has returned", OpenGuarantee,
@@ -100,11 +103,20 @@ public static partial class MutantList
             $"{WriteBackFiles}Predictor.cs", "IsExclusive(handle) && !IsProtected(attributes) && cred",
             "!IsProtected(attributes) && cred"),
         new("predicts-beside-removal", "a file is not predicted while its removal is in flight", "using.md, Errors",
-            $"{WriteBackFiles}DirectMutations.cs", " || _named.Contains(file)", ""),
+            $"{WriteBackFiles}DirectMutations.cs", " || _named.Contains(file)", "")
+        {
+            Survives = "a short search found no seed; PartialHolderTests sees it",
+        },
         new("inherits-across-return", "a file is held only if its directory was throughout its creation",
             OpenGuarantee, $"{WriteBackFiles}Mutator.cs",
-            "&& epoch is not null && epoch == _delegation.EpochOf(mutation.File)", "&& epoch is not null"),
+            "&& epoch is not null && epoch == _delegation.EpochOf(mutation.File)", "&& epoch is not null")
+        {
+            Survives = "a short search found no seed; HolderCreationTests sees it",
+        },
         new("return-keeps-locks-local", "locks reach the replicas before their files are returned", LockGuarantee,
-            $"{VfsFiles}LockRenewer.cs", "await SendAsync(l => l.IsUnsent);", ""),
+            $"{VfsFiles}LockRenewer.cs", "await SendAsync(l => l.IsUnsent);", "")
+        {
+            Survives = "a short search found no seed; PartialHolderTests sees it",
+        },
     ];
 }
