@@ -14,12 +14,16 @@ public sealed class TouchedParts
     /// <summary>An execution that touches more has touched everything.</summary>
     public const int Most = 1024;
 
+    /// <summary>The tag of a part as a whole. Other tags tell apart the objects whose numbers collide in it.</summary>
+    internal const ushort AnyTag = ushort.MaxValue;
+
     /// <summary>
     /// Services name the same few parts repeatedly, so this many recent entries are searched for duplicates.
     /// </summary>
     private const int Remembered = 4;
 
     private readonly uint[] _parts = new uint[Most];
+    private readonly (ushort Tag, bool IsDeleted)[] _objects = new (ushort, bool)[Most];
     private int _count;
 
     /// <summary>More than <see cref="Most"/> parts were touched.</summary>
@@ -31,28 +35,43 @@ public sealed class TouchedParts
     /// <summary>Each part's number times two, plus one if it was changed.</summary>
     internal ReadOnlySpan<uint> Touched => _parts.AsSpan(0, _count);
 
+    /// <summary>For each of <see cref="Touched"/>.</summary>
+    internal ReadOnlySpan<(ushort Tag, bool IsDeleted)> Objects => _objects.AsSpan(0, _count);
+
     /// <summary>The result depends on this part.</summary>
-    public void Read(uint part) => Add((part & (Count - 1)) << 1);
+    public void Read(uint part) => Add(part, AnyTag, isChanged: false);
 
     /// <summary>This part has changed; the result may depend on it too.</summary>
-    public void Change(uint part)
-    {
-        AnyChanged = true;
-        Add(((part & (Count - 1)) << 1) | 1);
-    }
+    public void Change(uint part) => Add(part, AnyTag, isChanged: true);
 
     /// <summary>Invalidates everything that clients have cached.</summary>
     public void ChangeAll() => (IsAll, AnyChanged) = (true, true);
 
+    /// <summary>As <see cref="Read"/>, but all 32 bits count.</summary>
+    internal void ReadObject(uint number) => Add(number, TagOf(number), isChanged: false);
+
+    /// <summary>As <see cref="Change"/>, but all 32 bits count.</summary>
+    internal void ChangeObject(uint number) => Add(number, TagOf(number), isChanged: true);
+
+    /// <summary>
+    /// The operation's client has no use for this object any more, so it need not be told when the number is reused.
+    /// For other clients the deletion is a change like any other.
+    /// </summary>
+    internal void DeleteObject(uint number) => Add(number, TagOf(number), isChanged: false, isDeleted: true);
+
     internal void Clear() => (_count, IsAll, AnyChanged) = (0, false, false);
 
-    private void Add(uint touched)
+    private static ushort TagOf(uint number) => (ushort)Math.Min((number / Count) + 1, AnyTag);
+
+    private void Add(uint number, ushort tag, bool isChanged, bool isDeleted = false)
     {
+        uint touched = ((number & (Count - 1)) << 1) | (isChanged ? 1u : 0);
+        AnyChanged |= isChanged;
         for (int i = _count - 1; i >= Math.Max(0, _count - Remembered); i--)
         {
-            if (_parts[i] >> 1 == touched >> 1)
+            if (_parts[i] >> 1 == touched >> 1 && _objects[i].Tag == tag)
             {
-                _parts[i] |= touched;
+                (_parts[i], _objects[i].IsDeleted) = (_parts[i] | touched, isDeleted);
                 return;
             }
         }
@@ -61,6 +80,7 @@ public sealed class TouchedParts
             IsAll = true;
             return;
         }
+        _objects[_count] = (tag, isDeleted);
         _parts[_count++] = touched;
     }
 }

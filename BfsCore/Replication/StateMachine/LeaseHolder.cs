@@ -8,12 +8,13 @@ internal sealed class LeaseHolder(int client)
     /// <summary>The part number that stands for all parts.</summary>
     public const int Everything = -1;
 
-    private readonly ulong[] _promised = new ulong[TouchedParts.Count / 64];
     private readonly List<(long Number, int Part)> _pending = [];
     private readonly ushort[] _waived = new ushort[Lease.MaxWaived];
     private int _waivedCount;
 
     public int Client { get; } = client;
+
+    public PromisedParts Promised { get; } = new();
 
     /// <summary>The lease's incarnation, which changes when earlier promises become void.</summary>
     public ulong Incarnation { get; set; }
@@ -54,7 +55,7 @@ internal sealed class LeaseHolder(int client)
     public void Begin(ulong incarnation, long nowMicros)
     {
         (Incarnation, FirstPending, IsSlow, BeganMicros) = (incarnation, long.MaxValue, false, nowMicros);
-        Array.Clear(_promised);
+        Promised.Clear();
         _pending.Clear();
     }
 
@@ -68,13 +69,8 @@ internal sealed class LeaseHolder(int client)
         }
     }
 
-    /// <summary>Whether the client must acknowledge a change of this part.</summary>
-    public bool IsPromised(int part) =>
-        (_promised[part >> 6] >> part & 1) != 0 && !_waived.AsSpan(0, _waivedCount).Contains((ushort)part);
-
-    public void Promise(int part) => _promised[part >> 6] |= 1UL << part;
-
-    public void PromiseAll() => Array.Fill(_promised, ulong.MaxValue);
+    public bool MustAcknowledge(int part, ushort tag) =>
+        Promised.Contains(part, tag) && !_waived.AsSpan(0, _waivedCount).Contains((ushort)part);
 
     /// <summary>
     /// Queues an invalidation of one part or all. This ends the promise, until the client reads the part again.
@@ -84,13 +80,13 @@ internal sealed class LeaseHolder(int client)
     {
         if (part == Everything || _pending.Count == Grant.MaxParts)
         {
-            Array.Clear(_promised);
+            Promised.Clear();
             _pending.Clear();
             part = Everything;
         }
         else
         {
-            _promised[part >> 6] &= ~(1UL << part);
+            Promised.Remove(part);
         }
         _pending.Add((number, part));
         FirstPending = Math.Min(FirstPending, number);

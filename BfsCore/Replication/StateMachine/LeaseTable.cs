@@ -97,6 +97,12 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     }
 
     /// <summary>
+    /// A rollback brings back deleted objects, which clients may still cache, and executing old deletions again would
+    /// end the promises of their numbers' later uses. So any part may be cached.
+    /// </summary>
+    public void OnRolledBack() => _holders.ForEach(holder => holder.Promised.AddAll());
+
+    /// <summary>
     /// Handles an authenticated LEASE, which requests or renews a lease and acknowledges invalidations.
     /// </summary>
     /// <param name="grants">Whether a lease may be granted or renewed.</param>
@@ -197,11 +203,20 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     {
         if (_parts.IsAll)
         {
-            holder.PromiseAll();
+            holder.Promised.AddAll();
+            return;
         }
-        foreach (uint touched in _parts.Touched)
+        for (int i = 0; i < _parts.Touched.Length; i++)
         {
-            holder.Promise((int)(touched >> 1));
+            (int part, (ushort tag, bool isDeleted)) = ((int)(_parts.Touched[i] >> 1), _parts.Objects[i]);
+            if (isDeleted)
+            {
+                holder.Promised.Remove(part, tag);
+            }
+            else
+            {
+                holder.Promised.Add(part, tag);
+            }
         }
     }
 
@@ -212,9 +227,10 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             Invalidate(holder, LeaseHolder.Everything);
             return;
         }
-        foreach (uint touched in _parts.Touched)
+        for (int i = 0; i < _parts.Touched.Length; i++)
         {
-            if ((touched & 1) != 0 && holder.IsPromised((int)(touched >> 1)))
+            uint touched = _parts.Touched[i];
+            if ((touched & 1) != 0 && holder.MustAcknowledge((int)(touched >> 1), _parts.Objects[i].Tag))
             {
                 Invalidate(holder, (int)(touched >> 1));
             }
@@ -317,6 +333,8 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         ref long refusal = ref _refusalMicros[holder.Client];
         if (!holder.IsAcknowledged || holder.IsSlow)
         {
+            // Penalties are forgotten after a lease that outlasted the longest.
+            refusal = _nowMicros - holder.BeganMicros > MaxRefusalMicros ? 0 : refusal;
             refusal = Math.Clamp(4 * refusal, RefusalMicros, MaxRefusalMicros);
             _refusedUntilMicros[holder.Client] = _nowMicros + refusal;
         }

@@ -188,6 +188,7 @@ internal sealed class StateMachine
     /// </summary>
     public void RollBack(SeqNum checkpoint)
     {
+        _leases.OnRolledBack();
         _pages.RollbackTo(checkpoint);
         if (IsWhole)
         {

@@ -70,6 +70,7 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
             && WereOthersNoted(caller, RetainNanos))
         {
             orphans.Retain(number, ref inode, caller.ElapsedNanos + RetainNanos);
+            volume.Touched?.DeleteObject(number);
         }
         else
         {
@@ -124,7 +125,7 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
     }
 
     private bool IsDue(uint number, bool mustEvict, long nowNanos) =>
-        number != 0 && (mustEvict || volume.GetInode(number).RetainedUntilNanos <= nowNanos);
+        number != 0 && (mustEvict || volume.PeekInode(number).RetainedUntilNanos <= nowNanos);
 
     /// <summary>Frees an inode with its blocks. Its generation stays, so that its handles are seen as stale.</summary>
     private void Free(uint number, ref Inode inode)

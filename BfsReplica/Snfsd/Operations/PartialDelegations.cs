@@ -238,7 +238,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
             volume.ChangeBookkeeping(handle.Inode).Mark = volume.Own.Mark;
         }
         // Other clients must drop it from their caches: the holder will change it before the replicas know.
-        volume.Touched?.Change(handle.Inode);
+        volume.Touched?.ChangeObject(handle.Inode);
         return true;
     }
 

@@ -51,7 +51,7 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
         }
         body.U8(isOrphan ? (byte)1 : (byte)0);
         // A freed inode keeps its generation.
-        body.Handle(new FileHandle(number, volume.GetInode(number).Generation));
+        body.Handle(new FileHandle(number, inode.Generation));
     }
 
     private Errno Remove(ref WireReader reader, scoped in Caller caller, bool wantDirectory, ref WireWriter body)

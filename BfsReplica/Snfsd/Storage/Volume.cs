@@ -116,7 +116,7 @@ internal sealed class Volume
     /// <summary>An inode, to read.</summary>
     public ref readonly Inode GetInode(uint number)
     {
-        Touched?.Read(number);
+        Touched?.ReadObject(number);
         return ref PeekInode(number);
     }
 
@@ -143,11 +143,11 @@ internal sealed class Volume
         // No other client has a new or private inode cached, though its lease may list the number from an earlier file.
         if (Own.Exists && ((inode.CtimeNanos == 0 && number != FileHandle.Root.Inode) || Own.IsPrivate(inode)))
         {
-            Touched?.Read(number);
+            Touched?.ReadObject(number);
         }
         else
         {
-            Touched?.Change(number);
+            Touched?.ChangeObject(number);
         }
         Usage?.Note(number, inode);
         return ref inode;
@@ -290,6 +290,7 @@ internal sealed class Volume
         ref Superblock super = ref ChangeSuper();
         super.InodesFree++;
         super.InodeHint = Math.Min(super.InodeHint, number);
+        Touched?.DeleteObject(number);
     }
 
     public bool InodeUsed(uint number) => _inodes.IsUsed(number);

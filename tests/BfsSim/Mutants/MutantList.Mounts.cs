@@ -85,7 +85,7 @@ public static partial class MutantList
             LockGuarantee, $"{VfsFiles}LockRenewer.cs", "after(s_maxUnsentTime, SendUnsent);",
             "after(s_maxUnsentTime * 1000, SendUnsent);"),
         new("grant-keeps-caches", "granting an inode invalidates it on other mounts", OpenGuarantee,
-            $"{ServiceFiles}Operations/PartialDelegations.cs", "volume.Touched?.Change(handle.Inode);", "")
+            $"{ServiceFiles}Operations/PartialDelegations.cs", "volume.Touched?.ChangeObject(handle.Inode);", "")
         {
             Survives = "a short search found no seed; PartialDelegationTests sees it",
         },

@@ -117,6 +117,75 @@ public sealed class LeaseTableTests
         Assert.InRange(second, 31 * LeaseTable.TermMicros, 33 * LeaseTable.TermMicros);
     }
 
+    [Fact]
+    public void A_penalty_is_forgotten_after_a_long_lease()
+    {
+        long now = 1_000, first = RefusedAfterBadEnd(ref now);
+        for (long end = now + 65_000_000; now < end;)
+        {
+            _table.Tick(now += 100_000);
+            Ask(asked: now, Life);
+        }
+        Assert.Equal(first, RefusedAfterBadEnd(ref now));
+    }
+
+    /// <param name="steps">Of client 0: it reads (r) or deletes (d) object 7, reads an object that collides with it
+    /// (c) or the whole part (p); a comma ends an operation, and u is a rollback.</param>
+    [Theory]
+    [InlineData("r", true)]
+    [InlineData("c", false)]
+    [InlineData("p", true)]
+    [InlineData("cr", true)]
+    [InlineData("r,d", false)]
+    [InlineData("rd", false)]
+    [InlineData("r,dr", true)]
+    [InlineData("r,d,r", true)]
+    [InlineData("p,r,d", true)]
+    [InlineData("r,d,u", true)]
+    [InlineData("r,u,d", true)]
+    public void A_change_of_an_object_waits_only_for_those_who_may_have_it(string steps, bool waits)
+    {
+        Perform(steps);
+        Assert.Equal(waits, WaitsForChangeOf(7));
+    }
+
+    [Theory]
+    [InlineData("c,r,d")]
+    [InlineData("c,d")]
+    [InlineData("rcd")]
+    public void A_deletion_leaves_the_promise_of_an_object_that_collides(string steps)
+    {
+        Perform(steps);
+        Assert.True(WaitsForChangeOf(7 + TouchedParts.Count));
+    }
+
+    private bool WaitsForChangeOf(uint number)
+    {
+        _table.Parts!.ChangeObject(number);
+        return _table.MustWait(_table.Executed(1));
+    }
+
+    private void Perform(string steps)
+    {
+        foreach (string operation in steps.Split(','))
+        {
+            TouchedParts parts = _table.Parts!;
+            foreach (char step in operation)
+            {
+                Action perform = step switch
+                {
+                    'r' => () => parts.ReadObject(7),
+                    'd' => () => parts.DeleteObject(7),
+                    'c' => () => parts.ReadObject(7 + TouchedParts.Count),
+                    'p' => () => parts.Read(7),
+                    _ => _table.OnRolledBack,
+                };
+                perform();
+            }
+            _table.Executed(0);
+        }
+    }
+
     /// <summary>Acknowledges nothing until its lease expires, then requests another until it gets one.</summary>
     private long RefusedAfterBadEnd(ref long now)
     {

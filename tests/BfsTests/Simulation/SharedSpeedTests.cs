@@ -129,6 +129,39 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
             }
         });
 
+    /// <summary>It gets the inode numbers that the other had cached, and frees the files that were retained.</summary>
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(12, 31)]
+    public void A_mount_without_a_delegation_invalidates_nothing_in_one_that_works_elsewhere(int age, int pause) =>
+        Run(2, async cluster =>
+        {
+            (MountNode holder, MountNode waiter) = (cluster.Mounts[0], cluster.Mounts[1]);
+            await ForEachAsync(1, directory => MkdirAsync(holder, directory), file => SaveAsync(holder, file),
+                _ => Task.CompletedTask);
+            await PauseAsync(age);
+            await ForEachAsync(1, directory => ListAsync(holder, directory), file => RemoveAsync(holder, file),
+                directory => RemoveAsync(holder, directory));
+            await PauseAsync(pause);
+            long stamp = holder.Invoker.TakeStamp();
+            for (int i = 0; i < 50; i++)
+            {
+                await SaveAsync(waiter, $"b/{i}");
+            }
+            Assert.Equal((stamp, 0), (holder.Invoker.TakeStamp(), holder.Invoker.Client.Lease.Breaks));
+
+            async Task PauseAsync(int seconds)
+            {
+                for (int i = 0; i < seconds; i++)
+                {
+                    // Both keep their leases, and the other one may have files open.
+                    holder.Invoker.TakeStamp();
+                    await SaveAsync(waiter, "b/open");
+                    await cluster.Scheduler.SleepAsync(Second);
+                }
+            }
+        }, last: new MountOptions { Synchronous = true });
+
     /// <param name="everySecond">What the second mount does.</param>
     private void Compare(int directories, double factor, Func<MountNode, int, Task> everySecond)
     {
@@ -182,7 +215,8 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
     }
 
     /// <summary>Begins with a directory for each mount: a, b and so on.</summary>
-    private static void Run(int mounts, Func<MountCluster, Task> work)
+    /// <param name="last">The options of the last mount; null for the defaults.</param>
+    private static void Run(int mounts, Func<MountCluster, Task> work, MountOptions? last = null)
     {
         SimRandom random = new(1);
         SimOptions options = MountScenario.DrawCluster(random, mounts) with
@@ -196,7 +230,8 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
             ShortestDelayMicros = 5000,
             DelaySpreadMicros = 20,
         };
-        using MountCluster cluster = new(options, 256 << 20, Enumerable.Repeat(new MountOptions(), mounts),
+        using MountCluster cluster = new(options, 256 << 20,
+            [.. Enumerable.Repeat(new MountOptions(), mounts - 1), last ?? new MountOptions()],
             stallsPerMille: 0, new EventQueue(), random);
         cluster.Run(async () =>
         {
