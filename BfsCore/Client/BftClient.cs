@@ -25,7 +25,6 @@ public sealed class BftClient
     private readonly ClientClock _clock = new();
     private readonly ClientSlots _slotPool;
     private readonly ClientSlot[] _slots;
-    private readonly LossDetector _losses = new();
     private readonly ClientKeys _keys;
     private readonly KeySchedule _schedule;
     private readonly ClientMembers _members;
@@ -43,8 +42,9 @@ public sealed class BftClient
         _keys = new ClientKeys(id, config, network, entropy, exchange);
         _schedule = new KeySchedule(config, _clock, links);
         _members = new ClientMembers(id, config, network, exchange, _keys, change => MembersChanged?.Invoke(change));
-        Lease = new ClientLease(config.N, config.Quorum, SendLease);
-        var context = new ClientContext(id, config, _clock, _slotPool, _keys, _members, Lease, _losses);
+        var losses = new LossDetector();
+        Lease = new ClientLease(config.N, config.Quorum, SendLease, () => losses.HasVerifiers);
+        var context = new ClientContext(id, config, _clock, _slotPool, _keys, _members, Lease, losses);
         _requests = new RequestSender(context, network, entropy, _schedule, links);
         _accusations = new ClientAccusations(id, _clock, _keys, _members, network);
         _replies = new ReplyCollector(context, _requests, new ReplyAuditor(context, _accusations), handler);
@@ -257,8 +257,6 @@ public sealed class BftClient
 
     private void SendLease(int replica, long askedMicros, ulong incarnation, long told, ReadOnlySpan<ushort> waived)
     {
-        // Replicas before version 8 reject a LEASE with waivers.
-        waived = _losses.HasVerifiers ? waived : [];
         Span<byte> message = stackalloc byte[Messages.Lease.SizeFor(waived.Length)];
         Messages.Lease.Write(message, askedMicros, incarnation, told, Id, waived);
         if (_config.Mode != ClusterMode.NoRep)

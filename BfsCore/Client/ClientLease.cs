@@ -28,6 +28,7 @@ public sealed class ClientLease
     private readonly int _quorum;
     private readonly Promise[] _promises;
     private readonly Sender _ask;
+    private readonly Func<bool> _areWaiversHonored;
     private readonly LeaseWaivers _waivers;
 
     // Stamps of the parts that changed since everything did last.
@@ -39,9 +40,10 @@ public sealed class ClientLease
     private long _renewedMicros = -RenewMicros;
     private long _usedMicros = long.MinValue / 2;
 
-    internal ClientLease(int n, int quorum, Sender ask)
+    /// <param name="areWaiversHonored">Replicas before version 8 reject a LEASE with waivers.</param>
+    internal ClientLease(int n, int quorum, Sender ask, Func<bool> areWaiversHonored)
     {
-        (_quorum, _ask) = (quorum, ask);
+        (_quorum, _ask, _areWaiversHonored) = (quorum, ask, areWaiversHonored);
         _promises = new Promise[n];
         _waivers = new LeaseWaivers(quorum, TermMicros);
     }
@@ -149,12 +151,14 @@ public sealed class ClientLease
         _askedMicros = Math.Max(nowMicros, _askedMicros + 1);
         Span<ushort> waived = stackalloc ushort[Lease.MaxWaived];
         _ask(replica, _epochMicros + _askedMicros, _promises[replica].Incarnation, told,
-            waived[.._waivers.List(_askedMicros, waived)]);
+            _areWaiversHonored() ? waived[.._waivers.List(_askedMicros, waived)] : []);
     }
 
     /// <summary>An authentic GRANT, which is taken note of at once.</summary>
     internal void OnGrant(in Grant grant, long nowMicros)
     {
+        // Use may have ended a waiver since this wake-up began; a grant that had expired by then must not count.
+        nowMicros = Math.Max(nowMicros, _usedMicros);
         long askedMicros = grant.AskedMicros - _epochMicros;
         if (askedMicros > _askedMicros)
         {
@@ -208,7 +212,7 @@ public sealed class ClientLease
     {
         for (int i = 0; i < grant.Count && grant.Number > promise.Told; i++)
         {
-            if (MayWaive?.Invoke(grant.Part(i)) == true)
+            if (MayWaive?.Invoke(grant.Part(i)) == true && _areWaiversHonored())
             {
                 _waivers.NoteInvalidated(grant.Part(i), promise.RoundTripMicros, nowMicros);
             }

@@ -347,11 +347,47 @@ public sealed class LeaseTests
     [Theory]
     [InlineData(7, true)]
     [InlineData(8, false)]
-    public void No_waiver_is_sent_to_replicas_of_an_earlier_version_or_for_a_signal(int version, bool mayWaive)
+    public void Nothing_is_waived_at_replicas_of_an_earlier_version_and_no_signal_is(int version, bool mayWaive)
     {
         using InMemoryCluster cluster = NewWaivingCluster(version);
         cluster.Clients[0].Lease.MayWaive = _ => mayWaive;
         Assert.Equal(0, Contend(cluster, 1));
+        Keep(cluster, 1);
+    }
+
+    /// <summary>A GRANT is handled at the time of the wake-up, but a lookup reads the clock.</summary>
+    [Fact]
+    public void A_late_grant_that_honors_an_ended_waiver_is_no_promise()
+    {
+        (long asked, long number) = (0, 0);
+        ClientLease lease = new(n: 1, quorum: 1, (_, askedMicros, _, _, _) => asked = askedMicros, () => true)
+        {
+            MayWaive = _ => true,
+        };
+        lease.Use(1);
+        for (long now = 20_000; now <= 60_000; now += 20_000)
+        {
+            Receive(asked, now, invalidates: true);
+        }
+        long unlisted = asked + LeaseWaivers.ListedMicros, ended = unlisted + (TermMicros * 7 / 8);
+        lease.Use(unlisted - 1);
+        long lastListed = asked;
+        lease.Use(ended);
+        Assert.Equal(1, lease.WaiversEnded);
+
+        Receive(lastListed, ended - 10, invalidates: false);
+        (ulong promised, long stamp) = (lease.Promised, lease.Stamp);
+        Receive(asked, ended + 10, invalidates: false);
+        Assert.False(lease.Covers(promised, stamp, gave: 1));
+
+        void Receive(long askedMicros, long nowMicros, bool invalidates)
+        {
+            int parts = invalidates ? 1 : 0;
+            byte[] message = new byte[Grant.SizeFor(parts)];
+            Grant.Write(message, all: false, renews: true, askedMicros, life: 1, ++number, default, default, parts);
+            Assert.True(Grant.TryParse(message, n: 1, out Grant grant));
+            lease.OnGrant(grant, nowMicros);
+        }
     }
 
     private static InMemoryCluster NewWaivingCluster(int version = 8)
