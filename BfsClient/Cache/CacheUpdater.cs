@@ -275,8 +275,9 @@ internal sealed class CacheUpdater(ClientCache cache)
         FileAttributes second = default;
         bool hasSecond = pending.Second?.TryGetValid(out second) ?? false;
         _inodes.InvalidateAll();
-        CacheStamp stamp = pending.Stamp with { Mutation = _inodes.LastMutation };
-        _ = hasFirst && pending.First.Store(first, stamp);
-        _ = hasSecond && pending.Second!.Store(second, stamp);
+        // Each keeps its own stamp, which has no lease if the result had none.
+        long number = _inodes.LastMutation;
+        _ = hasFirst && pending.First.Store(first, pending.First.Stamp with { Mutation = number });
+        _ = hasSecond && pending.Second!.Store(second, pending.Second.Stamp with { Mutation = number });
     }
 }
