@@ -13,9 +13,13 @@ internal sealed class LeaseWaivers(int quorum, long termMicros)
     /// <summary>How long LEASE messages name a part after its last invalidation.</summary>
     public const long ListedMicros = 2_000_000;
 
-    /// <summary>A quarter of what replicas allow a client for all parts, at half their rate of decay.</summary>
-    private const long DelayBudgetMicros = Lease.TermMicros / 16;
-    private const int DecayDivisor = 32;
+    /// <summary>Two thirds of what replicas allow, at their rate of decay. Below it, caching is worth more.</summary>
+    private const long TotalBudgetMicros = Lease.TermMicros / 6;
+    private const int TotalDecayDivisor = 16;
+
+    /// <summary>A part that has caused this much of the delay is contended.</summary>
+    private const long PartBudgetMicros = Lease.TermMicros / 16;
+    private const int PartDecayDivisor = 32;
 
     private const int MaxTracked = 1024;
 
@@ -23,6 +27,7 @@ internal sealed class LeaseWaivers(int quorum, long termMicros)
 
     // The time that others have waited for this client's acknowledgments of each part, and when that was updated.
     private readonly Dictionary<int, (long Micros, long AtMicros)> _delays = [];
+    private (long Micros, long AtMicros) _total;
 
     public bool Contains(int part) => IndexOf(part) >= 0;
 
@@ -38,15 +43,19 @@ internal sealed class LeaseWaivers(int quorum, long termMicros)
         {
             _delays.Clear();
         }
-        (long delay, long atMicros) = _delays.GetValueOrDefault(part, (0, nowMicros));
-        // The replicas wait at the same time.
-        delay = Math.Max(0, delay - ((nowMicros - atMicros) / DecayDivisor)) + (roundTripMicros / quorum);
-        _delays[part] = (delay, nowMicros);
+        long delay = (_delays[part] = Grown(_delays.GetValueOrDefault(part), PartDecayDivisor)).Micros;
+        _total = Grown(_total, TotalDecayDivisor);
         // A single change is no contention, however slow the link.
-        if (delay > Math.Max(DelayBudgetMicros, 3 * roundTripMicros / 2) && _waived.Count < Lease.MaxWaived)
+        if (_total.Micros >= TotalBudgetMicros && delay > Math.Max(PartBudgetMicros, 3 * roundTripMicros / 2)
+            && _waived.Count < Lease.MaxWaived)
         {
             _waived.Add((part, nowMicros + ListedMicros));
         }
+
+        // The replicas wait at the same time.
+        (long Micros, long AtMicros) Grown((long Micros, long AtMicros) sum, int decayDivisor) =>
+            (Math.Max(0, sum.Micros - ((nowMicros - sum.AtMicros) / decayDivisor)) + (roundTripMicros / quorum),
+                nowMicros);
     }
 
     /// <summary>The parts for the LEASE with this request time.</summary>

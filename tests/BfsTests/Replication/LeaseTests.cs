@@ -414,7 +414,7 @@ public sealed class LeaseTests
     {
         Queue<(int To, byte[] Message)> late = [];
         int waived = 0;
-        for (int round = 0; round < 8; round++)
+        for (int round = 0; round < 14; round++)
         {
             cluster.Filter = (to, _, m) =>
             {

@@ -84,7 +84,7 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         Assert.InRange(cluster.Mounts.Sum(mount => mount.Invoker.Tally["returns of some inodes"]), 0, 4);
     });
 
-    /// <summary>Lookup, Create, Write and Remove: one round trip for the read, and two for each of the others.</summary>
+    /// <summary>Lookup, Create, Write and Remove: one round trip for the read, and two for each other.</summary>
     [Fact]
     public void Mounts_that_share_a_directory_wait_for_no_invalidations_and_keep_their_other_delegations() =>
         Run(2, async cluster =>
@@ -128,6 +128,21 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
                 }
             }
         });
+
+    /// <summary>Every open below a waived directory would have to look its path up again.</summary>
+    [Fact]
+    public void A_directory_that_another_mount_changes_once_a_second_stays_cached() => Run(2, async cluster =>
+    {
+        MountNode mount = cluster.Mounts[0];
+        cluster.Scheduler.Spawn(EverySecondAsync(cluster, i => SaveAsync(cluster.Mounts[1], $"x{i}")));
+        for (long end = cluster.Scheduler.NowMicros + (8 * Second); cluster.Scheduler.NowMicros < end;)
+        {
+            await SaveAsync(mount, "a/f");
+            await RemoveAsync(mount, "a/f");
+            await cluster.Scheduler.SleepAsync(10 * Millisecond);
+        }
+        Assert.Equal((0, 0), (mount.Invoker.Client.Lease.WaiversEnded, mount.Invoker.Client.Lease.Breaks));
+    });
 
     /// <summary>It gets the inode numbers that the other had cached, and frees the files that were retained.</summary>
     [Theory]
