@@ -152,6 +152,11 @@ internal sealed partial class FuseSession
             // It was removed during the call, which a local file system answers like this.
             return request.Opcode == FuseOpcode.GetXattr ? Errno.ENODATA : Errno.ENOENT;
         }
+        if (request.Opcode is FuseOpcode.Read or FuseOpcode.Write or FuseOpcode.Flush or FuseOpcode.Fsync)
+        {
+            // The kernel retries only calls on paths, so the thread's next call is no retry.
+            return Errno.ESTALE;
+        }
         bool opens = request.Opcode is FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.OpenDir;
         _retries.Fails(request.Caller.Pid, request.Node.Packed, opens);
         KeepTicking();
