@@ -1,6 +1,11 @@
 using BfsCore.Hosting;
+using BfsReplica.Commands;
 using BfsReplica.Snfsd;
 
+if (args is [InspectionProgram.Verb, ..])
+{
+    return InspectionProgram.Run(args);
+}
 return ReplicaProgram.Run(args, new ServiceDefinition(Name: null, config => new FileService(config))
 {
     DescribePages = (region, start, pages) =>

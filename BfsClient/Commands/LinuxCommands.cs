@@ -9,7 +9,7 @@ internal static class LinuxCommands
     private static readonly string[] s_names =
     [
         "cluster", "replica", "client", "quota", "recover", "recoveries", "service", "doctor", "metrics", "bench",
-        "administrator", "sign", "invitation",
+        "administrator", "sign", "invitation", "fsck", "rescue",
     ];
 
     /// <summary>The commands; on other systems, placeholders that explain their absence.</summary>
@@ -21,6 +21,7 @@ internal static class LinuxCommands
             MetricsCommand.Create(), FaultCommands.Create(), BenchCommand.Create(), MountHelperCommands.Mount(),
             MountHelperCommands.Unmount(),
             AdministratorCommands.Create(), SignCommand.Create(), InvitationCommands.Create(),
+            OfflineCommands.Fsck(), OfflineCommands.Rescue(),
         ]
         : s_names.Select(Missing);
 

@@ -24,7 +24,8 @@ internal static class SmallFile
         return count <= length ? bytes[..count] : null;
     }
 
-    private static SafeFileHandle Open(string path) =>
+    /// <summary>Opens any file for reading, without waiting, and on Linux without a lock.</summary>
+    public static SafeFileHandle Open(string path) =>
         // Opening a FIFO waits for a writer otherwise. If that fails, .NET fails too, with the usual exception.
         !OperatingSystem.IsWindows() && LibC.Open(path, LibC.OpenReadOnly | OpenNonBlocking) is >= 0 and var descriptor
             ? new SafeFileHandle(descriptor, ownsHandle: true) : File.OpenHandle(path);

@@ -14,7 +14,7 @@ internal sealed class ReplicaComponents
     {
         ReplicaCore core = Core = new(id, config, ports, pages.LastCheckpoint);
         var sets = new ViewChangeSets(config.F);
-        var oldBatches = new OldBatches(config);
+        OldBatches oldBatches = OldBatches = new(config);
         var retained = new RetainedBatches();
         var checkpointVotes = new CheckpointVotes(config);
         var certificates = new StableCertificates(core.Format, core.Marks);
@@ -131,6 +131,7 @@ internal sealed class ReplicaComponents
 
     // The components that inputs reach, or that the facade reports on.
     public ReplicaCore Core { get; }
+    public OldBatches OldBatches { get; }
     public Members Members { get; }
     public StateMachine Machine { get; }
     public PendingRequests Pending { get; }

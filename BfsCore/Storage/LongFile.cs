@@ -43,6 +43,32 @@ internal sealed unsafe class LongFile : ISparseFile
         }
     }
 
+    private LongFile(string path, List<SafeFileHandle> segments) =>
+        (_path, _segmentBytes, _segments) = (path, UsualPieceBytes, segments);
+
+    /// <summary>Opens a file without write access and without a lock, so another process may be using it.</summary>
+    /// <returns>Null if it is missing.</returns>
+    /// <exception cref="IOException">It cannot be opened, or is no regular file.</exception>
+    public static LongFile? OpenReadOnly(string path)
+    {
+        var file = new LongFile(path, []);
+        try
+        {
+            // A truncated segment ends the file: a mapping beyond its end would fault.
+            for (int i = 0; File.Exists(file.PathOf(i)) && (i == 0 || file.Length == i * UsualPieceBytes); i++)
+            {
+                file._segments.Add(SmallFile.Open(file.PathOf(i)));
+                _ = file.Length;
+            }
+            return file._segments.Count > 0 ? file : null;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or NotSupportedException)
+        {
+            file.Dispose();
+            throw new IOException(e is NotSupportedException ? $"{path} is no regular file" : e.Message, e);
+        }
+    }
+
     public long Length => ((_segments.Count - 1) * _segmentBytes) + RandomAccess.GetLength(_segments[^1]);
 
     public void Resize(long bytes)

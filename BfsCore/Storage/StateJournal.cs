@@ -46,6 +46,17 @@ internal sealed class StateJournal
 
     public long PageAt(int entry) => BinaryPrimitives.ReadInt64LittleEndian(_table.AsSpan(entry * EntryBytes));
 
+    /// <summary>The pages, ascending, each with the offset of its content in the file unless it is zero.</summary>
+    public IEnumerable<(long Page, Digest Digest, long Offset)> Entries()
+    {
+        long offset = ContentStart;
+        for (int entry = 0; entry < Count; entry++)
+        {
+            yield return (PageAt(entry), DigestOf(entry), offset);
+            offset += DigestOf(entry).IsZero ? 0 : PageBytes;
+        }
+    }
+
     private Digest DigestOf(int entry) => Digest.Read(_table.AsSpan((entry * EntryBytes) + 8));
 
     private long ContentStart => PageBytes + ((_table.Length + PageBytes - 1L) / PageBytes * PageBytes);
@@ -83,15 +94,18 @@ internal sealed class StateJournal
     }
 
     /// <summary>The journal on disk, if it is complete; otherwise null.</summary>
-    public static StateJournal? Read(IStateDisk disk)
+    public static StateJournal? Read(IStateDisk disk) =>
+        Read(disk.Length(StatePart.Journal), (offset, bytes) => disk.Read(StatePart.Journal, offset, bytes));
+
+    /// <param name="read">Fills a span from an offset of the file.</param>
+    public static StateJournal? Read(long length, Action<long, Span<byte>> read)
     {
-        long length = disk.Length(StatePart.Journal);
         if (length < HeaderBytes)
         {
             return null;
         }
         var header = new byte[HeaderBytes];
-        disk.Read(StatePart.Journal, 0, header);
+        read(0, header);
         long count = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(64));
         if (!HeaderIsValid(header) || count < 0 || count > (length - PageBytes) / EntryBytes
             || count > int.MaxValue / EntryBytes)
@@ -99,7 +113,7 @@ internal sealed class StateJournal
             return null;
         }
         var table = new byte[count * EntryBytes];
-        disk.Read(StatePart.Journal, PageBytes, table);
+        read(PageBytes, table);
         long pages = BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(16));
         long used = FormatOf(header) == OldFormat
             ? pages : BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(UsedOffset));
@@ -108,7 +122,7 @@ internal sealed class StateJournal
                 Digest.Read(header.AsSpan(32)), false, used);
         var journal = new StateJournal(target, table);
         bool complete = SHA256.HashData(table).AsSpan().SequenceEqual(header.AsSpan(72, 32))
-            && journal.ContentIsValid(disk, length);
+            && journal.ContentIsValid(read, length);
         return complete ? journal : null;
     }
 
@@ -242,7 +256,7 @@ internal sealed class StateJournal
             && FormatOf(header) is OldFormat or Format;
     }
 
-    private bool ContentIsValid(IStateDisk disk, long length)
+    private bool ContentIsValid(Action<long, Span<byte>> read, long length)
     {
         var page = new byte[PageBytes];
         long offset = ContentStart;
@@ -261,7 +275,7 @@ internal sealed class StateJournal
             {
                 return false;
             }
-            disk.Read(StatePart.Journal, offset, page);
+            read(offset, page);
             if (PartitionTree.PageDigest(page) != DigestOf(entry))
             {
                 return false;

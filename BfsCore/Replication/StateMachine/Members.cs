@@ -85,6 +85,9 @@ internal sealed class Members
         }
     }
 
+    /// <summary>For a rescue, which has nobody to ask: continues as if the missing changes had no effect.</summary>
+    public void SkipMissing() => (Last, Missing) = (_lastInState, default);
+
     /// <summary>Collects the changes back to the last one in force, or to the first; notes a missing one.</summary>
     private bool TryCollect(Digest next, List<MemberChange> changes)
     {

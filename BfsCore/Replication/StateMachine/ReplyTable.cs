@@ -92,18 +92,24 @@ public sealed class ReplyTable
         _clients = config.Clients.Count;
         _slotsPerClient = config.SlotsPerClient;
         _replicas = config.N;
-        _overflowStart = OverflowStart(config);
+        _overflowStart = OverflowStart(_clients, _slotsPerClient);
         _firstVersion = config.FirstVersion;
         BfsAssert.That(region.SizeBytes >= SizeFor(config));
     }
 
     /// <summary>The table's size in bytes, a whole number of pages.</summary>
-    public static long SizeFor(ClusterConfig config) =>
-        OverflowStart(config) + ((long)config.Clients.Count * config.SlotsPerClient * OverflowBytes);
+    public static long SizeFor(ClusterConfig config) => SizeFor(config.Clients.Count, config.SlotsPerClient);
 
-    private static long OverflowStart(ClusterConfig config)
+    internal static long SizeFor(int clients, int slotsPerClient) =>
+        OverflowStart(clients, slotsPerClient) + ((long)clients * slotsPerClient * OverflowBytes);
+
+    /// <summary>Whether a table's first page has elapsed time, though no batch has raised the version to it.</summary>
+    internal static bool BeganWithSeparateClocks(ReadOnlySpan<byte> firstPage) =>
+        MemoryMarshal.Read<Header>(firstPage) is { Version: < ProtocolFeatures.SeparateClocks, ElapsedNanos: not 0 };
+
+    private static long OverflowStart(int clients, int slotsPerClient)
     {
-        long end = PagedState.PageBytes + ((long)config.Clients.Count * config.SlotsPerClient * RecordBytes);
+        long end = PagedState.PageBytes + ((long)clients * slotsPerClient * RecordBytes);
         return (end + PagedState.PageBytes - 1) / PagedState.PageBytes * PagedState.PageBytes;
     }
 

@@ -333,22 +333,24 @@ internal sealed class Directory(Volume volume)
     {
         if (!directory.IsInline)
         {
-            FreeTree(directory.Map[0], (directory.Flags & InodeFlags.Indexed) != 0, ref directory);
+            FreeTree(directory.Map[0], (directory.Flags & InodeFlags.Indexed) != 0, 0, ref directory);
             Span<byte> content = directory.Content;
             content.Clear();
             directory.Flags = (directory.Flags & ~InodeFlags.Indexed) | InodeFlags.Inline;
         }
     }
 
-    private void FreeTree(uint block, bool index, ref Inode directory)
+    private void FreeTree(uint block, bool index, int level, ref Inode directory)
     {
+        // A cycle in a damaged index must not overflow the stack.
+        BfsCore.BfsAssert.That(level <= MaxLevels);
         uint previous = 0;
         for (int i = 0; index && i < Slots; i++)
         {
             uint pointer = Pointers(block)[i];
             if (pointer != 0 && pointer != previous)
             {
-                FreeTree(pointer & ~IndexMark, (pointer & IndexMark) != 0, ref directory);
+                FreeTree(pointer & ~IndexMark, (pointer & IndexMark) != 0, level + 1, ref directory);
             }
             previous = pointer;
         }

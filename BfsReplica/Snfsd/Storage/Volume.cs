@@ -49,6 +49,8 @@ internal sealed class Volume
 
     public Zones Zones { get; }
 
+    public VolumeLayout Layout => _layout;
+
     /// <summary>The block map for a file with these flags; for an inline file, the one it gets when it grows.</summary>
     public BlockMap MapOf(InodeFlags flags) =>
         ((flags & InodeFlags.Inline) != 0 ? Zones.Count > (int)Reach.Narrow : (flags & InodeFlags.Wide) != 0)
@@ -153,7 +155,8 @@ internal sealed class Volume
         return ref inode;
     }
 
-    private long InodeAt(uint number) => ((long)_layout.InodeTablePage * BlockBytes) + ((long)number * Inode.SizeBytes);
+    /// <summary>The offset of an inode in the region.</summary>
+    public long InodeAt(uint number) => ((long)_layout.InodeTablePage * BlockBytes) + ((long)number * Inode.SizeBytes);
 
     /// <summary>A page of the region, to read.</summary>
     public ReadOnlySpan<byte> Page(uint number) => _region.Read((long)number * BlockBytes, BlockBytes);
