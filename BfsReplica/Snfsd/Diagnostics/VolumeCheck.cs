@@ -182,7 +182,7 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
     {
         ref readonly Superblock super = ref volume.Super;
         (long before, long found) = (blocks.Count, problems.Count);
-        blocks.Reference("the quota table", super.QuotaFile.Map, super.QuotaFile.Flags);
+        blocks.Reference("the quota table", super.QuotaFile.Map, InodeFlags.None);
         if (problems.Count > found)
         {
             return;
