@@ -365,7 +365,7 @@ public sealed class LeaseTests
             MayWaive = _ => true,
         };
         lease.Use(1);
-        for (long now = 20_000; now <= 60_000; now += 20_000)
+        for (long now = 20_000; now <= 120_000; now += 20_000)
         {
             Receive(asked, now, invalidates: true);
         }
