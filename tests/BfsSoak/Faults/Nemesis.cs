@@ -120,9 +120,10 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
     {
         double repaired = run.History.Seconds;
         int[] unpowered = episode.Injections.FirstOrDefault(i => i.Fault == Fault.Power)?.Targets ?? [];
-        // A replica that is still blank cannot take part in a cold restart.
-        IEnumerable<int> blank = episode.Injections.Where(i => i.Fault.ErasesVotes()).SelectMany(i => i.Targets);
-        if (episode.Forgetful.Length > Cluster.F && unpowered.Except(blank).Count() < (2 * Cluster.F) + 1)
+        // A replica that is still blank cannot take part in a cold restart, nor one that had saved all its votes.
+        IEnumerable<int> apart = episode.Injections
+            .Where(i => i.Fault.ErasesVotes() || i.Fault is Fault.Stop or Fault.Second).SelectMany(i => i.Targets);
+        if (episode.Forgetful.Length > Cluster.F && unpowered.Except(apart).Count() < (2 * Cluster.F) + 1)
         {
             VoteIfStuck(unpowered, repaired);
         }
