@@ -62,7 +62,8 @@ internal sealed class Conductor(Run run, Cluster cluster)
             .Take(Order.MaxSlots).Select((player, slot) => new Player(player.m, player.i, slot))];
         Player host = players.FirstOrDefault(p => p.Mount != focus) ?? players[0];
         Command(round, [host], Mode.Prepare);
-        if (!host.Mount.IsDoomed && !run.Observer.HasFailed(host.Program.Actor))
+        bool isPrepared = !host.Mount.IsDoomed && !run.Observer.HasFailed(host.Program.Actor);
+        if (isPrepared)
         {
             Action? resume = null;
             foreach (Phase phase in round.Phases.TakeWhile(_ => resume is not null || !run.Observer.HasSuspicion))
@@ -73,7 +74,8 @@ internal sealed class Conductor(Run run, Cluster cluster)
             Command(round, players, Mode.Pause);
         }
         Command(round, players, Mode.Rest);
-        Command(round, [.. players.Where(p => !p.Mount.IsDoomed).TakeLast(1)], Mode.Sweep);
+        // A host that was killed may not have made the directory.
+        Command(round, [.. players.Where(p => isPrepared && !p.Mount.IsDoomed).TakeLast(1)], Mode.Sweep);
     }
 
     /// <param name="resume">Continues what the last phase stopped.</param>
