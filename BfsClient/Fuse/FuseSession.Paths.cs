@@ -147,21 +147,26 @@ internal sealed partial class FuseSession
     /// <returns>What to reply in place of ESTALE.</returns>
     private Errno NoteStale(FuseRequest request)
     {
+        if (IsOnDescriptor(request.Opcode))
+        {
+            // The kernel retries only calls on paths, so the thread's next call is no retry.
+            return Errno.ESTALE;
+        }
         if (request.AcceptsRemoved && request.Opcode is not (FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.Link))
         {
             // It was removed during the call, which a local file system answers like this.
             return request.Opcode == FuseOpcode.GetXattr ? Errno.ENODATA : Errno.ENOENT;
-        }
-        if (request.Opcode is FuseOpcode.Read or FuseOpcode.Write or FuseOpcode.Flush or FuseOpcode.Fsync)
-        {
-            // The kernel retries only calls on paths, so the thread's next call is no retry.
-            return Errno.ESTALE;
         }
         bool opens = request.Opcode is FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.OpenDir;
         _retries.Fails(request.Caller.Pid, request.Node.Packed, opens);
         KeepTicking();
         return Errno.ESTALE;
     }
+
+    private static bool IsOnDescriptor(FuseOpcode opcode) => opcode is FuseOpcode.Read or FuseOpcode.Write
+        or FuseOpcode.Flush or FuseOpcode.Fsync or FuseOpcode.FsyncDir or FuseOpcode.Fallocate
+        or FuseOpcode.CopyFileRange or FuseOpcode.Lseek or FuseOpcode.Ioctl
+        or FuseOpcode.GetLock or FuseOpcode.SetLock or FuseOpcode.SetLockWait;
 
     private void KeepTicking()
     {
