@@ -10,9 +10,11 @@ internal sealed record Administrator(string Name, ReadOnlyMemory<byte> PublicKey
 /// <param name="Threshold">How many of them must sign a change.</param>
 internal sealed record Administrators(IReadOnlyList<Administrator> Keys, int Threshold)
 {
-    /// <summary>A hand-over to so many, signed by so many, fits one datagram.</summary>
     public const int MaxCount = 7;
     public const int MaxNameBytes = 32;
+
+    /// <summary>Of all names together. The largest hand-over, with all signatures, then fits one datagram.</summary>
+    public const int MaxTotalNameBytes = 112;
 
     /// <summary>The name of an administrator whom the cluster file gives none.</summary>
     public const string DefaultName = "administrator";
@@ -54,6 +56,8 @@ internal sealed record Administrators(IReadOnlyList<Administrator> Keys, int Thr
                 return $"administrators {Keys[first].Name} and {name} have the same key";
             }
         }
-        return null;
+        int total = Keys.Sum(key => Encoding.UTF8.GetByteCount(key.Name));
+        return total <= MaxTotalNameBytes ? null
+            : $"the administrators' names have {total} bytes together, and may have {MaxTotalNameBytes}: shorten them";
     }
 }

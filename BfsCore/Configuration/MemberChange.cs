@@ -16,8 +16,8 @@ public sealed record MemberChange
     public const int MaxUsers = 32;
     public const int MaxGroups = 32;
 
-    /// <summary>The longest change of any kind. In its envelope it fits the MTU of the usual tunnels.</summary>
-    internal const int MaxExtendedBytes = 1232;
+    /// <summary>The longest change of any kind. In its envelope it fits an MTU of 1 280.</summary>
+    internal const int MaxExtendedBytes = 1118;
 
     /// <summary>1 for the first change of a cluster, and then one more each time.</summary>
     public required long Number { get; init; }

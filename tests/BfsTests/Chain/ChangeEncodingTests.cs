@@ -95,9 +95,13 @@ public sealed class ChangeEncodingTests
     {
         int[] keys = [.. Enumerable.Range(40, Administrators.MaxCount)];
         var successors = new Administrators([.. Board(1, keys).Keys.Select(key =>
-            key with { Name = key.Name.PadRight(Administrators.MaxNameBytes) })], keys.Length);
+            key with { Name = key.Name.PadRight(Administrators.MaxTotalNameBytes / keys.Length) })], keys.Length);
         MemberChange change = Found(successors).Make(ChangeOf.Administrators(successors), keys).Changes[0];
         Assert.True(MemberChange.TryParse(change.Bytes.Span, out _));
+
+        Administrator longer = successors.Keys[0] with { Name = successors.Keys[0].Name + "x" };
+        Assert.Contains("113 bytes together",
+            (successors with { Keys = [longer, .. successors.Keys.Skip(1)] }).FirstProblem());
     }
 
     [Fact]

@@ -26,6 +26,10 @@ public sealed class MemberEnvelopeTests : IDisposable
         return _peers.Open(0);
     }
 
+    /// <summary>Envelopes travel outside the channels, so no probe finds out whether they fit the path.</summary>
+    [Fact]
+    public void An_envelope_fits_the_smallest_MTU() => Assert.InRange(MemberEnvelope.SizeBytes, 0, PathMtu.BaseBytes);
+
     [Fact]
     public void Only_an_unchanged_envelope_of_the_same_cluster_opens()
     {

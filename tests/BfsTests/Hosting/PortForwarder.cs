@@ -1,10 +1,14 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
+using BfsCore.Hosting.Net;
 
 namespace BfsTests.Hosting;
 
-/// <summary>A router on loopback: forwards public ports to private ones, and records every datagram.</summary>
+/// <summary>
+/// A router on loopback: forwards public ports to private ones, and records every datagram. It silently drops those
+/// that exceed an MTU of 1 280.
+/// </summary>
 internal sealed class PortForwarder : IDisposable
 {
     private readonly Dictionary<Socket, IPEndPoint> _public = [];
@@ -37,6 +41,10 @@ internal sealed class PortForwarder : IDisposable
                 EndPoint from = new IPEndPoint(IPAddress.Any, 0);
                 byte[] datagram = buffer[..socket.ReceiveFrom(buffer, ref from)];
                 Seen.Enqueue(datagram);
+                if (datagram.Length > PathMtu.BaseBytes)
+                {
+                    continue;
+                }
                 _ = _public.TryGetValue(socket, out IPEndPoint? inside) ? Mapping(socket, from).SendTo(datagram, inside)
                     : _mappings[socket].Public.SendTo(datagram, _mappings[socket].Caller);
             }
