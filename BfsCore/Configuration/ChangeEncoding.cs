@@ -128,7 +128,7 @@ internal static class ChangeEncoding
     {
         ReadOnlySpan<byte> content = ContentOf(bytes);
         if (bytes.Length > MemberChange.MaxExtendedBytes || content.Length < StubBytes + Digest.SizeBytes
-            || bytes[44] > (byte)ChangeKind.Acceptance || Digest.Read(bytes[StubBytes..]).IsZero)
+            || bytes[44] > (byte)ChangeKind.Command || Digest.Read(bytes[StubBytes..]).IsZero)
         {
             return null;
         }
@@ -158,6 +158,8 @@ internal static class ChangeEncoding
                 return ChangeOf.Address(new ReplicaId(fields.Int32()), fields.Text(), fields.Int32());
             case ChangeKind.Withdrawal:
                 return ChangeOf.Withdrawal(fields.Int32());
+            case ChangeKind.Command:
+                return ChangeOf.Command(bytes.ToArray());
             case ChangeKind.Settings:
                 var settings = new Setting[fields.Byte()];
                 for (int i = 0; i < settings.Length; i++)
@@ -219,6 +221,9 @@ internal static class ChangeEncoding
                 break;
             case ChangeKind.Withdrawal:
                 writer.Write(change.Principal);
+                break;
+            case ChangeKind.Command:
+                writer.Write(change.Command.Span);
                 break;
             case ChangeKind.Settings:
                 WriteList(writer, change.Settings, setting =>

@@ -21,6 +21,9 @@ internal enum ChangeKind : byte
 
     /// <summary>The invitation's terms with the new member's key, signed by that key and the invitation's.</summary>
     Acceptance = 6,
+
+    /// <summary>An operation for the service that no client may send, such as deleting a snapshot.</summary>
+    Command = 7,
 }
 
 /// <summary>A tunable setting, named and written as in the cluster file.</summary>
@@ -45,6 +48,9 @@ internal static class ChangeOf
     /// <param name="expiresNanos">In agreed time, since 1970.</param>
     public static MemberChange Invitation(MemberChange terms, ReadOnlyMemory<byte> invitationKey, long expiresNanos) =>
         Terms(ChangeKind.Invitation, terms) with { InvitationKey = invitationKey, ExpiresNanos = expiresNanos };
+
+    public static MemberChange Command(ReadOnlyMemory<byte> operation) =>
+        Draft(ChangeKind.Command, NoPrincipal) with { Command = operation };
 
     public static MemberChange Withdrawal(int principal) => Draft(ChangeKind.Withdrawal, principal);
 

@@ -16,6 +16,8 @@ internal static class ChangeRules
         ChangeKind.Settings => change.Settings.Count == 0 ? "it names no setting"
             : TunableSettings.Problem(members, change.Settings),
         ChangeKind.Administrators => change.Administrators.FirstProblem(),
+        ChangeKind.Command => change.Command.Length is 0 or > MemberChange.MaxCommandBytes
+            ? $"a command has 1 to {MemberChange.MaxCommandBytes} bytes" : null,
         ChangeKind.Withdrawal => OfPlace(change, members),
         ChangeKind.Address => OfPlace(change, members) ?? OfSizes(change) ?? OfReplica(change, members),
         _ => OfPlace(change, members) ?? OfSizes(change) ?? OfKeys(change)

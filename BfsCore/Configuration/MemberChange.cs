@@ -19,6 +19,9 @@ public sealed record MemberChange
     /// <summary>The longest change of any kind. In its envelope it fits an MTU of 1 280.</summary>
     internal const int MaxExtendedBytes = 1118;
 
+    /// <summary>The longest <see cref="Command"/>. It fits with the signatures of all administrators.</summary>
+    internal const int MaxCommandBytes = 576;
+
     /// <summary>1 for the first change of a cluster, and then one more each time.</summary>
     public required long Number { get; init; }
 
@@ -60,6 +63,9 @@ public sealed record MemberChange
     internal Digest Cluster { get; init; }
 
     internal IReadOnlyList<Setting> Settings { get; init; } = [];
+
+    /// <summary>The service executes it as an operation of <see cref="ClientId"/> 0.</summary>
+    internal ReadOnlyMemory<byte> Command { get; init; }
 
     /// <summary>Those who take over.</summary>
     internal Administrators Administrators { get; init; } = Administrators.None;

@@ -103,6 +103,15 @@ public enum FileOp : ushort
 
     /// <summary>Changes a file's content only if the client's locks are valid. Since version 8.</summary>
     Fenced = 40,
+
+    /// <summary>Requests a snapshot of the drive. Since version 8.</summary>
+    CreateSnapshot = 41,
+
+    /// <summary>Has the replicas make a path equal to its state in a snapshot. Since version 8.</summary>
+    RestoreSnapshot = 42,
+
+    /// <summary>Lists the snapshots, their schedule, and the progress of a restore. Since version 8.</summary>
+    GetSnapshots = 43,
 }
 
 /// <summary>The subject of a SetQuota.</summary>

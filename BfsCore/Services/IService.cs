@@ -101,9 +101,9 @@ public interface IService
     bool HasChores => false;
 
     /// <summary>
-    /// The same for a service whose chores also follow from <see cref="ExecutionContext.Version"/> and
-    /// <see cref="ExecutionContext.Clients"/>, such as freeing what a revoked client held. Nothing else of the context
-    /// is set.
+    /// The same for a service whose chores also follow from <see cref="ExecutionContext.Version"/>,
+    /// <see cref="ExecutionContext.Clients"/> and <see cref="ExecutionContext.ClockNanos"/>, such as freeing what a
+    /// revoked client held, or work on a schedule. Nothing else of the context is set.
     /// </summary>
     bool HasChoresIn(in ExecutionContext context) => HasChores;
 

@@ -17,10 +17,13 @@ public sealed class StateRegion
     {
         _pages = pages;
         _start = start;
-        SizeBytes = sizeBytes;
+        SizeBytes = FoundingBytes = sizeBytes;
     }
 
     public long SizeBytes { get; }
+
+    /// <summary>Its size before it was first enlarged.</summary>
+    internal long FoundingBytes { get; init; }
 
     /// <summary>Its first bytes, for a service that wraps another.</summary>
     internal StateRegion Prefix(long sizeBytes) => new(_pages, _start, sizeBytes);

@@ -12,6 +12,9 @@ namespace BfsCore.Replication;
 /// <param name="send">Sends a GRANT; the flag says whether it grants the client's last request.</param>
 internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Action<LeaseHolder, bool> send)
 {
+    /// <summary>In place of the client that made a change: all are notified.</summary>
+    public const int NoClient = -1;
+
     /// <summary>The lease term, counted from the client's request.</summary>
     public const long TermMicros = Lease.TermMicros;
 

@@ -278,26 +278,33 @@ internal sealed class StateMachine
     }
 
     /// <summary>Whether the service has background work. Earlier protocol versions have none.</summary>
-    public bool HasBackgroundWork => HasBackgroundWorkIn((int)Replies.Version);
+    /// <param name="wallNanos">This replica's clock. It only prompts a request: execution uses the agreed one.</param>
+    public bool HasBackgroundWorkAt(long wallNanos) => HasBackgroundWorkIn((int)Replies.Version,
+        Replies.Time.Next(wallNanos, (int)Replies.Version, Settings).Clock);
 
     public ServiceUsage? Usage =>
         _service.UsageIn(new ExecutionContext { Version = (int)Replies.Version, SpaceLimit = Replies.SpaceLimit });
 
-    private bool HasBackgroundWorkIn(int version) => version >= ProtocolFeatures.BackgroundWork
-        && _service.HasChoresIn(new ExecutionContext { Version = version, Clients = _members.InForce.Clients });
+    private bool HasBackgroundWorkIn(int version, long clockNanos) => version >= ProtocolFeatures.BackgroundWork
+        && _service.HasChoresIn(
+            new ExecutionContext { Version = version, Clients = _members.InForce.Clients, ClockNanos = clockNanos });
 
     /// <summary>Runs a step of background work, if the current batch's version supports it.</summary>
     /// <returns>Whether it did any.</returns>
     /// <exception cref="DamagedStateException">As for <see cref="Execute"/>.</exception>
     public bool DoBackgroundWork()
     {
-        bool does = HasBackgroundWorkIn(_version);
+        bool does = HasBackgroundWorkIn(_version, _time.Clock);
         if (does)
         {
             ExecuteOrdered(default, null, default);
         }
         return does;
     }
+
+    /// <summary>Executes the operation of a change that the administrators have signed.</summary>
+    /// <exception cref="DamagedStateException">As for <see cref="Execute"/>.</exception>
+    public void ExecuteCommand(ReadOnlySpan<byte> operation) => ExecuteOrdered(default, null, operation);
 
     /// <summary>If a power failure undoes a client's addition, its key is still known, but not its limits.</summary>
     private bool IsRefused(ClientInfo rights, int version) => rights.IsRevoked

@@ -141,6 +141,11 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
             recoveries.NoteReplaced(replica);
         }
         members.Follow(change.Digest);
+        if (change.Kind == ChangeKind.Command)
+        {
+            machine.ExecuteCommand(change.Command.Span);
+            leases.Executed(LeaseTable.NoClient);
+        }
         if (change.Kind is ChangeKind.Member or ChangeKind.Acceptance)
         {
             // A revoked client may have cached results.

@@ -22,9 +22,6 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
     /// <summary>Between one replica's requests for background work, which so takes a few percent of the time.</summary>
     private const long BackgroundWorkMicros = 50_000;
 
-    /// <summary>No client made the change, so all are notified.</summary>
-    private const int NoClient = -1;
-
     /// <summary>Between one replica's probes: anybody can ask for them.</summary>
     private const long ProbeMicros = 250_000;
 
@@ -51,7 +48,7 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
     public long WaitedMicros => machine.IsWhole && machine.LastCommitted == _requestedAt.Committed
         && machine.Replies.SpaceOf(core.Id).Counter < _request.Counter ? core.NowMicros - _requestedAt.Micros : 0;
 
-    private bool HasBackgroundWork => machine.TryRead(static m => m.HasBackgroundWork);
+    private bool HasBackgroundWork => machine.TryRead(m => m.HasBackgroundWorkAt(core.Clock.Now.WallNanos));
 
     /// <summary>Whether a limit differs enough from the last reported one.</summary>
     /// <param name="reported">Null if there is none: then there is room for the whole state.</param>
@@ -137,7 +134,7 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
         machine.Replies.StoreSpace(from, new ReplyTable.Space(request.Timestamp, limitBytes));
         if (machine.DoBackgroundWork())
         {
-            leases.Executed(NoClient);
+            leases.Executed(LeaseTable.NoClient);
         }
         if (from == core.Id)
         {

@@ -1,0 +1,107 @@
+using System.Text;
+
+namespace BfsCore.FileProtocol;
+
+/// <summary>Frozen numbers.</summary>
+[Flags]
+internal enum SnapshotFlags : byte
+{
+    None = 0,
+
+    /// <summary>It is requested, and waits for mounts to write back their changes.</summary>
+    Pending = 1,
+
+    /// <summary>It cannot be read any more, and its blocks are being freed.</summary>
+    Deleted = 2,
+
+    /// <summary>A mount did not write back its changes in time, so they are not in it.</summary>
+    MissesMount = 4,
+
+    /// <summary>The number of its exclusive blocks is still rising, after another snapshot was deleted.</summary>
+    Counting = 8,
+}
+
+/// <summary>A snapshot in the result of GetSnapshots.</summary>
+/// <param name="Id">Never 0; the generation of its handles.</param>
+/// <param name="Periods">For which the schedule took it; none if a client requested it.</param>
+/// <param name="TimeNanos">When it was taken, since 1970.</param>
+/// <param name="ProtectedNanos">For how much longer nobody can delete it.</param>
+/// <param name="ExclusiveBlocks">The blocks that deleting only this snapshot would free.</param>
+internal sealed record SnapshotInfo(uint Id, string Name, SnapshotFlags Flags, SnapshotPeriods Periods, long TimeNanos,
+    long ProtectedNanos, long ExclusiveBlocks)
+{
+    public void Write(ref WireWriter writer)
+    {
+        writer.U32(Id);
+        writer.Name(Encoding.UTF8.GetBytes(Name));
+        writer.U8((byte)Flags);
+        writer.U8((byte)Periods);
+        writer.I64(TimeNanos);
+        writer.I64(ProtectedNanos);
+        writer.I64(ExclusiveBlocks);
+    }
+
+    public static SnapshotInfo Read(ref WireReader reader) => new(reader.U32(), Encoding.UTF8.GetString(reader.Name()),
+        (SnapshotFlags)reader.U8(), (SnapshotPeriods)reader.U8(), reader.I64(), reader.I64(), reader.I64());
+}
+
+/// <summary>Frozen numbers.</summary>
+internal enum RestorePhase : byte
+{
+    /// <summary>There has been none.</summary>
+    None = 0,
+
+    /// <summary>The snapshot that precedes it is pending.</summary>
+    Waiting = 1,
+    Running = 2,
+    Ended = 3,
+}
+
+/// <summary>The progress of the last restore.</summary>
+/// <param name="Source">The snapshot that is restored.</param>
+/// <param name="Undo">The snapshot that was taken first, which also identifies this restore.</param>
+/// <param name="Error">Why it ended early: EINTR if it was cancelled, ESTALE if its source was deleted.</param>
+/// <param name="Files">The files and directories that it has compared.</param>
+/// <param name="Bytes">The content that it has written.</param>
+internal readonly record struct RestoreStatus(RestorePhase Phase, uint Source, uint Undo, Errno Error, long Files,
+    long Bytes);
+
+/// <summary>The result of GetSnapshots.</summary>
+/// <param name="Count">All snapshots, including those of other pages.</param>
+/// <param name="HeldBlocks">The blocks that deleting all snapshots would free.</param>
+/// <param name="IsHidden">The root has a real entry with the name of the snapshots' directory.</param>
+/// <param name="Snapshots">Oldest first.</param>
+internal sealed record SnapshotList(int Count, long HeldBlocks, bool IsHidden, SnapshotSchedule Schedule,
+    RestoreStatus Restore, IReadOnlyList<SnapshotInfo> Snapshots)
+{
+    public void Write(ref WireWriter writer)
+    {
+        writer.U16((ushort)Count);
+        writer.I64(HeldBlocks);
+        writer.U8(IsHidden ? (byte)1 : (byte)0);
+        Schedule.Write(ref writer);
+        writer.U8((byte)Restore.Phase);
+        writer.U32(Restore.Source);
+        writer.U32(Restore.Undo);
+        writer.I32((int)Restore.Error);
+        writer.I64(Restore.Files);
+        writer.I64(Restore.Bytes);
+        foreach (SnapshotInfo snapshot in Snapshots)
+        {
+            snapshot.Write(ref writer);
+        }
+    }
+
+    public static SnapshotList Read(WireReader reader)
+    {
+        List<SnapshotInfo> snapshots = [];
+        var list = new SnapshotList(reader.U16(), reader.I64(), reader.U8() != 0, SnapshotSchedule.Read(ref reader),
+            new RestoreStatus((RestorePhase)reader.U8(), reader.U32(), reader.U32(), (Errno)reader.I32(), reader.I64(),
+                reader.I64()), snapshots);
+        while (reader.Remaining > 0)
+        {
+            snapshots.Add(SnapshotInfo.Read(ref reader));
+        }
+        return list;
+    }
+}
