@@ -2,6 +2,7 @@ using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.State;
 using BfsReplica.Snfsd;
+using BfsSim.Services;
 using ExecutionContext = BfsCore.ExecutionContext;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
@@ -29,11 +30,12 @@ internal sealed class TestVolume : IDisposable
     private long _time = 1_700_000_000_000_000_000;
 
     /// <param name="stored">What the region holds at first; else it is blank.</param>
+    /// <param name="maxBytes">Up to which <see cref="Resize"/> may enlarge it.</param>
     public TestVolume(long sizeBytes = 16 << 20, bool rootSquash = false, uint ownerUid = 0, uint ownerGid = 0,
         ReadOnlySpan<byte> stored = default, long zoneBlocks = Zone.DefaultBlocks, int? version = null,
-        int clientCount = 2)
+        int clientCount = 2, long maxBytes = 0, bool hasAdministrators = true)
     {
-        Pages = new PagedState(sizeBytes);
+        Pages = new PagedState(Math.Max(FoundingBytes = sizeBytes, maxBytes));
         stored.CopyTo(Pages.Window(0, sizeBytes).Modify(0, stored.Length));
         var clients = Enumerable.Range(0, clientCount).Select(i =>
             new ClientInfo(new ClientId(Limits.FirstClientId + i), $"c{i}", new byte[65], rootSquash, []));
@@ -44,11 +46,13 @@ internal sealed class TestVolume : IDisposable
             Clients = [.. clients],
             OwnerUid = ownerUid,
             OwnerGid = ownerGid,
+            Administrators = hasAdministrators ? Administrators.Single(new byte[65]) : Administrators.None,
         })
         { ZoneBlocks = zoneBlocks };
         Version = version ?? ProtocolVersion.Latest;
         Service.Open(Pages.Window(0, sizeBytes));
         ResultPages = new ResultPages(Pages, 0);
+        Reader = new DriveReader(Service, () => Context with { Client = Clients[0].Id });
         if (stored.IsEmpty)
         {
             // As a client that mounted long ago.
@@ -59,8 +63,12 @@ internal sealed class TestVolume : IDisposable
     }
 
     public PagedState Pages { get; }
+    public long FoundingBytes { get; }
     public FileService Service { get; }
     public ResultPages ResultPages { get; }
+
+    /// <summary>Reads whole trees and the list of snapshots, as root on client 0.</summary>
+    public DriveReader Reader { get; }
 
     /// <summary>The credentials of the next operations.</summary>
     public uint Uid { get; set; }
@@ -144,22 +152,37 @@ internal sealed class TestVolume : IDisposable
     }
 
     /// <summary>Runs one step of background work.</summary>
-    public void DoBackgroundWork()
+    public void DoBackgroundWork() => ExecuteWithoutClient([]);
+
+    /// <summary>As if the administrators had signed it.</summary>
+    public void Command(DriveCommand command) => ExecuteWithoutClient(command.Encode());
+
+    /// <summary>Enlarges the region, as the engine does.</summary>
+    public void Resize(long sizeBytes)
+    {
+        Service.Open(new StateRegion(Pages, 0, sizeBytes) { FoundingBytes = FoundingBytes });
+        DoBackgroundWork();
+    }
+
+    private void ExecuteWithoutClient(byte[] operation)
     {
         Parts.Clear();
-        var context = new ExecutionContext(default, ++_time, ReadOnly: false, Parts: Parts)
-        {
-            SpaceLimit = SpaceLimit,
-            Clients = Clients,
-            Version = Version,
-        };
-        Service.Execute(context, default, _result);
+        _time++;
+        Service.Execute(Context with { Parts = Parts, Clients = Clients }, operation, _result);
     }
+
+    private ExecutionContext Context => new(default, _time, ReadOnly: false)
+    {
+        SpaceLimit = SpaceLimit,
+        Version = Version,
+        ClockNanos = _time + ClockOffsetNanos,
+    };
 
     /// <summary>The clients that background work sees.</summary>
     public ClientInfo[] Clients { get; }
 
-    public bool HasBackgroundWork => Service.HasChoresIn(new ExecutionContext { Version = Version, Clients = Clients });
+    public bool HasBackgroundWork => Service.HasChoresIn(
+        new ExecutionContext { Version = Version, Clients = Clients, ClockNanos = NextTime + ClockOffsetNanos });
 
     /// <returns>How many there were.</returns>
     public int FinishBackgroundWork()
@@ -516,6 +539,22 @@ internal sealed class TestVolume : IDisposable
     }
 
     public Reply Return() => Call(FileOp.Return, NoArguments);
+
+    /// <summary>The body is the snapshot's id.</summary>
+    public Reply CreateSnapshot(string name) => Call(FileOp.CreateSnapshot, (ref WireWriter w) => w.Name(Bytes(name)));
+
+    /// <summary>The body is the id of the snapshot that is taken first.</summary>
+    public Reply RestoreSnapshot(uint id, string path = "") => Call(FileOp.RestoreSnapshot, (ref WireWriter w) =>
+    {
+        w.U32(id);
+        w.Name(Bytes(path));
+    });
+
+    public Reply Protect(FileHandle file, AttributeFlags flags) => Call(FileOp.Protect, (ref WireWriter w) =>
+    {
+        w.Handle(file);
+        w.U32((uint)flags);
+    });
 
     public Reply Recall() => Call(FileOp.Recall, NoArguments);
 

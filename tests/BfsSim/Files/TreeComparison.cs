@@ -1,0 +1,48 @@
+using BfsCore.FileProtocol;
+using FileAttributes = BfsCore.FileProtocol.FileAttributes;
+
+namespace BfsSim.Services;
+
+/// <summary>Requires two trees to have the same names, hard links, content, extended attributes and more.</summary>
+internal static class TreeComparison
+{
+    /// <summary>All attributes but the generation, which a snapshot's handles replace.</summary>
+    public static void RequireSame(TreeNode expected, TreeNode actual, string what) => Require(expected, actual, what,
+        a => (Restorable(a), a.Handle.LiveInode(), a.Nlink, a.CtimeNanos, a.CtimeShiftNanos, a.BtimeNanos));
+
+    /// <summary>The attributes that a restore brings back.</summary>
+    public static void RequireRestored(TreeNode expected, TreeNode actual, string what) =>
+        Require(expected, actual, what, Restorable);
+
+    private static object Restorable(FileAttributes a) =>
+        ($"mode {a.Mode:x}", a.Uid, a.Gid, a.Rdev, a.SizeBytes, a.Flags, a.AtimeNanos, a.MtimeNanos);
+
+    private static void Require(TreeNode expected, TreeNode actual, string what, Func<FileAttributes, object> compared)
+    {
+        Dictionary<TreeNode, string> firstPaths = [];
+        Dictionary<TreeNode, string> actualFirstPaths = [];
+        foreach (((string path, TreeNode a), (_, TreeNode b)) in expected.Walk().Zip(actual.Walk()))
+        {
+            bool isFirst = firstPaths.TryAdd(a, path);
+            actualFirstPaths.TryAdd(b, path);
+            string? problem = firstPaths[a] != actualFirstPaths[b]
+                ? $"is the file /{actualFirstPaths[b]}, not /{firstPaths[a]}"
+                : isFirst ? Difference(a, b, compared) : null;
+            if (problem is not null)
+            {
+                throw new SimulationException($"{what}: /{path} {problem}");
+            }
+        }
+    }
+
+    private static string? Difference(TreeNode a, TreeNode b, Func<FileAttributes, object> compared) =>
+        !a.Names.Keys.SequenceEqual(b.Names.Keys) ? $"lacks [{string.Join(", ", a.Names.Keys.Except(b.Names.Keys))}] "
+            + $"and has [{string.Join(", ", b.Names.Keys.Except(a.Names.Keys))}]"
+        : !compared(a.Attributes).Equals(compared(b.Attributes))
+            ? $"has {compared(b.Attributes)}, not {compared(a.Attributes)}"
+        : !a.HasContentOf(b) ? "has other content"
+        : !a.Xattrs.Keys.SequenceEqual(b.Xattrs.Keys)
+            || !a.Xattrs.All(xattr => xattr.Value.AsSpan().SequenceEqual(b.Xattrs[xattr.Key]))
+            ? "has other extended attributes"
+        : null;
+}
