@@ -18,12 +18,14 @@ cluster of replicas on this machine; later it takes up the same one with all its
   --replicas N     for a new cluster: how many replicas, 3f+1 (default: 4)
   --size 16G       for a new cluster: the drive's size (default: 16G)
   --no-rep         one unreplicated server instead, in a directory of its own
+  -o OPTIONS       mount options, as for bfs mount: see docs/using.md
   --foreground     stay until the drive is unmounted; Ctrl-C unmounts
   --unmount        unmount, and stop the replicas that were started for it
   --help           this text
 
 Examples:
   ./mount.sh ~/bfs
+  ./mount.sh -o snapshot=monday ~/monday
   ./mount.sh --unmount ~/bfs
   ./mount.sh --cluster /srv/bfs --replicas 7 --size 64G /mnt/bfs
 END
@@ -53,7 +55,7 @@ mounted_source() {
 
 stop_started() { run_bfs cluster stop --cluster "$cluster" --if-started-for-mount || true; }
 
-mountpoint="" cluster="" replicas="" size="" no_rep="" foreground="" unmount="" last=""
+mountpoint="" cluster="" replicas="" size="" no_rep="" foreground="" unmount="" options="" last=""
 while [ $# -gt 0 ]; do
   # The unit in "--size 500 MB" joins its number, unless it is the only word that can be the mount point.
   if [ "$last" = size ] && [[ ${1^^} =~ ^[KMGTP]I?B?$ ]] && { [ -n "$mountpoint" ] || [ $# -gt 1 ]; }; then
@@ -70,6 +72,12 @@ while [ $# -gt 0 ]; do
       shift
       ;;
     --cluster=* | --replicas=* | --size=*) declare "${1#--}"; last=${1#--}; last=${last%%=*} ;;
+    -o | --options)
+      [ $# -ge 2 ] || misused "$1 needs a value"
+      options+=${options:+,}$2
+      shift
+      ;;
+    --options=*) options+=${options:+,}${1#*=} ;;
     --no-rep) no_rep=1 ;;
     --foreground) foreground=1 ;;
     --unmount) unmount=1 ;;
@@ -97,6 +105,8 @@ fi
 if [ -z "$cluster" ]; then
   cluster=${BFS_HOME:-$HOME/.bfs}${no_rep:+-no-rep}
 fi
+[[ ,$options != *,snapshot=* ]] || [ -e "$cluster/cluster.json" ] ||
+  die "there is no cluster in $cluster, and so no snapshot; name the cluster's directory with --cluster"
 mkdir -p -m 700 "$cluster"
 cluster=$(cd "$cluster" && pwd -P)
 
@@ -108,6 +118,7 @@ build_if_needed
 # A stale mount, which cannot be looked at, is left to bfs: it clears it.
 absolute=$(realpath -m -- "$mountpoint" 2>/dev/null || printf '%s' "$mountpoint")
 if [ "$(mounted_source "$absolute")" = "fuse.bfs bfs:$cluster" ] && stat -- "$absolute" >/dev/null 2>&1; then
+  [ -z "$options" ] || die "$absolute is mounted already; to change its options, first run: $0 --unmount $mountpoint"
   say "$absolute is mounted already; unmount with: $0 --unmount $mountpoint"
   exit 0
 fi
@@ -128,12 +139,12 @@ if [ -n "$foreground" ]; then
   # Ctrl-C is for the drive; this script goes on to stop the replicas.
   trap ':' INT TERM
   code=0
-  run_bfs mount "$mountpoint" --cluster "$cluster" --foreground || code=$?
+  run_bfs mount "$mountpoint" --cluster "$cluster" ${options:+-o "$options"} --foreground || code=$?
   stop_started
   exit "$code"
 fi
 code=0
-run_bfs mount "$mountpoint" --cluster "$cluster" || code=$?
+run_bfs mount "$mountpoint" --cluster "$cluster" ${options:+-o "$options"} || code=$?
 if [ "$code" != 0 ]; then
   stop_started
   exit "$code"

@@ -147,7 +147,7 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
         {
             return cached;
         }
-        (_dentries, _dentriesStamp) = (new DentryCache(), stamp);
+        (_dentries, _dentriesStamp) = (new DentryCache(Handle), stamp);
         _grants?.Clear();
         return _dentries;
     }

@@ -80,6 +80,11 @@ internal sealed class ClientCache
     /// <returns>The inode, unless this mount has mutated it since the request.</returns>
     public CachedInode? StoreAttributes(in FileAttributes attributes, in CacheStamp stamp)
     {
+        if (attributes.Handle == SnapshotWire.Directory)
+        {
+            // They change with its names: see DentryCache.MayAppear.
+            return null;
+        }
         // Unleased attributes are only worth caching for inodes that are in the table already.
         CachedInode? inode = stamp.Lease == CacheStamp.NoLease
             ? Inodes.Find(attributes.Handle) : Inodes.GetOrAdd(attributes.Handle);

@@ -6,7 +6,7 @@ namespace BfsClient.Cache;
 /// One directory's dentries, in the order in which the replicas list them. They are stored in chunks, so that an
 /// insertion costs as little in a large directory as in a small one.
 /// </summary>
-internal sealed class DentryCache
+internal sealed class DentryCache(FileHandle directory)
 {
     /// <summary>Beyond this all are evicted: larger directories are never cached completely.</summary>
     public const int MaxEntries = 1 << 19;
@@ -59,6 +59,13 @@ internal sealed class DentryCache
     /// <summary>The dentries were prefetched, and no program has listed them since.</summary>
     public bool WasPrefetched { get; set; }
 
+    /// <summary>
+    /// Whether a name can appear without a break of the lease, so that its absence is never cached: an operation of
+    /// this mount, such as the return of its delegation, may complete a snapshot that another has requested.
+    /// </summary>
+    public static bool MayAppear(FileHandle directory, ReadOnlySpan<byte> name) => directory == SnapshotWire.Directory
+        || (directory == FileHandle.Root && name.SequenceEqual(SnapshotWire.DirectoryName));
+
     /// <summary>The file with this key was opened.</summary>
     /// <returns>How many files in a row were opened in listing order, allowing for small gaps.</returns>
     public int NoteOpened(ulong key)
@@ -79,7 +86,7 @@ internal sealed class DentryCache
         ulong key = NameHash.KeyOf(name);
         bool found = Find(key, name, out int chunk, out int at);
         handle = found ? _chunks[chunk][at].Handle : default;
-        return found || key < CompleteBelow;
+        return found || (key < CompleteBelow && !MayAppear(directory, name));
     }
 
     /// <param name="handle">Zero if the name does not exist.</param>
@@ -87,9 +94,10 @@ internal sealed class DentryCache
     {
         ulong key = NameHash.KeyOf(name);
         bool found = Find(key, name, out int chunk, out int at);
-        if (handle == default && key < CompleteBelow)
+        // The completely cached range needs no negative dentries, and no listing shows the snapshots' directory.
+        if (handle == SnapshotWire.Directory
+            || (handle == default && (key < CompleteBelow || MayAppear(directory, name))))
         {
-            // The completely cached range needs no negative dentries.
             if (found)
             {
                 Remove(chunk, at);

@@ -81,6 +81,11 @@ internal sealed class DirectoryCache(ClientCache cache)
     public void StoreListing(in Credentials cred, FileHandle directory, DirectoryPage page)
     {
         _access.NoteAccepted(cred.Uid);
+        if (directory == SnapshotWire.Directory)
+        {
+            // It is never cached completely, and its ".." may lack what the holder of a delegation has changed.
+            return;
+        }
         if (DirectoryToFill(directory, page.Stamp) is not { } parent)
         {
             foreach (DirectoryPage.Entry entry in page.Entries)
@@ -122,7 +127,7 @@ internal sealed class DirectoryCache(ClientCache cache)
     /// <returns>The cookie to list from; null to look up the single name.</returns>
     public ulong? NoteMiss(in Credentials cred, FileHandle directory, ReadOnlySpan<byte> name)
     {
-        if (_inodes.Find(directory) is not { } inode)
+        if (_inodes.Find(directory) is not { } inode || DentryCache.MayAppear(directory, name))
         {
             return null;
         }

@@ -61,10 +61,12 @@ internal static class MountCommand
             bfs mount B:
             bfs mount B: --cluster C:\bfs -o uid=1000,gid=1000
             bfs mount B: -o soft,timeo=100 --foreground
+            bfs mount S: -o snapshot=monday
             """ : """
             bfs mount ~/bfs
             bfs mount /mnt/bfs --cluster /srv/bfs -o allow_other
             bfs mount ~/bfs -o soft,timeo=100 --foreground
+            bfs mount /mnt/backup -o snapshot=monday
             """);
         command.SetAction(parsed =>
         {

@@ -5,6 +5,7 @@ using BfsClient.Rpc;
 using BfsClient.Statistics;
 using BfsClient.Vfs;
 using BfsClient.Windows;
+using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using DokanNet;
 using DokanNet.Logging;
@@ -60,22 +61,25 @@ internal sealed class DokanFrontEnd(EventLoop loop, WindowsFileSystem files, str
     public Action<string>? Warn { get; init; }
 
     /// <summary>The front end of a relay.</summary>
+    /// <param name="root">The directory to mount.</param>
     /// <param name="user">The credentials of all users of this machine.</param>
     /// <param name="warn">Receives errors that cannot be returned to programs.</param>
-    public static DokanFrontEnd Over(EventLoop loop, IVfsOperations operations, Caller user, RelayOptions options,
-        Action<string> warn)
+    public static DokanFrontEnd Over(EventLoop loop, IVfsOperations operations, FileHandle root, Caller user,
+        RelayOptions options, Action<string> warn)
     {
         user = EffectiveUser.Of(user, options.Rights);
         using var identity = WindowsIdentity.GetCurrent();
         SecurityIdentifier owner = identity.User!;
         var requestors = new Requestors(owner);
-        var files = new WindowsFileSystem(operations, user, () => loop.Now.MonotonicMicros)
+        var files = new WindowsFileSystem(operations, user, () => loop.Now.MonotonicMicros, root)
         {
             Lost = (name, error) => warn($"{name}: what was done last did not reach the replicas: {error}"),
         };
         string label = options.Mount.Source[..Math.Min(options.Mount.Source.Length, MaxLabel)];
+        // Programs take files with the same serial number and index for one.
+        uint serial = root.IsOfSnapshot() ? options.VolumeSerial ^ root.Generation : options.VolumeSerial;
         return new DokanFrontEnd(loop, files, options.MountPoint, options.Mount.ReadOnly, front =>
-            new DokanOperations(loop, files, new Volume(label, options.VolumeSerial),
+            new DokanOperations(loop, files, new Volume(label, serial),
                 new SecurityText(user.Uid, Descriptors.TextOf(owner)),
                 info => options.Mount.AllowOther || requestors.MayUse(info))
             {

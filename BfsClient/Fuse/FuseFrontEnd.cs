@@ -2,14 +2,16 @@ using System.Runtime.Versioning;
 using BfsClient.Async;
 using BfsClient.Statistics;
 using BfsClient.Vfs;
+using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
 namespace BfsClient.Fuse;
 
 /// <summary>The drive as a FUSE file system of Linux.</summary>
+/// <param name="root">The directory to mount.</param>
 [SupportedOSPlatform("linux")]
-internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, RelayOptions options, Action<string> warn,
-    Action<string> inform) : IFrontEnd
+internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, FileHandle root, RelayOptions options,
+    Action<string> warn, Action<string> inform) : IFrontEnd
 {
     /// <summary>The most requests read from the kernel before other descriptors get their turn.</summary>
     private const int MaxRequestsPerTurn = 32;
@@ -82,6 +84,7 @@ internal sealed class FuseFrontEnd(EventLoop loop, FileOperations files, RelayOp
         Strict = options.Mount.Strict,
         ExtendedAttributes = options.Mount.ExtendedAttributes,
         ReadaheadBytes = options.Mount.ReadaheadKib * 1024,
+        Root = new MountRoot(root),
     };
 
     private bool OpenRings()

@@ -105,7 +105,7 @@ internal sealed partial class FuseSession
         }
         FuseDirent dirent = new()
         {
-            Inode = entry.Attributes.Handle.Inode,
+            Inode = _options.Root.InodeNumberOf(entry.Attributes.Handle),
             Offset = entry.NextCookie,
             NameLength = (uint)entry.Name.Length,
             Type = (entry.Attributes.Mode >> 12) & 0xF,

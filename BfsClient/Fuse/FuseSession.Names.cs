@@ -351,10 +351,11 @@ internal sealed partial class FuseSession
         _kernel.NoteSent(attributes, lookups: 1);
         (long entryMicros, long attributeMicros) =
             (CachesDentries ? _options.EntryMicros : 0, AttributeMicrosFor(opcode, attributes.Handle));
+        FileHandle node = _options.Root.NodeOf(attributes.Handle);
         return new FuseEntryOut
         {
-            NodeId = attributes.Handle.Packed,
-            Generation = attributes.Handle.Generation,
+            NodeId = node.Packed,
+            Generation = node.Generation,
             EntryValid = (ulong)(entryMicros / MicrosPerSecond),
             EntryValidNanos = (uint)(entryMicros % MicrosPerSecond * 1000),
             AttrValid = (ulong)(attributeMicros / MicrosPerSecond),
@@ -363,9 +364,9 @@ internal sealed partial class FuseSession
         };
     }
 
-    private static FuseAttr AttrOf(in FileAttributes attributes) => new()
+    private FuseAttr AttrOf(in FileAttributes attributes) => new()
     {
-        Inode = attributes.Handle.Inode,
+        Inode = _options.Root.InodeNumberOf(attributes.Handle),
         Size = attributes.SizeBytes,
         Blocks = attributes.Blocks512,
         Atime = Seconds(attributes.AtimeNanos),

@@ -40,8 +40,9 @@ internal sealed partial class FuseSession
         long stamp = _files.Cache.LeaseStampOf(parent);
         Outcome<FileAttributes> found =
             await (isRetry ? LookUpForRetryAsync(caller, parent, name) : _files.LookupAsync(caller, parent, name));
-        if (found.Error == Errno.ESTALE
-            || (found.Error == Errno.ENOENT && !isRetry && await _dentries.CheckAsync(caller, parent) == Errno.ESTALE))
+        // The files of a deleted snapshot stay ESTALE: backup programs skip those that give ENOENT.
+        if (!parent.IsOfSnapshot() && (found.Error == Errno.ESTALE || (found.Error == Errno.ENOENT && !isRetry
+            && await _dentries.CheckAsync(caller, parent) == Errno.ESTALE)))
         {
             found = await LookUpInSuccessorAsync(caller, parent, name, found.Error);
         }
@@ -51,7 +52,10 @@ internal sealed partial class FuseSession
     /// <summary>A lookup of a retried call. What it finds must stay usable, as there is no third attempt.</summary>
     private async ValueTask<Outcome<FileAttributes>> LookUpForRetryAsync(Caller caller, FileHandle parent, byte[] name)
     {
-        await _files.RetainRemovedFilesAsync();
+        if (!parent.IsOfSnapshot())
+        {
+            await _files.RetainRemovedFilesAsync();
+        }
         for (int attempt = 1; ; attempt++)
         {
             long removals = _files.Removals;
@@ -166,7 +170,8 @@ internal sealed partial class FuseSession
     private static bool IsOnDescriptor(FuseOpcode opcode) => opcode is FuseOpcode.Read or FuseOpcode.Write
         or FuseOpcode.Flush or FuseOpcode.Fsync or FuseOpcode.FsyncDir or FuseOpcode.Fallocate
         or FuseOpcode.CopyFileRange or FuseOpcode.Lseek or FuseOpcode.Ioctl
-        or FuseOpcode.GetLock or FuseOpcode.SetLock or FuseOpcode.SetLockWait;
+        or FuseOpcode.GetLock or FuseOpcode.SetLock or FuseOpcode.SetLockWait
+        or FuseOpcode.ReadDir or FuseOpcode.ReadDirPlus;
 
     private void KeepTicking()
     {

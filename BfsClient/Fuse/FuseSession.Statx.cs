@@ -29,7 +29,7 @@ internal sealed partial class FuseSession
             Uid = file.Uid,
             Gid = file.Gid,
             Mode = file.Mode,
-            Inode = file.Handle.Inode,
+            Inode = _options.Root.InodeNumberOf(file.Handle),
             Size = file.SizeBytes,
             Blocks = file.Blocks512,
             Atime = TimeOf(file.AtimeNanos),

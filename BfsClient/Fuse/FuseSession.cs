@@ -24,6 +24,8 @@ public sealed record FuseSessionOptions
     public bool ExtendedAttributes { get; init; }
 
     public required int ReadaheadBytes { get; init; }
+
+    internal MountRoot Root { get; init; } = new(FileHandle.Root);
 }
 
 /// <summary>Where replies go: the device, or a test.</summary>
@@ -119,6 +121,7 @@ internal sealed partial class FuseSession
         {
             return;
         }
+        header.NodeId = _options.Root.HandleOf(header.NodeId).Packed;
         try
         {
             Serve(header, message[Unsafe.SizeOf<FuseInHeader>()..]);

@@ -93,12 +93,12 @@ public sealed class Relay : IDisposable
                 return new MountResult(
                     "the drive refuses this client's user: name one that it may act as, with -o uid=N,gid=N");
             }
-            _front = DokanFrontEnd.Over(_loop, _stack.Files, user.Value, _options, Warn ?? (_ => { }));
+            _front = DokanFrontEnd.Over(_loop, _stack.Files, _stack.Root, user.Value, _options, Warn ?? (_ => { }));
         }
         else
         {
             _front = OperatingSystem.IsLinux()
-                ? new FuseFrontEnd(_loop, _stack.Files, _options, Warn ?? (_ => { }), Inform ?? (_ => { }))
+                ? new FuseFrontEnd(_loop, _stack.Files, _stack.Root, _options, Warn ?? (_ => { }), Inform ?? (_ => { }))
                 : throw new PlatformNotSupportedException("drives are mounted on Linux and Windows");
         }
         error = _front.Start();
@@ -204,7 +204,7 @@ public sealed class Relay : IDisposable
     private Outcome<Caller> FindUser()
     {
         ValueTask<Outcome<FileAttributes>> asking =
-            _stack.Files.GetAttrAsync(new Caller(_options.Mount.Uid ?? 0, 0), FileHandle.Root);
+            _stack.Files.GetAttrAsync(new Caller(_options.Mount.Uid ?? 0, 0), _stack.Root);
         while (!asking.IsCompleted)
         {
             _loop.RunOnce();
@@ -228,6 +228,8 @@ public sealed class Relay : IDisposable
         {
             Errno.Ok => "",
             null => $"the replicas did not answer within {_options.ConnectMillis / 1000} s",
+            Errno.ENOENT when _options.Mount.Snapshot is { } name =>
+                $"the drive has no snapshot named '{name}'; bfs snapshot list shows those that it has",
             Errno.EACCES => "the replicas refuse this client: it was revoked, or its key is another one's (bfs client "
                 + "list, on the administrator's machine)",
             _ => $"the replicas refused the first operation: {status}",

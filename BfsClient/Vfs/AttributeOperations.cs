@@ -49,6 +49,10 @@ internal sealed class AttributeOperations(MountStackOptions options, OrderedRpc 
     /// <param name="mask">Bits of <see cref="AccessMask"/>.</param>
     public ValueTask<Errno> AccessAsync(in Credentials cred, FileHandle file, uint mask, CallToken? call)
     {
+        if (file.IsOfSnapshot() && (mask & AccessMask.Write) != 0)
+        {
+            return new(Errno.EROFS);
+        }
         OpBuffer buffer = rpc.Rent();
         WireWriter writer = buffer.Begin(FileOp.Access, cred, file);
         writer.U32(mask);

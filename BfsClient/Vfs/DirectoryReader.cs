@@ -88,7 +88,7 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
         }
         // Mutations from now on may not be at the replicas when they execute the request.
         long flushed = _inodes.LastMutation;
-        if (!ordered.IsFlushed)
+        if (!ordered.IsFlushedIn(directory))
         {
             await ordered.FlushAsync();
             if (_directories.TryLookUp(cred, directory, name, out Outcome<FileAttributes> cached))
@@ -115,6 +115,8 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
         {
             return result.Status != Errno.Ok ? result.Status : Errno.EIO;
         }
+        // The root, as ".." of the snapshots' directory, is returned even while another mount holds it.
+        stamp = directory.IsOfSnapshot() && !found.Handle.IsOfSnapshot() ? stamp.WithoutLease : stamp;
         // ESTALE from a lookup would mean that the directory is gone. The name did lead to this file during the call.
         Outcome<FileAttributes> newest = await inodeReader.ReconcileAsync(cred, found, stamp, call);
         return newest.Error == Errno.ESTALE ? found : newest;
@@ -134,7 +136,7 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
         DirectoryPage page, CallToken? call)
     {
         long flushed = _inodes.LastMutation;
-        if (!ordered.IsFlushed)
+        if (!ordered.IsFlushedIn(directory))
         {
             await ordered.FlushAsync();
             if (TryList(cred, directory, cookie, maxBytes, page))

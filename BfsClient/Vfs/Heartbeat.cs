@@ -79,10 +79,12 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
         Array.ForEach(waiters, w => w.Set());
     }
 
+    private static bool NeedsRetaining(OpenInode inode) => inode.OpenCount > 0 && !inode.Handle.IsOfSnapshot();
+
     private void Beat()
     {
         _isScheduled = false;
-        if (open.All.Any(n => n.OpenCount > 0))
+        if (open.All.Any(NeedsRetaining))
         {
             Start();
             // Also under the delegation: files that others removed before it expire all the same.
@@ -102,7 +104,7 @@ internal sealed class Heartbeat(OrderedRpc rpc, OpenInodeTable open, LockLeases 
     private async ValueTask<Errno> SendOpenFilesAsync()
     {
         long now = nowMicros();
-        ulong[] files = [.. open.All.Where(n => n.OpenCount > 0).Select(n => n.Handle.Packed)];
+        ulong[] files = [.. open.All.Where(NeedsRetaining).Select(n => n.Handle.Packed)];
         Errno status = Errno.Ok;
         for (int start = 0; start == 0 || start < files.Length; start += FileLimits.MaxOpenHandles)
         {

@@ -74,13 +74,16 @@ internal sealed class ListingOperations(ClientCache cache, InodeReader inodeRead
     private FileAttributes? PeekAttributes(OpenFile directory) =>
         TryPeekEntry(directory, out DirectoryEntry entry) ? entry.Attributes : null;
 
-    /// <summary>A directory that was removed while it is open is empty, as on local file systems.</summary>
+    /// <summary>
+    /// A directory that was removed while it is open is empty, as on local file systems. That of a deleted snapshot is
+    /// not: a backup would seem complete.
+    /// </summary>
     private async ValueTask<Errno> FetchPageAsync(OpenFile directory, ulong cookie, int bytes, CallToken? call)
     {
         // Another call may use the current page meanwhile.
         DirectoryPage page = new();
         Errno error = await directories.ListAsync(directory.Opener, directory.Handle, cookie, bytes, page, call);
         directory.Page = page;
-        return error == Errno.ESTALE ? Errno.Ok : error;
+        return error == Errno.ESTALE && !directory.Handle.IsOfSnapshot() ? Errno.Ok : error;
     }
 }

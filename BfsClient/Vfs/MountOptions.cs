@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Text;
+using BfsCore.FileProtocol;
 using BfsCore.Logging;
 using Microsoft.Extensions.Logging;
 
@@ -10,7 +12,7 @@ public sealed record MountOptions
     /// <summary>Users other than the mounting one may access the drive.</summary>
     public bool AllowOther { get; init; }
 
-    public bool ReadOnly { get; init; }
+    public bool ReadOnly { get => field || Snapshot is not null; init; }
 
     /// <summary>Set-user-ID programs and device files work (only when root mounts).</summary>
     public bool AllowSetId { get; init; }
@@ -51,6 +53,9 @@ public sealed record MountOptions
 
     /// <summary>The group that goes with <see cref="Uid"/>.</summary>
     public uint? Gid { get; init; }
+
+    /// <summary>The name of the snapshot that is mounted instead of the live drive.</summary>
+    internal string? Snapshot { get; init; }
 
     /// <summary>Overrides the log level of the command line and the environment.</summary>
     internal LogLevel? LogLevel { get; init; }
@@ -155,6 +160,10 @@ public sealed record MountOptions
             case "fsname":
                 options = options with { Source = value ?? "" };
                 return value is { Length: > 0 } ? "" : "a name is missing";
+            case "snapshot":
+                options = options with { Snapshot = value };
+                return SnapshotWire.IsValidName(Encoding.UTF8.GetBytes(value ?? "")) ? ""
+                    : "expected a snapshot's name, as bfs snapshot list shows it";
             case "loglevel":
                 options = options with { LogLevel = LogLevels.Parse(value) };
                 return options.LogLevel is null ? "expected " + LogLevels.Names : "";

@@ -1,3 +1,4 @@
+using System.Text;
 using BfsClient.Cache;
 using BfsClient.Rpc;
 using BfsClient.WriteBack;
@@ -7,15 +8,24 @@ namespace BfsClient.Vfs;
 
 /// <summary>Starts this mount's session at the replicas.</summary>
 /// <param name="self">The credentials of operations without a caller.</param>
+/// <param name="snapshot">The name of the snapshot to mount; null for the live drive.</param>
 internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syncer, InodeReader inodeReader,
-    Credentials self)
+    DirectoryReader directories, Credentials self, string? snapshot)
 {
+    /// <summary>The directory that is mounted, once the session has started.</summary>
+    public FileHandle Root { get; private set; } = FileHandle.Root;
+
     /// <summary>
     /// The mount's first operation: frees the orphans of this client's earlier session, and shows that the replicas
     /// answer.
     /// </summary>
+    /// <returns>ENOENT if there is no such snapshot.</returns>
     public async ValueTask<Errno> StartAsync()
     {
+        if (snapshot is not null)
+        {
+            return await FindSnapshotAsync(snapshot);
+        }
         Errno status;
         do
         {
@@ -31,6 +41,21 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             await ProbeRootSquashAsync();
         }
         return status;
+    }
+
+    /// <summary>It starts no session, which would keep other mounts from holding the whole drive.</summary>
+    private async ValueTask<Errno> FindSnapshotAsync(string name)
+    {
+        Outcome<FileAttributes> found =
+            await directories.LookUpAsync(self, SnapshotWire.Directory, Encoding.UTF8.GetBytes(name), call: null);
+        if (found.Failed)
+        {
+            // Replicas of earlier versions do not know the handle.
+            return found.Error == Errno.ESTALE ? Errno.ENOENT : found.Error;
+        }
+        Root = found.Value.Handle;
+        // If a power failure undid the snapshot, the next one would get its handles.
+        return await syncer.SyncAsync(self, Root);
     }
 
     /// <summary>Unless the replicas squash this client's root, the cache can serve root by the files' modes.</summary>

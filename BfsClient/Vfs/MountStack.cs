@@ -24,6 +24,13 @@ internal sealed class MountStack
     public MountStack(IInvoker invoker, MountStackOptions options, Func<long> nowMicros, Action<TimeSpan, Action> after,
         Action<string> warn)
     {
+        if (options.Snapshot is not null)
+        {
+            // It changes nothing, so it has nothing to predict or to lose.
+            SnapshotLease lease = new(invoker, nowMicros);
+            invoker = lease;
+            options = options with { Lease = options.Strict ? null : lease, UsesDelegation = false, Rollbacks = null };
+        }
         Credentials self = new(options.Self.Uid, options.Self.Gid, []);
         RpcClient rpc = new(_recalls = new RecallingInvoker(invoker, self, nowMicros, after));
 
@@ -47,7 +54,7 @@ internal sealed class MountStack
         DirectoryReader = new DirectoryReader(rpc, ordered, cache, InodeReader, prefetcher);
         Statfs = new StatfsCache(rpc, ordered, cache, queue, budget, mutator, nowMicros);
         FileReader reader = new(options, rpc, cache, InodeReader, _work, nowMicros, after);
-        _session = new MountSession(ordered, cache, Syncer, InodeReader, self);
+        _session = new MountSession(ordered, cache, Syncer, InodeReader, DirectoryReader, self, options.Snapshot);
 
         FrontEndEvents events = new(Updater.Updates);
         LossLog log = new(warn);
@@ -90,6 +97,9 @@ internal sealed class MountStack
 
     /// <summary>What a front end uses.</summary>
     public FileOperations Files { get; }
+
+    /// <inheritdoc cref="MountSession.Root"/>
+    public FileHandle Root => _session.Root;
 
     // Components that can be driven without a front end.
     public ClientCache Cache { get; }

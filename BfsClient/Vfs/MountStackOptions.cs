@@ -26,6 +26,9 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
     /// <summary>Reports power failures that have undone operations; null if nothing does.</summary>
     public EventQueue<Unit>? Rollbacks { get; init; }
 
+    /// <inheritdoc cref="MountOptions.Snapshot"/>
+    public string? Snapshot { get; init; }
+
     /// <summary>What the replicas let this client do; null if that is everything.</summary>
     public ClientInfo? Rights { get; init; }
 
@@ -51,6 +54,7 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
         return new MountStackOptions(mount.AttributeMillis * 1000, mount.Strict, self)
         {
             SyncsOnClose = mount.Synchronous,
+            Snapshot = mount.Snapshot,
             Lease = lease,
             UsesDelegation = lease is not null && !mount.Synchronous,
         };

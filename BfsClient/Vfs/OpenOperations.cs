@@ -13,6 +13,12 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
 {
     public ValueTask<Outcome<OpenFile>> OpenAsync(in Credentials cred, FileHandle file, OpenMode mode, CallToken? call)
     {
+        if (file.IsOfSnapshot())
+        {
+            // No heartbeat retains a snapshot.
+            return (mode & (OpenMode.Write | OpenMode.ReadWrite | OpenMode.Truncate)) != 0 ? new(Errno.EROFS)
+                : OpenNowAsync(files.Add(cred, file, mode), call);
+        }
         // In use from now on, so that an unlink that overtakes this call retains the inode.
         OpenFile open = files.Add(cred, file, mode);
         ValueTask registered = heartbeat.EnsureAsync();
@@ -49,6 +55,10 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<Outcome<OpenFile>> CreateAsync(Caller caller, Mutation create, OpenMode mode)
     {
+        if (create.File.IsOfSnapshot())
+        {
+            return Errno.EROFS;
+        }
         await heartbeat.EnsureAsync();
         long? epoch = leases.DelegationEpoch(create.File);
         Errno status = await mutator.MutateAsync(create, caller.Call);

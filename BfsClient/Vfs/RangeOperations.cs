@@ -18,6 +18,11 @@ internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, A
     public async ValueTask<Outcome<uint>> CopyAsync(OpenFile source, ulong sourceOffset, OpenFile target,
         ulong targetOffset, ulong length, CallToken? call)
     {
+        if (source.Handle.IsOfSnapshot())
+        {
+            // The kernel then reads and writes.
+            return Errno.EXDEV;
+        }
         await writes.FlushAsync(source.Inode);
         await writes.FlushAsync(target.Inode);
         ulong size = source.Inode.Cached.Last.SizeBytes;

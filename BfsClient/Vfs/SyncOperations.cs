@@ -42,7 +42,8 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
     {
         Errno writeError = await writes.FlushAllAsync(own: null);
         // sync(2) visits all drives: a clean one must not make it wait for unreachable replicas.
-        Errno status = inodes.LastMutation == _syncedThrough ? Errno.Ok : await SyncAsync(self, FileHandle.Root);
+        bool isClean = inodes.LastMutation == _syncedThrough || options.Snapshot is not null;
+        Errno status = isClean ? Errno.Ok : await SyncAsync(self, FileHandle.Root);
         return writeError != Errno.Ok ? writeError : status;
     }
 

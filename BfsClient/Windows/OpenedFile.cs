@@ -49,7 +49,7 @@ internal readonly record struct FileDetails(System.IO.FileAttributes Attributes,
     /// <param name="isLink">
     /// It was reached through a link. Programs that delete trees need to know that of a directory.
     /// </param>
-    public static FileDetails Of(in FileAttributes file, bool isLink)
+    public static FileDetails Of(in FileAttributes file, bool isLink, ulong index)
     {
         uint type = file.Mode & ModeBits.TypeMask;
         System.IO.FileAttributes attributes = type switch
@@ -63,7 +63,7 @@ internal readonly record struct FileDetails(System.IO.FileAttributes Attributes,
         };
         long length = type == ModeBits.Regular ? (long)file.SizeBytes : 0;
         return new FileDetails(attributes, FileTime.FromNanos(file.BtimeNanos), FileTime.FromNanos(file.AtimeNanos),
-            FileTime.FromNanos(file.MtimeNanos), length, (int)Math.Min(file.Nlink, int.MaxValue), file.Handle.Packed);
+            FileTime.FromNanos(file.MtimeNanos), length, (int)Math.Min(file.Nlink, int.MaxValue), index);
     }
 
     /// <summary>

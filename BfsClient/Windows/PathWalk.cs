@@ -47,17 +47,19 @@ internal sealed class Route
 /// Resolves Windows paths case-insensitively. Symbolic links are followed while they stay on the drive; absolute ones
 /// dangle, since the mount points on other machines are unknown.
 /// </summary>
-internal sealed class PathWalk(IVfsOperations files, Caller caller, FoldedNames folded)
+internal sealed class PathWalk(IVfsOperations files, Caller caller, FoldedNames folded, FileHandle mounted)
 {
     /// <summary>As many as Linux follows (path_resolution(7)).</summary>
     private const int MaxLinks = 40;
+
+    private static readonly string s_snapshots = WindowsName.FromBytes(SnapshotWire.DirectoryName);
 
     /// <summary>Finds the directory that has, or would have, the last name of a path; the root has none.</summary>
     /// <returns>ENOENT or ENOTDIR if there is no such directory, EINVAL for an invalid name.</returns>
     public async ValueTask<Outcome<(Route Parent, string Name)>> FindParentAsync(string path)
     {
         string[] names = path.Split('\\', StringSplitOptions.RemoveEmptyEntries);
-        Outcome<FileAttributes> root = await files.GetAttrAsync(caller, FileHandle.Root);
+        Outcome<FileAttributes> root = await files.GetAttrAsync(caller, mounted);
         if (root.Failed)
         {
             return root.Error;
@@ -155,6 +157,12 @@ internal sealed class PathWalk(IVfsOperations files, Caller caller, FoldedNames 
             return exact.Failed ? exact.Error : (name, exact.Value);
         }
         Outcome<string?> other = await folded.FindAsync(parent, name);
+        if (other is { Failed: false, Value: null } && parent == FileHandle.Root
+            && WindowsName.Fold(name) == WindowsName.Fold(s_snapshots))
+        {
+            // No listing shows it.
+            other = s_snapshots;
+        }
         if (other.Failed || other.Value is not { } spelled || spelled == name)
         {
             return other.Failed ? other.Error : Errno.ENOENT;

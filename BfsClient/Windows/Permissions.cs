@@ -17,11 +17,13 @@ internal sealed class Permissions(IVfsOperations files, Caller caller)
 
     /// <summary>Windows' read-only attribute binds root too.</summary>
     public async ValueTask<bool> MayWriteAsync(FileAttributes file) =>
-        !FileDetails.IsReadOnly(file) && !IsProtected(file) && await MayAsync(file, AccessMask.Write);
+        !file.Handle.IsOfSnapshot() && !FileDetails.IsReadOnly(file) && !IsProtected(file)
+        && await MayAsync(file, AccessMask.Write);
 
     /// <summary>Why a file's name cannot be removed from its directory, apart from entries that it may have.</summary>
     public async ValueTask<NtStatus> RefusalToDeleteAsync(FileAttributes directory, FileAttributes file) =>
-        IsProtected(directory) || IsProtected(file)
+        file.Handle.IsOfSnapshot() ? NtStatus.MediaWriteProtected
+        : IsProtected(directory) || IsProtected(file)
             || !FileRules.MayRemove(caller.Uid, directory.Mode, directory.Uid, file.Uid)
             || !await MayAsync(directory, AccessMask.Write | AccessMask.Execute) ? NtStatus.AccessDenied
         : FileDetails.IsReadOnly(file) ? NtStatus.CannotDelete

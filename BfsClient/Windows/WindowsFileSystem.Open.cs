@@ -180,6 +180,7 @@ internal sealed partial class WindowsFileSystem
         (file.Mode & ModeBits.TypeMask) switch
         {
             _ when !reads && !writes => NtStatus.Success,
+            _ when writes && file.Handle.IsOfSnapshot() => NtStatus.MediaWriteProtected,
             ModeBits.Regular =>
                 (reads && !await _permissions.MayReadAsync(file)) || (writes && !await _permissions.MayWriteAsync(file))
                     ? NtStatus.AccessDenied : NtStatus.Success,

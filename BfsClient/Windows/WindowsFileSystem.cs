@@ -24,6 +24,7 @@ internal sealed partial class WindowsFileSystem
 {
     private readonly IVfsOperations _files;
     private readonly Caller _caller;
+    private readonly MountRoot _root;
     private readonly FoldedNames _folded;
     private readonly PathWalk _walk;
     private readonly Permissions _permissions;
@@ -32,11 +33,12 @@ internal sealed partial class WindowsFileSystem
 
     /// <param name="caller">The credentials of all users of this machine.</param>
     /// <param name="nowMicros">A monotonic clock, microseconds.</param>
-    public WindowsFileSystem(IVfsOperations files, Caller caller, Func<long> nowMicros)
+    /// <param name="root">The directory to mount; null: the drive's root.</param>
+    public WindowsFileSystem(IVfsOperations files, Caller caller, Func<long> nowMicros, FileHandle? root = null)
     {
-        (_files, _caller) = (files, caller);
+        (_files, _caller, _root) = (files, caller, new MountRoot(root ?? FileHandle.Root));
         _folded = new FoldedNames(files, caller, nowMicros);
-        _walk = new PathWalk(files, caller, _folded);
+        _walk = new PathWalk(files, caller, _folded, _root.Handle);
         _permissions = new Permissions(files, caller);
         _times = new PinnedWriteTimes(files, caller);
     }
@@ -111,7 +113,7 @@ internal sealed partial class WindowsFileSystem
     /// <summary>Bytes available to this user, in total, and free.</summary>
     public async ValueTask<Answer<(long Available, long Total, long Free)>> SpaceAsync()
     {
-        Outcome<DriveStatistics> now = await _files.StatfsAsync(_caller, FileHandle.Root);
+        Outcome<DriveStatistics> now = await _files.StatfsAsync(_caller, _root.Handle);
         DriveStatistics drive = now.Value;
         return now.Failed ? NtStatuses.Of(now.Error)
             : (Bytes(drive.BlocksAvailable), Bytes(drive.Blocks), Bytes(drive.BlocksFree));
@@ -119,7 +121,8 @@ internal sealed partial class WindowsFileSystem
         long Bytes(ulong blocks) => (long)(blocks * drive.BlockBytes);
     }
 
-    private FileDetails DetailsOf(in FileAttributes file, bool isLink) => FileDetails.Of(_times.Apply(file), isLink);
+    private FileDetails DetailsOf(in FileAttributes file, bool isLink) =>
+        FileDetails.Of(_times.Apply(file), isLink, _root.IndexOf(file.Handle));
 
     private async ValueTask<NtStatus> SetModeAsync(FileHandle file, uint mode)
     {

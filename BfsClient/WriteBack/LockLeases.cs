@@ -37,8 +37,9 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     /// <summary>While it stays the same no other mount has used the file; null if that is not held.</summary>
     public long? DelegationEpoch(FileHandle file) => Holds(file) ? _returns : null;
 
-    /// <summary>Whether a file's locks can change without the replicas.</summary>
-    public bool AreLocal(OpenInode inode) => inode.Locked is { IsDelegated: true } && Holds(inode.Handle);
+    /// <summary>Whether a file's locks can change without the replicas. In a snapshot they protect nothing.</summary>
+    public bool AreLocal(OpenInode inode) =>
+        inode.Handle.IsOfSnapshot() || (inode.Locked is { IsDelegated: true } && Holds(inode.Handle));
 
     public void NoteDelegationReturn() => _returns++;
 
@@ -113,6 +114,10 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
     /// <param name="isRecovery">A rollback may have undone their last change.</param>
     public async ValueTask<Errno> RenewAsync(OpenInode inode, bool isRecovery = false)
     {
+        if (inode.Handle.IsOfSnapshot())
+        {
+            return Errno.Ok;
+        }
         LockedFile locked = inode.Locked!;
         await locked.Exchange.EnterAsync();
         Errno status = locked.IsLost ? Errno.ELOCKLOST : Errno.Ok;
@@ -167,7 +172,8 @@ internal sealed class LockLeases(OrderedRpc rpc, DataCache data, Mutator mutator
         {
             locked.DirtyPagesCtimeNanos = locked.CtimeNanos;
         }
-        (locked.Locks, locked.IsUnsent) = (next, next.Held.Count > 0 || locked.SentCount > 0);
+        locked.Locks = next;
+        locked.IsUnsent = !inode.Handle.IsOfSnapshot() && (next.Held.Count > 0 || locked.SentCount > 0);
         return Errno.Ok;
     }
 

@@ -68,6 +68,11 @@ internal sealed class Mutator
     /// <summary>On success <see cref="Mutation.Result"/> is set; at once if the result is predicted.</summary>
     public ValueTask<Errno> MutateAsync(Mutation mutation, CallToken? call)
     {
+        if (mutation.File.IsOfSnapshot() || mutation.SecondDirectory.IsOfSnapshot())
+        {
+            bool linksOut = mutation.Op == FileOp.Link && !mutation.SecondDirectory.IsOfSnapshot();
+            return new(linksOut ? Errno.EXDEV : Errno.EROFS);
+        }
         Prediction prediction = HasDelegation && _direct.AllowPrediction(_delegation!.Extent.IsPartial)
             ? _predictor!.Predict(mutation) : default;
         // A queued mutation that needs what another mount holds would block this mount's own returns.

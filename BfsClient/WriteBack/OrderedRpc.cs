@@ -12,7 +12,12 @@ internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable 
     public bool IsFlushed => queue.IsEmpty;
 
     /// <summary>The replicas have all mutations of this file.</summary>
-    public bool IsFlushedFor(FileHandle file) => queue.IsEmpty || inodes.LastMutationOf(file) < queue.First;
+    public bool IsFlushedFor(FileHandle file) =>
+        queue.IsEmpty || file.IsOfSnapshot() || inodes.LastMutationOf(file) < queue.First;
+
+    /// <summary>The replicas have all mutations of what a lookup or a listing in this directory may return.</summary>
+    public bool IsFlushedIn(FileHandle directory) =>
+        queue.IsEmpty || (directory.IsOfSnapshot() && directory != SnapshotWire.Directory);
 
     /// <inheritdoc cref="MutationQueue.FlushAsync"/>
     public ValueTask FlushAsync() => queue.FlushAsync();

@@ -35,7 +35,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
     public Prediction Predict(Mutation mutation)
     {
         if (!cache.Access.ModeApplies(mutation.Credentials.Uid) || DependsOnRights(mutation, mutation.File)
-            || DependsOnRights(mutation, mutation.SecondDirectory))
+            || DependsOnRights(mutation, mutation.SecondDirectory) || DependsOnSnapshots(mutation))
         {
             return default;
         }
@@ -71,6 +71,17 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
     private bool DependsOnRights(Mutation mutation, FileHandle file) => rights is not null
         && _inodes.TryGetLeased(file, out FileAttributes attributes)
         && ClientLimits.MayDecide(rights, mutation, attributes);
+
+    /// <summary>Whether it names the snapshots' directory, or a real entry that hides that.</summary>
+    private static bool DependsOnSnapshots(Mutation mutation) => mutation switch
+    {
+        CreateMutation create => DentryCache.MayAppear(create.File, create.Name),
+        RemoveMutation remove => DentryCache.MayAppear(remove.File, remove.Name),
+        LinkMutation link => DentryCache.MayAppear(link.SecondDirectory, link.Name),
+        RenameMutation rename => DentryCache.MayAppear(rename.File, rename.Name)
+            || DentryCache.MayAppear(rename.SecondDirectory, rename.NewName),
+        _ => false,
+    };
 
     /// <summary>Nothing but the queue can change it.</summary>
     private bool IsExclusive(FileHandle file) => delegation.Extent.Covers(file) && !direct.MayChange(file);

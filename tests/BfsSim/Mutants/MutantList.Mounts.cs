@@ -51,8 +51,8 @@ public static partial class MutantList
             "work.Start(locks.RenewAllAsync());", ""),
         new("no-heartbeat-with-delegation", "the holder of the delegation keeps its removed files open",
             "using.md, Errors", $"{VfsFiles}Heartbeat.cs",
-            "if (open.All.Any(n => n.OpenCount > 0))",
-            "if (leases.HoldsDrive) { Start(); } else if (open.All.Any(n => n.OpenCount > 0))"),
+            "if (open.All.Any(NeedsRetaining))",
+            "if (leases.HoldsDrive) { Start(); } else if (open.All.Any(NeedsRetaining))"),
         new("undo-overtakes-restart", "an interrupted lock is undone before the call is restarted", LockGuarantee,
             $"{FuseFiles}FuseSession.Signals.cs", "AbandonSignalled(isOverdue: false);",
             "AbandonSignalled(isOverdue: true);")

@@ -16,7 +16,7 @@ public sealed class DentryCacheTests
     [Fact]
     public void A_completely_cached_directory_needs_no_negative_dentries()
     {
-        var names = new DentryCache { CompleteBelow = FileLimits.EndCookie };
+        var names = new DentryCache(FileHandle.Root) { CompleteBelow = FileLimits.EndCookie };
         for (int i = 0; i < 100; i++)
         {
             names.Set(Name(i), s_file);
@@ -30,7 +30,7 @@ public sealed class DentryCacheTests
     [Fact]
     public void Negative_dentries_are_evicted_when_they_are_many()
     {
-        var names = new DentryCache();
+        var names = new DentryCache(FileHandle.Root);
         for (int i = 0; i <= 3 * DentryCache.MaxEntries; i++)
         {
             names.Set(Name(i), default);
@@ -42,7 +42,7 @@ public sealed class DentryCacheTests
     [Fact]
     public void A_directory_that_grows_too_large_is_not_cached_completely()
     {
-        var names = new DentryCache { CompleteBelow = FileLimits.EndCookie };
+        var names = new DentryCache(FileHandle.Root) { CompleteBelow = FileLimits.EndCookie };
         for (int i = 0; i <= DentryCache.MaxEntries; i++)
         {
             names.Set(Name(i), s_file);
