@@ -13,12 +13,14 @@ internal sealed record Report
         (Uncommitted, Digest, Checkpoint) = (drive.Uncommitted, drive.Digest, drive.Checkpoint);
         (PagesChecked, DamagedPageCount) = (drive.PagesChecked, drive.Damaged.Count);
         (Totals, DamagedFiles, Findings) = (walk.Totals, walk.Damaged, drive.Findings);
+        TimeNanos = drive.TimeNanos;
     }
 
     public string Directory { get; }
     public bool IsRunning { get; }
     public SeqNum? Saved { get; }
     public SeqNum? Seq { get; }
+    public long? TimeNanos { get; }
     public long Uncommitted { get; }
     public Digest Digest { get; }
     public (SeqNum Seq, Digest Digest)? Checkpoint { get; }

@@ -5,10 +5,10 @@ namespace BfsReplica.Commands;
 
 /// <summary>The output of --json. Its names are part of the command line's interface.</summary>
 internal sealed record ReportJson(string Directory, bool Running, bool Damaged, bool Incomplete, long? Batch,
-    string Digest, long? ImageBatch, long UncommittedBatches, long? Checkpoint, string? CheckpointDigest, long Files,
-    long Directories, long Bytes, long PagesVerified, long DamagedPageCount, IReadOnlyList<PageJson> DamagedPages,
-    IReadOnlyList<DamagedFile> DamagedFiles, long? InconsistencyCount, IReadOnlyList<string> Inconsistencies,
-    IReadOnlyList<FindingJson> Findings, string Verdict);
+    DateTime? Time, string Digest, long? ImageBatch, long UncommittedBatches, long? Checkpoint,
+    string? CheckpointDigest, long Files, long Directories, long Bytes, long PagesVerified, long DamagedPageCount,
+    IReadOnlyList<PageJson> DamagedPages, IReadOnlyList<DamagedFile> DamagedFiles, long? InconsistencyCount,
+    IReadOnlyList<string> Inconsistencies, IReadOnlyList<FindingJson> Findings, string Verdict);
 
 internal sealed record PageJson(long Page, string Owner);
 

@@ -28,7 +28,8 @@ internal sealed record PaxHeader(TarEntryType Type, byte[] Path, uint Mode, uint
 /// Writes the POSIX pax format. <see cref="TarWriter"/> takes names and attributes as strings, and so cannot store a
 /// name that is not UTF-8, an ACL or a file capability.
 /// </summary>
-internal sealed class PaxWriter(Stream output)
+/// <param name="output">Null only counts the bytes.</param>
+internal sealed class PaxWriter(IArchiveOutput? output, Action<int> onWritten)
 {
     public const int BlockBytes = 512;
 
@@ -37,7 +38,7 @@ internal sealed class PaxWriter(Stream output)
 
     private static readonly byte[] s_zeros = new byte[64 * 1024];
 
-    private long _written;
+    public long WrittenBytes { get; private set; }
 
     /// <summary>Begins a member; its content follows through <see cref="Write"/>.</summary>
     public void Begin(PaxHeader header)
@@ -61,8 +62,9 @@ internal sealed class PaxWriter(Stream output)
 
     public void Write(ReadOnlySpan<byte> bytes)
     {
-        output.Write(bytes);
-        _written += bytes.Length;
+        output?.Write(bytes);
+        WrittenBytes += bytes.Length;
+        onWritten(bytes.Length);
     }
 
     public void WriteZeros(long count)
@@ -77,10 +79,9 @@ internal sealed class PaxWriter(Stream output)
     {
         Pad();
         WriteZeros(2 * BlockBytes);
-        output.Flush();
     }
 
-    private void Pad() => WriteZeros(-_written & (BlockBytes - 1));
+    private void Pad() => WriteZeros(-WrittenBytes & (BlockBytes - 1));
 
     private static void AddIfLong(PaxHeader header, string key, byte[] name)
     {

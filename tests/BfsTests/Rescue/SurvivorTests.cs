@@ -1,7 +1,9 @@
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
+using BfsCore.Replication;
 using BfsReplica.Offline;
 using BfsReplica.Snfsd;
 using BfsTests.Hosting.Files;
@@ -59,6 +61,27 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
         Assert.NotEqual(survivor.Digest, Rescued.Check(_directory.File("copy"), survivor.Seq!.Value.Value - 1).Digest);
     }
 
+    /// <summary>Each start and stop rotates its log, during a view change that never ends.</summary>
+    [Fact]
+    public void A_survivor_that_ran_on_alone_still_has_the_batches_that_it_only_voted_for()
+    {
+        var rescued = new Rescued(cluster.Restarted);
+        AssertWhole(rescued);
+        Assert.Contains("undecided/", rescued.Entries.Keys);
+        Assert.InRange(rescued.Report.Uncommitted, 1, long.MaxValue);
+    }
+
+    [Fact]
+    public void The_report_says_how_far_the_archive_goes()
+    {
+        var rescued = new Rescued(Survivor("true"));
+        var time = DateTimeOffset.UnixEpoch.AddTicks(rescued.Report.TimeNanos!.Value / 100);
+        Assert.InRange(time, rescued.Entries["end"].ModificationTime.AddTicks(-1), DateTimeOffset.UtcNow);
+        Assert.StartsWith(FormattableString.Invariant(
+            $"The archive has the drive as of {time:yyyy-MM-dd HH:mm:ss.fff} UTC (batch {rescued.Report.Seq?.Value})."),
+            rescued.Report.Verdict);
+    }
+
     private static string ContentOf(int file) => new((char)('a' + file), 100 + (3000 * file));
 
     private static void AssertWhole(Rescued rescued)
@@ -94,8 +117,12 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
     {
         private readonly TempDirectory _directory = new();
         private readonly List<(RunningReplica Replica, Task Running)> _replicas = [];
+        private readonly Control[] _controls = new Control[4];
 
         public string Survivor => _directory.File("survivor");
+
+        /// <summary>The survivor after it has voted for one more batch, left its view, and been restarted.</summary>
+        public string Restarted => _directory.File("restarted");
 
         /// <summary>A check of another replica while it ran, through the survivor's last batch.</summary>
         internal BfsReplica.Commands.Report Running { get; private set; } = null!;
@@ -119,6 +146,7 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
                 SeqNum last = Rescued.Check(Survivor).Seq!.Value;
                 ClusterFixture.WaitFor(() => (Running = Rescued.Check(home.Replica(new(0)))).Seq >= last);
                 Running = Running.Seq == last ? Running : Rescued.Check(home.Replica(new(0)), last.Value);
+                await RunOnAloneAsync(home);
             }
             finally
             {
@@ -133,14 +161,19 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
             return default;
         }
 
+        private void Start(ClusterDirectory home, int id)
+        {
+            var replica = new RunningReplica(home, new(id), new ServiceDefinition(null, c => new FileService(c)),
+                NullLogger.Instance, _controls[id] = new Control(), new ReplicaStart { HoldsKey = true });
+            _replicas.Add((replica, Task.Factory.StartNew(replica.Run, CancellationToken.None,
+                TaskCreationOptions.LongRunning, TaskScheduler.Default)));
+        }
+
         private async Task WriteAsync(ClusterDirectory home, int first, int end)
         {
-            for (int i = 0; i < 4; i++)
+            for (int id = 0; id < 4; id++)
             {
-                var replica = new RunningReplica(home, new(i), new ServiceDefinition(null, c => new FileService(c)),
-                    NullLogger.Instance, start: new ReplicaStart { HoldsKey = true });
-                _replicas.Add((replica, Task.Factory.StartNew(replica.Run, CancellationToken.None,
-                    TaskCreationOptions.LongRunning, TaskScheduler.Default)));
+                Start(home, id);
             }
             await using ServiceClient client = await ServiceClient.ConnectAsync(home.Path);
             using var files = new TestVolume(1 << 20);
@@ -157,12 +190,56 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
             files.NewFile(FileHandle.Root, end == Count ? "end" : "middle");
         }
 
-        private async Task StopAsync()
+        /// <summary>The survivor and the primary are too few for a batch to prepare.</summary>
+        private async Task RunOnAloneAsync(ClusterDirectory home)
         {
-            _replicas.ForEach(running => running.Replica.Stop());
-            await Task.WhenAll(_replicas.Select(running => running.Running));
-            _replicas.ForEach(running => running.Replica.Dispose());
-            _replicas.Clear();
+            string survivor = home.Replica(new(3));
+            await using (ServiceClient client = await ServiceClient.ConnectAsync(home.Path))
+            {
+                using var files = new TestVolume(1 << 20);
+                // Makes the client's keys known.
+                await client.InvokeDurableAsync(files.Encode(() => files.Mkdir(FileHandle.Root, "decided")))
+                    .WaitAsync(TimeSpan.FromMinutes(2));
+                ClusterFixture.WaitFor(() => new Rescued(survivor).Entries.ContainsKey("decided/"));
+                long view = Headers(survivor).Max(record => record.View.Value), primary = view % 4;
+                await StopAsync(id => id != 3 && id != primary % 3);
+                _ = client.InvokeDurableAsync(files.Encode(() => files.Mkdir(FileHandle.Root, "undecided")));
+                ClusterFixture.WaitFor(() => new Rescued(survivor).Entries.ContainsKey("undecided/"));
+                _controls[primary].HandOverAndStop();
+                ClusterFixture.WaitFor(() => Headers(survivor).Any(record =>
+                    record.Kind == VoteRecordKind.Left && record.View.Value > view));
+            }
+            await StopAsync();
+            Start(home, 3);
+            await StopAsync();
+            System.IO.Directory.Move(survivor, Restarted);
         }
+
+        private static List<(VoteRecordKind Kind, View View)> Headers(string directory)
+        {
+            using var files = ReplicaFiles.Open(directory);
+            return [.. new SavedLog(files, isCopy: true, []).Current.Select(place =>
+                VoteRecord.TryParse(place.Read(), out VoteRecord record) ? (record.Kind, record.View) : default)];
+        }
+
+        private async Task StopAsync(Predicate<int>? isStopped = null)
+        {
+            var stopped = _replicas.Where((_, id) => isStopped?.Invoke(id) != false).ToList();
+            stopped.ForEach(running => running.Replica.Stop());
+            await Task.WhenAll(stopped.Select(running => running.Running));
+            stopped.ForEach(running => running.Replica.Dispose());
+            _replicas.RemoveAll(stopped.Contains);
+        }
+    }
+
+    /// <summary>In place of a replica's recovery monitor.</summary>
+    private sealed class Control : IControlChannel
+    {
+        public Action HandOverAndStop { get; private set; } = null!;
+
+        public void Attach(EventLoop loop, Action<ControlLine> onLine) =>
+            HandOverAndStop = () => loop.Post(() => onLine(new ControlLine { Kind = ControlLine.Save }));
+
+        public void Send(ControlLine line) { }
     }
 }
