@@ -1,5 +1,6 @@
 using System.CommandLine;
 using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Snapshots;
 using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
@@ -42,10 +43,14 @@ internal static class SignCommand
                     ExitCode = 2,
                 };
             }
-            var changes = new MemberChanges(directory, guard.In(parsed));
+            var changes = new MemberChanges(directory, guard.In(parsed))
+            {
+                Effects = change => SignedEffects.Before(directory, change),
+            };
             if (changes.Sign(proposal, () => parsed.GetValue(yes) || Agrees(given is [] or ["-"])) is { } made)
             {
                 ChangeReport.Print(directory, changes.Members, made);
+                SignedEffects.CheckAfter(directory, made);
                 if (made is { Kind: ChangeKind.Member, Revokes: false })
                 {
                     Output.Say("If the proposal was made without --public-key, its author has the key instead: "

@@ -175,6 +175,18 @@ public sealed class Relay : IDisposable
         thread.Start();
     }
 
+    /// <summary>Sends a command's operations, from any thread.</summary>
+    /// <param name="late">Drops those that have not been sent by then.</param>
+    internal Task<RawReply[]> InvokeAsync(byte[][] operations, CancellationToken late)
+    {
+        var started = new TaskCompletionSource<Task<RawReply[]>>();
+        var call = new CallToken();
+        late.Register(() => call.Interrupted = true);
+        _loop.Post(() => started.SetResult(Task.WhenAll(operations.Select(one =>
+            _stack.Snapshots.InvokeAsync(one, call)))));
+        return started.Task.Unwrap();
+    }
+
     /// <summary>Closes the device; pending calls on the drive get ENOTCONN.</summary>
     public void Dispose()
     {

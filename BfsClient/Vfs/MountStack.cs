@@ -83,6 +83,7 @@ internal sealed class MountStack
             new QuotaOperations(ordered, mutator, files, opens, listings, attributes),
             new SyncOperations(options, cache.Inodes, Syncer, _writes, Losses.Unreported, locks, recovery, self),
             events);
+        Snapshots = new SnapshotOperations(rpc, ordered, _writes);
 
         if (delegation is not null)
         {
@@ -100,6 +101,8 @@ internal sealed class MountStack
 
     /// <inheritdoc cref="MountSession.Root"/>
     public FileHandle Root => _session.Root;
+
+    public SnapshotOperations Snapshots { get; }
 
     // Components that can be driven without a front end.
     public ClientCache Cache { get; }

@@ -108,11 +108,11 @@ internal static class RelayProcess
         try
         {
             return new RelayControl(ControlEndpoint.Of(directory, client, Environment.ProcessId), relay.RequestUnmount,
-                monitor.SnapshotAsync);
+                monitor.SnapshotAsync, relay.InvokeAsync);
         }
         catch (IOException e)
         {
-            warn($"bfs top cannot reach this mount: {e.Message}");
+            warn($"bfs top and bfs snapshot cannot reach this mount: {e.Message}");
             return null;
         }
     }

@@ -1,6 +1,7 @@
 using BfsClient.Admin.Settings;
 using BfsClient.Admin.Terminal;
 using BfsCore;
+using BfsCore.FileProtocol;
 
 namespace BfsClient.Admin.Replicas;
 
@@ -16,6 +17,8 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
         List<string> risks = [.. change.Kind switch
         {
             ChangeKind.Settings => SettingRisks.Of(members, change.Settings),
+            ChangeKind.Command when DriveCommand.Read(change.Command.Span) is null =>
+                ["this build cannot tell what the command does. Sign it with the build that made it"],
             ChangeKind.Administrators => OfAdministrators(members, change.Administrators),
             ChangeKind.Member or ChangeKind.Invitation or ChangeKind.Address when isReplica =>
                 HostCheck.Of(members, new ReplicaId(change.Principal), change.Host, change.Port),

@@ -31,6 +31,7 @@ internal static class ChangeText
         {
             (ChangeKind.Settings, _) => "set "
                 + string.Join(", ", change.Settings.Select(s => UserText.Of($"{s.Name} to {s.Value}"))),
+            (ChangeKind.Command, _) => DriveCommandText.Summary(change.Command.Span),
             (ChangeKind.Administrators, _) => $"make the administrators {Describe(change.Administrators)}"
                 + (change.ByOperators ? ", by the operators' decision and without the present administrators" : ""),
             (ChangeKind.Address, _) => $"move {Replica(members, change)} to {Address(change)}, with its key and state",
@@ -77,6 +78,10 @@ internal static class ChangeText
         if (change.Kind == ChangeKind.Administrators)
         {
             return OfAdministrators(members, change.Administrators, showsKey);
+        }
+        if (change.Kind == ChangeKind.Command)
+        {
+            return DriveCommandText.Details(change.Command.Span);
         }
         string?[] lines =
         [

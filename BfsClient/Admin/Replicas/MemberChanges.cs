@@ -16,6 +16,9 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
     /// <summary>How long to wait for the replicas' confirmation.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(20);
 
+    /// <summary>Further lines about a change that is shown, from what only the drive knows.</summary>
+    public Func<MemberChange, IEnumerable<string>> Effects { get; init; } = _ => [];
+
     /// <summary>The members as the replicas know them, asked for once.</summary>
     public ClusterConfig Members { get => field ??= Refresh(); private set; }
 
@@ -46,7 +49,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         keys.Require();
         if (caution.DryRun)
         {
-            ChangeText.Print(Members, change, showsKey: keyFile is null);
+            Show(change, showsKey: keyFile is null);
         }
         if (!Clear(change, keys))
         {
@@ -61,7 +64,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         change = keys.Sign(change);
         if (change.SignersIn(Members).Missing(change) > 0)
         {
-            ChangeText.Print(Members, change);
+            Show(change);
         }
         return Finish(change, pending, keyFile);
     }
@@ -82,7 +85,7 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
             Output.Say($"this proposal is in force already, as change {proposal.Number}");
             return null;
         }
-        ChangeText.Print(Members, proposal);
+        Show(proposal);
         Output.Say(ChangeText.Signatures(Members, proposal));
         using var keys = new SigningKeys(directory, Members, proposal, []);
         // A complete proposal needs no key: its submission may have timed out.
@@ -101,6 +104,15 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
                 + "of those named above");
         }
         return agrees() ? Finish(signed, null, null) : throw new CommandException("nothing was signed");
+    }
+
+    private void Show(MemberChange change, bool showsKey = true)
+    {
+        ChangeText.Print(Members, change, showsKey);
+        foreach (string line in Effects(change))
+        {
+            Output.Say($"  {line}");
+        }
     }
 
     private ClusterConfig Refresh()

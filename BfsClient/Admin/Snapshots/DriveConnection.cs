@@ -1,0 +1,128 @@
+using BfsClient.Admin.Mounts;
+using BfsClient.Rpc;
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsCore.Hosting;
+
+namespace BfsClient.Admin.Snapshots;
+
+/// <summary>Writes the arguments of an operation.</summary>
+internal delegate void Arguments(ref WireWriter writer);
+
+/// <summary>An operation without its caller, who depends on the client that sends it.</summary>
+internal readonly record struct DriveCall(FileOp Op, Arguments Arguments)
+{
+    private const int MaxBytes = 8192;
+
+    public static DriveCall On(FileOp op, FileHandle file) => new(op, (ref writer) => writer.Handle(file));
+
+    public static DriveCall On(FileOp op, FileHandle file, byte[] name) => new(op, (ref writer) =>
+    {
+        writer.Handle(file);
+        writer.Name(name);
+    });
+
+    /// <summary>A Read or Readdir of as much as fits a result.</summary>
+    public static DriveCall From(FileOp op, FileHandle file, ulong position) => new(op, (ref writer) =>
+    {
+        writer.Handle(file);
+        writer.U64(position);
+        writer.U32(FileLimits.MaxTransferBytes);
+    });
+
+    public byte[] Encode(Credentials caller)
+    {
+        byte[] bytes = new byte[MaxBytes];
+        WireWriter writer = new(bytes);
+        caller.Write(ref writer, Op);
+        Arguments(ref writer);
+        return bytes[..writer.Length];
+    }
+}
+
+/// <summary>
+/// A command's way to the drive: through a mount of this machine, which flushes first and keeps its delegation, or
+/// else as a client of its own. If the mount ends, the next way takes over.
+/// </summary>
+internal sealed class DriveConnection : IDisposable
+{
+    private static readonly TimeSpan s_firstTimeout = TimeSpan.FromSeconds(20);
+
+    /// <summary>Outlasts view changes and the flush of a mount's buffers.</summary>
+    private static readonly TimeSpan s_timeout = TimeSpan.FromMinutes(2);
+
+    private readonly ClusterConfig _config;
+    private readonly Queue<RunningRelay> _relays;
+    private OwnClient? _own;
+    private bool _hasAnswered;
+
+    /// <param name="preferred">The mount to try first.</param>
+    public DriveConnection(ClusterDirectory directory, ClientId? preferred = null)
+    {
+        (Directory, _config) = (directory, ClusterFile.Read(directory.ClusterFile));
+        RunningRelay[] relays = [.. RunningRelay.All(directory, _config).Where(r => Path.IsPathRooted(r.MountPoint))];
+        MountPoints = [.. relays.Select(relay => relay.MountPoint)];
+        _relays = new(relays.OrderBy(relay => relay.Client != preferred)
+            .ThenBy(relay => _config.FindClient(relay.Client) is { RootSquash: true } or { IsLimited: true }));
+    }
+
+    public ClusterDirectory Directory { get; }
+
+    /// <summary>Where this machine has the drive mounted.</summary>
+    public IReadOnlyList<string> MountPoints { get; }
+
+    public RawReply Invoke(DriveCall call) => Invoke([call])[0];
+
+    /// <summary>Sends operations concurrently.</summary>
+    /// <exception cref="CommandException">There is no result.</exception>
+    public RawReply[] Invoke(IReadOnlyList<DriveCall> calls)
+    {
+        try
+        {
+            RawReply[] replies = Send(calls, _hasAnswered ? s_timeout : s_firstTimeout);
+            _hasAnswered = true;
+            return replies;
+        }
+        catch (TimeoutException e)
+        {
+            throw new CommandException($"{e.Message}; see \"bfs status\"" + (!_hasAnswered ? ""
+                : ". What was requested may still happen, as \"bfs snapshot list\" will show"), e);
+        }
+    }
+
+    public void Dispose() => _own?.Dispose();
+
+    private static byte[][] Encode(IReadOnlyList<DriveCall> calls, ClientInfo client)
+    {
+        Credentials caller = CommandUser.Of(client);
+        return [.. calls.Select(call => call.Encode(caller))];
+    }
+
+    private RawReply[] Send(IReadOnlyList<DriveCall> calls, TimeSpan timeout)
+    {
+        for (; _relays.TryPeek(out RunningRelay? relay); _relays.Dequeue())
+        {
+            byte[][] operations = Encode(calls, _config.FindClient(relay.Client)!);
+            try
+            {
+                if (RelayControl.AskToInvoke(ControlEndpoint.Of(Directory, relay.Client, relay.Pid), operations,
+                    timeout) is { } replies)
+                {
+                    return replies;
+                }
+            }
+            catch (UnauthorizedAccessException)
+            {
+                // Another user's mount.
+                continue;
+            }
+            if (!operations.All(RawReply.IsRepeatable))
+            {
+                throw new CommandException($"the mount on {relay.MountPoint} has ended meanwhile; \"bfs snapshot "
+                    + "list\" shows whether the request has arrived");
+            }
+        }
+        _own ??= new OwnClient(Directory, _config);
+        return _own.Invoke(Encode(calls, _own.Client), timeout);
+    }
+}

@@ -1,0 +1,116 @@
+using BfsClient.Admin.Mounts;
+using BfsClient.Rpc;
+using BfsCore;
+using BfsCore.Crypto;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Net;
+using BfsCore.Sessions;
+
+namespace BfsClient.Admin.Snapshots;
+
+/// <summary>
+/// A command as a client of the drive, where no mount can send its operations. It starts no session, so the mounts
+/// keep their delegations. Its loop runs on the caller's thread, and only during a call.
+/// </summary>
+internal sealed class OwnClient : IDisposable
+{
+    /// <summary>What "bfs status" shows in place of a mount point.</summary>
+    public const string Label = "(bfs snapshot)";
+
+    private static readonly TimeSpan s_sessionsTimeout = TimeSpan.FromSeconds(1);
+
+    private readonly Stack<IDisposable> _owned = new();
+    private readonly EventLoop _loop;
+    private readonly ClusterInvoker _cluster;
+    private readonly RecallingInvoker _invoker;
+
+    /// <exception cref="CommandException">No client's key is free.</exception>
+    public OwnClient(ClusterDirectory directory, ClusterConfig known)
+    {
+        ClusterConfig config = MembershipClient.FollowAsync(directory, known).GetAwaiter().GetResult();
+        try
+        {
+            Client = Take(directory, config);
+            RunningRelay.RecordMount(directory, Client.Id, Label, "");
+            FileSigner signer = Own(FileSigner.ForClient(directory, config, Client.Id));
+            _loop = Own(new EventLoop());
+            _cluster = new ClusterInvoker(_loop, config, Client.Id, Own(UdpTransport.ForClient(config)),
+                new KeyExchange(config, signer), timeoutMicros: 0)
+            {
+                MembersChanged = change => MemberFiles.Keep(directory, change),
+            };
+            Async.EventPump.Drain(_cluster.Supersessions, signer.Counter.SkipPast);
+            _invoker = new RecallingInvoker(_cluster, CommandUser.Of(Client), () => _loop.Now.MonotonicMicros,
+                _loop.AddTimer);
+        }
+        catch
+        {
+            Dispose();
+            throw;
+        }
+    }
+
+    public ClientInfo Client { get; }
+
+    /// <exception cref="TimeoutException">The replicas do not answer in time.</exception>
+    public RawReply[] Invoke(byte[][] operations, TimeSpan timeout)
+    {
+        // Awaiters must resume on this thread, inside the event that completes their operation.
+        SynchronizationContext.SetSynchronizationContext(null);
+        // Started inside the loop, which would otherwise sleep before it has sent them.
+        Task<RawReply[]>? replies = null;
+        _loop.Post(() => replies = Task.WhenAll(operations.Select(one => RawReply.InvokeAsync(_invoker, one, null))));
+        bool late = false;
+        _loop.AddTimer(timeout, () => late = true);
+        while (replies is not { IsCompleted: true } && !late)
+        {
+            _loop.RunOnce();
+        }
+        return _cluster.Failure is { } failure ? throw new CommandException(failure)
+            : replies is { IsCompleted: true } ? replies.GetAwaiter().GetResult()
+            : throw new TimeoutException("the replicas do not answer");
+    }
+
+    public void Dispose()
+    {
+        while (_owned.TryPop(out IDisposable? owned))
+        {
+            owned.Dispose();
+        }
+    }
+
+    private T Own<T>(T resource)
+        where T : IDisposable
+    {
+        _owned.Push(resource);
+        return resource;
+    }
+
+    /// <summary>Never a client whose key was copied to a machine that has mounted: that mount would fail.</summary>
+    private ClientInfo Take(ClusterDirectory directory, ClusterConfig config)
+    {
+        // Those with most rights first, and then from the end, since mounts take the lowest ids.
+        ClientInfo[] here = [.. config.Clients.Where(c => !c.IsRevoked && File.Exists(directory.ClientKey(c.Id)))
+            .OrderBy(c => c.RootSquash || c.IsLimited).ThenByDescending(c => c.Id.Value)];
+        const string Invite = "an administrator runs \"bfs client invite\", and you run \"bfs join\" here";
+        if (here.Length == 0)
+        {
+            throw new CommandException($"{directory.Keys}: there is no client's key that you may read. Run this as "
+                + $"the user who mounts the drive, or as root. To make this machine a client, {Invite}");
+        }
+        Directory.CreateDirectory(directory.Clients);
+        DriveSessions? sessions = config.Mode == ClusterMode.NoRep ? null
+            : SessionQuery.AskAsync(config, s_sessionsTimeout).GetAwaiter().GetResult();
+        foreach (ClientInfo client in here)
+        {
+            if (sessions?.Clients.Any(session => session.Client == client.Id && session.IsMounted) != true
+                && ProcessLock.TryTake(directory.ClientLock(client.Id)) is { } held)
+            {
+                Own(held);
+                return client;
+            }
+        }
+        throw new CommandException("no mount of this release runs here, and every client whose key is here is in use "
+            + "(bfs sessions names them). Run this where the drive is mounted, or mount it again");
+    }
+}

@@ -1,0 +1,52 @@
+using System.Text;
+using BfsClient.Admin.Mounts;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Admin.Snapshots;
+
+/// <summary>Turns a path as people type it into the one that RestoreSnapshot takes.</summary>
+/// <param name="mountPoints">Of this drive.</param>
+/// <param name="allMountPoints">Of all BFS drives on this machine.</param>
+/// <param name="resolve">Makes a path absolute.</param>
+internal sealed class RestorePath(IReadOnlyList<string> mountPoints, IReadOnlyList<string> allMountPoints,
+    Func<string, string> resolve)
+{
+    private static readonly char[] s_separators = ['/', Path.DirectorySeparatorChar];
+
+    /// <summary>
+    /// A path that leads onto the mounted drive means what it means to the shell. Any other begins at the drive's root.
+    /// </summary>
+    /// <param name="snapshot">Its directory in .snapshots stands for the root; null if a real entry hides that.</param>
+    /// <returns>Names with single slashes between them; empty for the whole drive.</returns>
+    /// <exception cref="CommandException">It is ambiguous, or no path of this drive.</exception>
+    public string Parse(string typed, string? snapshot)
+    {
+        if (typed.Length == 0)
+        {
+            throw Misuse("PATH is empty; leave it out to restore the whole drive");
+        }
+        string resolved = resolve(typed);
+        string? mountPoint = MountFinder.Containing(resolved, mountPoints.Concat(allMountPoints));
+        if (mountPoint is not null && !mountPoints.Contains(mountPoint))
+        {
+            throw Misuse($"{typed} is on {mountPoint}, which is not where this cluster's drive was mounted; name its "
+                + "cluster with --cluster, or give the path from the drive's root, beginning with a slash");
+        }
+        string[] names = [.. (mountPoint is null ? typed : resolved[Math.Min(mountPoint.Length, resolved.Length)..])
+            .Split(s_separators, StringSplitOptions.RemoveEmptyEntries).Where(name => name != ".")];
+        if (mountPoint is null && (names.Contains("..") || (names.Length == 0 && typed[0] == '.')))
+        {
+            throw Misuse($"{typed} is not on the drive; give the path from the drive's root, as in /projects/thesis");
+        }
+        if (snapshot is not null && names is [".snapshots", ..])
+        {
+            names = names is [_, var name, .. var rest] && name == snapshot ? rest
+                : throw Misuse($"{typed} is not in the snapshot \"{snapshot}\"; name the same snapshot in both");
+        }
+        string path = string.Join('/', names);
+        return Encoding.UTF8.GetByteCount(path) <= SnapshotWire.MaxPathBytes ? path
+            : throw Misuse($"PATH has more than {SnapshotWire.MaxPathBytes} bytes; restore a directory above it");
+    }
+
+    private static CommandException Misuse(string message) => new(message) { ExitCode = 2 };
+}

@@ -1,0 +1,54 @@
+using System.Text.Json.Serialization;
+using BfsClient.Admin.Replicas;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Admin.Snapshots;
+
+/// <summary>The JSON of "bfs snapshot list".</summary>
+internal sealed record SnapshotRows(IReadOnlyList<SnapshotRow> Snapshots, long HeldBytes, bool IsHidden,
+    ScheduleRow Schedule, RestoreRow? Restore)
+{
+    public static SnapshotRows Of(SnapshotList list) => new([.. list.Snapshots.Select(SnapshotRow.Of)],
+        list.HeldBlocks * SnapshotQueries.BlockBytes, list.IsHidden, ScheduleRow.Of(list.Schedule),
+        list.Restore.Phase == RestorePhase.None ? null : RestoreRow.Of(list));
+}
+
+internal sealed record SnapshotRow(string Name, uint Id, DateTimeOffset Time, string Origin,
+    IReadOnlyList<string> Periods, string State, long ProtectedSeconds, long ExclusiveBytes, bool IsCounted,
+    bool MissesMount)
+{
+    public static SnapshotRow Of(SnapshotInfo one) => new(one.Name, one.Id, one.Time,
+        one.Periods == SnapshotPeriods.None ? "manual" : "schedule", [.. SnapshotText.Periods(one)],
+        one.IsDeleted ? "deleted" : one.IsPending ? "pending" : "ready", DriveCommandText.Seconds(one.ProtectedNanos),
+        one.ExclusiveBlocks * SnapshotQueries.BlockBytes, one.IsCounted, one.MissesMount);
+}
+
+internal sealed record ScheduleRow(int Minutely, int Hourly, int Daily, int Weekly, long KeepAtLeastSeconds)
+{
+    public static ScheduleRow Of(SnapshotSchedule schedule) => new(schedule.Minutely, schedule.Hourly, schedule.Daily,
+        schedule.Weekly, DriveCommandText.Seconds(schedule.KeepNanos));
+}
+
+/// <param name="Source">Null if that snapshot has been deleted; likewise <paramref name="Undo"/>.</param>
+internal sealed record RestoreRow(string State, string? Source, string? Undo, string? Error, long Files, long Bytes)
+{
+    public static RestoreRow Of(SnapshotList list)
+    {
+        RestoreStatus restore = list.Restore;
+        string state = (restore.Phase, restore.Error) switch
+        {
+            (RestorePhase.Waiting, _) => "waiting",
+            (RestorePhase.Running, _) => "running",
+            (_, Errno.Ok) => "done",
+            (_, Errno.EINTR) => "cancelled",
+            _ => "failed",
+        };
+        return new(state, list.Find(restore.Source)?.Name, list.Find(restore.Undo)?.Name,
+            restore.Error == Errno.Ok ? null : restore.Error.ToString(), restore.Files, restore.Bytes);
+    }
+}
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
+[JsonSerializable(typeof(SnapshotRows))]
+[JsonSerializable(typeof(List<Difference>))]
+internal sealed partial class SnapshotRowsJson : JsonSerializerContext;

@@ -1,0 +1,62 @@
+using System.CommandLine;
+using BfsClient.Admin.Mounts;
+using BfsClient.Admin.Snapshots;
+using BfsClient.Fuse;
+using BfsCore.Hosting;
+
+namespace BfsClient.Commands;
+
+/// <summary>--cluster and --mount, for one command that works on a drive, mounted or not.</summary>
+internal sealed class DriveOptions
+{
+    private readonly Option<string> _cluster = Cli.ClusterOption();
+
+    private readonly Option<string> _mount = new("--mount")
+    {
+        Description = "The drive, by any directory on it",
+        HelpName = "DIR",
+    };
+
+    public DriveOptions() => _cluster.Description = "The cluster's directory (default: $BFS_HOME, that of the drive "
+        + "with the working directory, ~/.bfs, or that of the only mounted drive)";
+
+    /// <summary>Those of all drives; on Windows they are known only by cluster.</summary>
+    public static string[] MountPoints => !OperatingSystem.IsLinux() ? []
+        : [.. MountTable.All().Where(e => e.FileSystemType == FuseMount.TypeName).Select(e => e.MountPoint).Distinct()];
+
+    /// <summary>The absolute path. It makes no call on a drive.</summary>
+    public static string Resolve(string path) =>
+        OperatingSystem.IsLinux() ? MountFinder.Resolve(path, MountPoints) : Path.GetFullPath(path);
+
+    public void AddTo(Command command)
+    {
+        command.Add(_cluster);
+        command.Add(_mount);
+    }
+
+    /// <param name="path">The command's argument; if it is on a drive, that is meant.</param>
+    public DriveConnection Connect(ParseResult parsed, string? path = null)
+    {
+        ClusterDirectory cluster = Cli.Directory(parsed, _cluster);
+        bool isNamed = parsed.GetResult(_cluster) is { Implicit: false };
+        if ((parsed.GetValue(_mount) ?? (isNamed ? null : ImpliedMount(cluster, path))) is not { } mount)
+        {
+            return new DriveConnection(cluster);
+        }
+        (ClusterDirectory directory, RunningRelay relay) = MountFinder.Find(mount, cluster);
+        return !isNamed || directory.Path == cluster.Path ? new DriveConnection(directory, relay.Client)
+            : throw new CommandException($"{mount} is of the cluster in {directory.Path}; leave out --cluster")
+            { ExitCode = 2 };
+    }
+
+    private static string? ImpliedMount(ClusterDirectory usual, string? path)
+    {
+        if (Environment.GetEnvironmentVariable("BFS_HOME") is { Length: > 0 } || MountPoints is not [_, ..] mounted)
+        {
+            return null;
+        }
+        return (path is null ? null : MountFinder.Containing(Resolve(path), mounted))
+            ?? MountFinder.Containing(Resolve("."), mounted)
+            ?? (mounted is [var only] && !File.Exists(usual.ClusterFile) ? only : null);
+    }
+}

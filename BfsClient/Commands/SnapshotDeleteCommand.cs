@@ -1,0 +1,100 @@
+using System.CommandLine;
+using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Snapshots;
+using BfsClient.Admin.Terminal;
+using BfsCore;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Commands;
+
+/// <summary>bfs snapshot delete: a signed change.</summary>
+internal static class SnapshotDeleteCommand
+{
+    public static Command Create()
+    {
+        Argument<string[]> names = new("NAME")
+        {
+            Description = "One or more snapshots",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        Option<bool> noWait = new("--no-wait") { Description = "Do not wait until the space is free" };
+        GuardOptions guard = new();
+        DriveOptions options = new();
+        Command command = new Command("delete", "Delete snapshots that have reached their minimum age. Needs the "
+            + "administrators' signatures.") { names, noWait }.WithExamples("""
+            bfs snapshot delete before-upgrade
+            bfs snapshot delete monday tuesday --dry-run
+            """);
+        guard.AddTo(command);
+        options.AddTo(command);
+        command.SetAction(parsed =>
+        {
+            using DriveConnection drive = options.Connect(parsed);
+            Delete(drive, parsed.GetValue(names)!, guard.In(parsed), waits: !parsed.GetValue(noWait));
+            return 0;
+        });
+        return command;
+    }
+
+    private static void Delete(DriveConnection drive, string[] names, Caution caution, bool waits)
+    {
+        var snapshots = new DriveSnapshots(drive);
+        SnapshotList before = snapshots.Ask();
+        SnapshotInfo[] chosen = [.. names.Select(before.Named).Distinct()];
+        RefuseProtected(chosen);
+        caution.Accept(chosen.Where(s => before.IsRestoring && (s.Id == before.Restore.Source
+            || s.Id == before.Restore.Undo)).Select(s => $"the running restore uses \"{s.Name}\". Wait until it ends"));
+
+        var changes = new MemberChanges(drive.Directory, caution)
+        {
+            Effects = change => SignedEffects.Before(before, change),
+        };
+        int left = chosen.Length;
+        foreach (SnapshotInfo[] part in chosen.Chunk(DriveCommand.MaxDeleted))
+        {
+            var command = new DriveCommand([.. part.Select(s => s.Id)]);
+            left -= part.Length;
+            if (changes.Make(ChangeOf.Command(command.Encode())) is null)
+            {
+                if (left > 0)
+                {
+                    Output.Warn($"warning: one change deletes at most {DriveCommand.MaxDeleted} snapshots; the other "
+                        + $"{left} need further ones");
+                }
+                return;
+            }
+            SignedEffects.CheckAfter(snapshots.Ask(), command);
+            Output.Say($"deleted {string.Join(", ", part.Select(s => s.Name))}");
+        }
+        if (waits)
+        {
+            long held = AwaitSpace(snapshots, [.. chosen.Select(s => s.Id)]).HeldBlocks;
+            Output.Say($"snapshots hold {SnapshotText.Space(held)} now; it was "
+                + SnapshotText.Space(before.HeldBlocks));
+        }
+    }
+
+    private static void RefuseProtected(SnapshotInfo[] chosen)
+    {
+        string[] lines = [.. chosen.Where(s => s.ProtectedNanos > 0).Select(s =>
+            $"\"{s.Name}\" is protected for another {SnapshotText.Protection(s)}, until "
+            + SnapshotText.Time(DateTimeOffset.UtcNow.AddSeconds(DriveCommandText.Seconds(s.ProtectedNanos)))
+            + " UTC if the replicas keep running")];
+        if (lines.Length > 0)
+        {
+            throw new CommandException(string.Join("\nbfs: ", lines) + "\nNothing was deleted: nobody can delete a "
+                + "snapshot before its minimum age. If the drive is full, see \"bfs cluster resize --help\".");
+        }
+    }
+
+    private static SnapshotList AwaitSpace(DriveSnapshots snapshots, HashSet<uint> ids)
+    {
+        using var status = new StatusLine("freeing");
+        return snapshots.Watch().First(list =>
+        {
+            int left = list.Snapshots.Count(s => s.IsDeleted && ids.Contains(s.Id));
+            status.Text = $"freeing: {left} of {ids.Count} left; snapshots hold {SnapshotText.Space(list.HeldBlocks)}";
+            return left == 0;
+        });
+    }
+}
