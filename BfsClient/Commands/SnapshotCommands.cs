@@ -33,7 +33,8 @@ internal static class SnapshotCommands
         {
             CheckName(parsed.GetValue(name)!);
             using DriveConnection drive = options.Connect(parsed);
-            (SnapshotInfo taken, SnapshotList list) = new DriveSnapshots(drive).Create(parsed.GetValue(name)!);
+            (SnapshotInfo taken, SnapshotList list) =
+                new DriveSnapshots(drive.Invoke).Create(parsed.GetValue(name)!);
             Output.Say(parsed.GetValue(json)
                 ? JsonSerializer.Serialize(SnapshotRow.Of(taken), SnapshotRowsJson.Default.SnapshotRow)
                 : $"took the snapshot {taken.Name}"
@@ -73,7 +74,7 @@ internal static class SnapshotCommands
         command.SetAction(parsed =>
         {
             using DriveConnection drive = options.Connect(parsed);
-            SnapshotList list = new DriveSnapshots(drive).Ask();
+            SnapshotList list = new DriveSnapshots(drive.Invoke).Ask();
             if (parsed.GetValue(json))
             {
                 Output.Say(JsonSerializer.Serialize(SnapshotRows.Of(list), SnapshotRowsJson.Default.SnapshotRows));
@@ -111,7 +112,7 @@ internal static class SnapshotCommands
             TreeDiff diff;
             using (DriveConnection drive = options.Connect(parsed))
             {
-                SnapshotList list = new DriveSnapshots(drive).Ask();
+                SnapshotList list = new DriveSnapshots(drive.Invoke).Ask();
                 diff = new TreeDiff(drive.Invoke);
                 diff.Run(list.Named(parsed.GetValue(from)!).Root,
                     parsed.GetValue(to) is { } name ? list.Named(name).Root : FileHandle.Root);

@@ -38,7 +38,7 @@ internal static class SnapshotDeleteCommand
 
     private static void Delete(DriveConnection drive, string[] names, Caution caution, bool waits)
     {
-        var snapshots = new DriveSnapshots(drive);
+        var snapshots = new DriveSnapshots(drive.Invoke);
         SnapshotList before = snapshots.Ask();
         SnapshotInfo[] chosen = [.. names.Select(before.Named).Distinct()];
         RefuseProtected(chosen);

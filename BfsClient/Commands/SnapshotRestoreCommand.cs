@@ -52,7 +52,7 @@ internal static class SnapshotRestoreCommand
             }
             else
             {
-                Cancel(new DriveSnapshots(drive), parsed.GetValue(json));
+                Cancel(new DriveSnapshots(drive.Invoke), parsed.GetValue(json));
             }
             return 0;
         });
@@ -61,7 +61,7 @@ internal static class SnapshotRestoreCommand
 
     private static void Restore(DriveConnection drive, string name, string? typed, Caution caution, bool json)
     {
-        var snapshots = new DriveSnapshots(drive);
+        var snapshots = new DriveSnapshots(drive.Invoke);
         SnapshotList list = snapshots.Ask();
         SnapshotInfo source = list.Named(name);
         string path = typed is null ? "" : new RestorePath(drive.MountPoints, DriveOptions.MountPoints,
@@ -94,7 +94,8 @@ internal static class SnapshotRestoreCommand
         {
             Output.Say($"restored {(path.Length == 0 ? "the whole drive" : "/" + UserText.Of(path))} from "
                 + $"{source.Name}: {SnapshotText.Progress(list.Restore)}\n"
-                + $"the snapshot {SnapshotText.NameOf(list, undo)} has the state before; restore it to undo this");
+                + $"the snapshot {SnapshotText.NameOf(list, undo)} has the state before; to undo this, restore "
+                + (path.Length == 0 ? "it" : "the same path from it"));
         }
     }
 

@@ -63,6 +63,7 @@ internal sealed class DriveConnection : IDisposable
         RunningRelay[] relays = [.. RunningRelay.All(directory, _config).Where(r => Path.IsPathRooted(r.MountPoint))];
         MountPoints = [.. relays.Select(relay => relay.MountPoint)];
         _relays = new(relays.OrderBy(relay => relay.Client != preferred)
+            .ThenBy(relay => relay.Options.Contains("snapshot=", StringComparison.Ordinal))
             .ThenBy(relay => _config.FindClient(relay.Client) is { RootSquash: true } or { IsLimited: true }));
     }
 

@@ -7,7 +7,7 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Admin.Snapshots;
 
 /// <summary>Lists, takes and restores a drive's snapshots. All failures are <see cref="CommandException"/>s.</summary>
-internal sealed class DriveSnapshots(DriveConnection drive)
+internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
 {
     private const int MinPauseMillis = 5;
     private const int MaxPauseMillis = 250;
@@ -88,7 +88,7 @@ internal sealed class DriveSnapshots(DriveConnection drive)
 
     public void CancelRestore()
     {
-        if (drive.Invoke(Restore(0, "")).Status is not Errno.Ok and var error)
+        if (invoke(Restore(0, "")).Status is not Errno.Ok and var error)
         {
             throw SnapshotErrors.Of(error);
         }
@@ -97,7 +97,7 @@ internal sealed class DriveSnapshots(DriveConnection drive)
     /// <summary>Waits until all that the replicas have executed is on their disks.</summary>
     public void Sync()
     {
-        if (drive.Invoke(DriveCall.On(FileOp.Fsync, SnapshotWire.Directory)).Status is not Errno.Ok and var error)
+        if (invoke(DriveCall.On(FileOp.Fsync, SnapshotWire.Directory)).Status is not Errno.Ok and var error)
         {
             throw SnapshotErrors.Of(error);
         }
@@ -129,7 +129,7 @@ internal sealed class DriveSnapshots(DriveConnection drive)
     {
         for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(MaxPauseMillis))
         {
-            RawReply reply = drive.Invoke(call);
+            RawReply reply = invoke(call);
             if (reply.Status != Errno.EBUSY || watch.Elapsed > s_busyTime
                 || (call.Op == FileOp.RestoreSnapshot && List().IsRestoring))
             {
@@ -162,8 +162,7 @@ internal sealed class DriveSnapshots(DriveConnection drive)
     {
         for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(MaxPauseMillis))
         {
-            RawReply reply =
-                drive.Invoke(new DriveCall(FileOp.GetSnapshots, (ref writer) => writer.U16((ushort)first)));
+            RawReply reply = invoke(new DriveCall(FileOp.GetSnapshots, (ref writer) => writer.U16((ushort)first)));
             if (reply.Status != Errno.ENOSYS || watch.Elapsed > s_agreeTime)
             {
                 return reply.Status == Errno.Ok ? SnapshotList.Read(reply.Reader)

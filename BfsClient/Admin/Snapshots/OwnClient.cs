@@ -1,4 +1,5 @@
 using BfsClient.Admin.Mounts;
+using BfsClient.Async;
 using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.Crypto;
@@ -15,7 +16,9 @@ namespace BfsClient.Admin.Snapshots;
 internal sealed class OwnClient : IDisposable
 {
     /// <summary>What "bfs status" shows in place of a mount point.</summary>
-    public const string Label = "(bfs snapshot)";
+    private const string Label = "(bfs snapshot)";
+
+    private const int SessionsTries = 5;
 
     private static readonly TimeSpan s_sessionsTimeout = TimeSpan.FromSeconds(1);
 
@@ -39,7 +42,7 @@ internal sealed class OwnClient : IDisposable
             {
                 MembersChanged = change => MemberFiles.Keep(directory, change),
             };
-            Async.EventPump.Drain(_cluster.Supersessions, signer.Counter.SkipPast);
+            EventPump.Drain(_cluster.Supersessions, signer.Counter.SkipPast);
             _invoker = new RecallingInvoker(_cluster, CommandUser.Of(Client), () => _loop.Now.MonotonicMicros,
                 _loop.AddTimer);
         }
@@ -79,6 +82,11 @@ internal sealed class OwnClient : IDisposable
         }
     }
 
+    private static DriveSessions AskForSessions(ClusterConfig config) => Enumerable.Range(0, SessionsTries)
+        .Select(_ => SessionQuery.AskAsync(config, s_sessionsTimeout).GetAwaiter().GetResult())
+        .FirstOrDefault(sessions => sessions is not null) ?? throw new CommandException(
+            "the replicas do not answer, or are of an earlier release; see \"bfs status\"");
+
     private T Own<T>(T resource)
         where T : IDisposable
     {
@@ -99,8 +107,7 @@ internal sealed class OwnClient : IDisposable
                 + $"the user who mounts the drive, or as root. To make this machine a client, {Invite}");
         }
         Directory.CreateDirectory(directory.Clients);
-        DriveSessions? sessions = config.Mode == ClusterMode.NoRep ? null
-            : SessionQuery.AskAsync(config, s_sessionsTimeout).GetAwaiter().GetResult();
+        DriveSessions? sessions = config.Mode == ClusterMode.NoRep ? null : AskForSessions(config);
         foreach (ClientInfo client in here)
         {
             if (sessions?.Clients.Any(session => session.Client == client.Id && session.IsMounted) != true

@@ -69,7 +69,7 @@ internal static class SignedEffects
         {
             using var drive = new DriveConnection(directory);
             problem = "";
-            return new DriveSnapshots(drive).Ask();
+            return new DriveSnapshots(drive.Invoke).Ask();
         }
         catch (Exception e) when (e is CommandException or ClusterFileException or UnauthorizedAccessException)
         {

@@ -1,6 +1,9 @@
 using BfsClient;
 using BfsClient.Admin.Mounts;
+using BfsClient.Rpc;
 using BfsClient.Statistics;
+using BfsCore.FileProtocol;
+using BfsTests.Mounted;
 using BfsTests.Watching;
 
 namespace BfsTests.Commands;
@@ -54,6 +57,32 @@ public sealed class RelayControlTests : IDisposable
         }
         Assert.False(File.Exists(SocketPath));
     }
+
+    [Fact]
+    public void Operations_are_forwarded_and_those_that_are_late_are_dropped()
+    {
+        var endpoint = new PipeEndpoint(int.MinValue / 2 + Environment.ProcessId);
+        bool isDropped = false;
+        using var control = new RelayControl(endpoint, unmount: null!, snapshot: null!, (operations, late) =>
+        {
+            late.Register(() => isDropped = true);
+            return operations is [[0]] ? new TaskCompletionSource<RawReply[]>().Task
+                : Task.FromResult<RawReply[]>([.. operations.Select(one => new RawReply(Errno.ENOENT, one))]);
+        });
+
+        RawReply[] replies = RelayControl.AskToInvoke(endpoint, [[1], new byte[5000]], s_patience)!;
+
+        Assert.Equal([(Errno.ENOENT, 1), (Errno.ENOENT, 5000)], replies.Select(r => (r.Status, r.Body.Length)));
+        Assert.Throws<TimeoutException>(() => RelayControl.AskToInvoke(endpoint, [[0]], TimeSpan.Zero));
+        ClusterFixture.WaitFor(() => isDropped);
+    }
+
+    [Theory]
+    [InlineData(FileOp.Unlink)]
+    [InlineData(FileOp.ReclaimOrphans)]
+    [InlineData(FileOp.Return)]
+    public async Task Nothing_that_would_disturb_the_mount_is_forwarded(FileOp op) => Assert.Equal(Errno.EINVAL,
+        (await RawReply.InvokeAsync(invoker: null!, new Credentials(0, 0, []).Encode(op), call: null)).Status);
 
     /// <summary>As when the first command is interrupted with Ctrl-C.</summary>
     [Fact]

@@ -1,0 +1,211 @@
+using System.Text.Json;
+using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Terminal;
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsCore.Hosting;
+
+namespace BfsTests.Mounted;
+
+/// <summary>"bfs snapshot" on a real drive.</summary>
+[Trait("Category", "Mounted")]
+[Collection("Operating")]
+public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
+    : IClassFixture<SnapshotCommandTests.Shared>
+{
+    /// <summary>Prints all that a restore must bring back of the working directory.</summary>
+    private const string Manifest = """
+        find . -printf '%p %y %m %U:%G %n %s %T@ %l\n' | sort
+        find . -type f -exec sha256sum {} + | sort
+        find . -print0 | sort -z | xargs -0 getfattr -h -d -m -
+        find . -samefile hard | sort
+        """;
+
+    private const string Tree = """
+        mkdir -p docs/deep empty
+        for i in $(seq 30); do head -c $((i * 3001)) /dev/urandom > docs/$i; done
+        head -c 3M /dev/urandom > docs/deep/large; ln docs/deep/large hard; ln -s docs/1 soft; mkfifo fifo
+        truncate -s 5M sparse; echo end >> sparse; echo x > $'odd \n\xff name'
+        setfattr -n user.colour -v blue docs/2 docs; chmod 4750 docs/3; chmod 700 empty; touch -d 2001-02-03 docs/4
+        [ $(id -u) != 0 ] || chown 1234:5678 docs/5 docs/deep
+        """;
+
+    private static readonly string s_bfs = $"bfs() {{ dotnet '{ClusterFixture.Program}' \"$@\"; }}";
+
+    private ClusterFixture Cluster => shared.Cluster;
+
+    private string Drive => shared.Drive;
+
+    [Fact]
+    public void Every_file_comes_back_after_a_client_has_destroyed_all_while_a_replica_lies()
+    {
+        Cluster.Work(Drive, $"mkdir home; cd home\n{Tree}");
+        string expected = Cluster.Work(Drive, $"cd home\n{Manifest}");
+        Snapshot("create", "unprotected");
+        Snapshot("schedule", "--keep-at-least", "1h");
+        uint id = Json("create", "good").GetProperty("id").GetUInt32();
+        Sign(new DriveCommand([], default(SnapshotSchedule)));
+        Cluster.Bfs("fault", "lie", "1").Succeeded();
+
+        Assert.Contains("No space left on device", Cluster.Work(Drive, """
+            find . -type f -exec shred -n 1 -x {} +; find . -mindepth 1 -delete
+            for harm in 'rm -rf .snapshots/good' 'mv .snapshots/good .snapshots/bad' 'mv .snapshots other' \
+                'truncate -s 0 .snapshots/good/home/hard' 'chmod 0 .snapshots/good/home'; do
+              if $harm 2> /dev/null; then echo "$harm succeeded"; exit 1; fi
+            done
+            yes | dd of=filler bs=64k iflag=fullblock conv=fsync || true
+            """), StringComparison.Ordinal);
+        string key = Cluster.Files.AdministratorKey;
+        File.Move(key, key + ".away");
+        CommandResult withoutKey = Cluster.Bfs("snapshot", "delete", "unprotected");
+        File.Move(key + ".away", key);
+        Assert.Contains("no administrator's key", withoutKey.Error, StringComparison.Ordinal);
+        Assert.Contains("\"good\" is protected for another", Refusal("delete", "good"), StringComparison.Ordinal);
+        // The replicas refuse it too.
+        Sign(new DriveCommand([id]));
+        Assert.Contains("Remove files that are in no snapshot", Refusal("restore", "good"), StringComparison.Ordinal);
+
+        Cluster.Work(Drive, "rm filler; until [ $(stat -f -c %a .) -gt 4000 ]; do sleep 0.1; done");
+        Assert.Equal("done", Json("restore", "good").GetProperty("state").GetString());
+
+        Assert.Equal(expected, Cluster.Work(Drive, $"cd home\n{Manifest}"));
+        Cluster.Bfs("fault", "heal").Succeeded();
+    }
+
+    [Fact]
+    public void A_directory_is_compared_and_restored_and_a_signer_sees_what_is_deleted()
+    {
+        // One file is still open, and the others are in the mount's queue.
+        string output = Cluster.Work(Drive, $"""
+            {s_bfs}
+            mkdir work; cd work; for i in $(seq 20); do echo $i > $i; done
+            exec 3> open; echo buffered >&3
+            bfs snapshot create monday > /dev/null; exec 3>&-
+            cat ../.snapshots/monday/work/open
+            rm 1; echo new > new; echo changed > 2; chmod 600 3
+            bfs snapshot diff monday
+            bfs snapshot restore monday ./ > /dev/null
+            diff -r . ../.snapshots/monday/work
+            """);
+        Assert.Equal("buffered\nremoved    /work/1\ncontent    /work/2\nattributes /work/3\nadded      /work/new\n",
+            output);
+
+        // Machines without a mount: one has a key of its own, the other a copy of the mount's.
+        JsonElement list = Json("list", "--cluster", Machine(Cluster, "other", Limits.FirstClientId + 1));
+        Assert.Contains("is in use", Refusal("list", "--cluster", Machine(Cluster, "copy", Limits.FirstClientId)),
+            StringComparison.Ordinal);
+        string undo = list.GetProperty("restore").GetProperty("undo").GetString()!;
+        Assert.Equal("new\n", Cluster.Work(Drive, $"cat '.snapshots/{undo}/work/new'"));
+
+        uint id = list.GetProperty("snapshots").EnumerateArray()
+            .Single(one => one.GetProperty("name").GetString() == "monday").GetProperty("id").GetUInt32();
+        MemberChange proposal = ChangeOf.Command(new DriveCommand([id]).Encode())
+            .ProposedTo(ClusterFile.Read(Cluster.Files.ClusterFile));
+        Assert.Contains($"{id} is \"monday\" of", Cluster.Bfs("sign", "--dry-run",
+            PastedText.Encode(MemberChanges.ProposalPrefix, proposal.Bytes.Span)).Succeeded().Output,
+            StringComparison.Ordinal);
+        Snapshot("delete", "monday/", undo);
+        Assert.DoesNotContain("monday", Cluster.Work(Drive, "ls .snapshots || true"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait("Category", "Long")]
+    public void A_replaced_replica_serves_all_snapshots_after_another_has_failed()
+    {
+        using var cluster = new ClusterFixture();
+        string drive = cluster.Start("--size", "64M").Mount("drive", "-o", "xattr");
+        cluster.Work(drive, $"mkdir home; cd home\n{Tree}");
+        string[] expected = [.. Enumerable.Range(1, 5).Select(round => cluster.Work(drive, $"""
+            {s_bfs}
+            cd home; rm docs/1{round}; echo {round} >> docs/2{round}; echo {round} 1<> hard
+            bfs snapshot create s{round} > /dev/null
+            {Manifest}
+            """))];
+        cluster.Work(drive, "rm -r home");
+        cluster.PassCheckpoint(drive);
+        cluster.UnmountAll();
+
+        cluster.Bfs("replica", "stop", "2").Succeeded();
+        Directory.Delete(cluster.Files.Replica(new ReplicaId(2)), recursive: true);
+        cluster.Bfs("replica", "replace", "2", "--host", "127.0.0.1", "--port", $"{cluster.Port + 52}").Succeeded();
+        cluster.Bfs("replica", "start", "2").Succeeded();
+        cluster.Bfs("status", "--wait", "120").Succeeded();
+        cluster.Bfs("replica", "stop", "0").Succeeded();
+
+        // Every result now needs the new replica's vote.
+        drive = cluster.Mount("again", "-o", "xattr");
+        Assert.Equal(expected,
+            Enumerable.Range(1, 5).Select(round => cluster.Work(drive, $"cd .snapshots/s{round}/home\n{Manifest}")));
+    }
+
+    [Fact]
+    [Trait("Category", "Long")]
+    public void Two_administrators_change_the_schedule_and_delete_without_a_mount()
+    {
+        using var cluster = new ClusterFixture();
+        cluster.Start("--size", "64M");
+        string second = Machine(cluster, "second", client: null);
+
+        string output = cluster.Work("/", $$"""
+            {{s_bfs}}
+            signed() { bfs sign --cluster '{{second}}' $(bfs snapshot "$@" | grep -o 'bfs-proposal-.*') < /dev/null; }
+            key=$(bfs administrator key --name b --cluster '{{second}}' | grep -o 'b=bfs-key-[^ ]*' | head -1)
+            bfs administrator set administrator $key --signatures 2
+            bfs snapshot create a
+            signed delete a
+            signed schedule --minutely 2 --daily 3
+            signed schedule --keep-at-least 2 days --minutely 0 --force
+            bfs snapshot schedule --json
+            bfs snapshot list --json
+            """);
+
+        Assert.Contains("the drive cannot be asked from here", output, StringComparison.Ordinal);
+        Assert.Contains("""{"minutely":0,"hourly":0,"daily":3,"weekly":0,"keepAtLeastSeconds":172800}""", output,
+            StringComparison.Ordinal);
+        Assert.DoesNotContain("\"name\":\"a\"", output, StringComparison.Ordinal);
+    }
+
+    /// <summary>Another machine's directory of the cluster, with the key of one client or of none.</summary>
+    private static string Machine(ClusterFixture cluster, string name, int? client)
+    {
+        var copy = new ClusterDirectory(cluster.PathOf(name));
+        Directory.CreateDirectory(copy.Keys);
+        File.Copy(cluster.Files.ClusterFile, copy.ClusterFile);
+        if (client is { } id)
+        {
+            File.Copy(cluster.Files.ClientKey(new ClientId(id)), copy.ClientKey(new ClientId(id)));
+        }
+        return copy.Path;
+    }
+
+    private string Snapshot(params string[] arguments) => Cluster.Bfs(["snapshot", .. arguments]).Succeeded().Output;
+
+    private JsonElement Json(params string[] arguments) =>
+        JsonDocument.Parse(Snapshot([.. arguments, "--json"])).RootElement;
+
+    private string Refusal(params string[] arguments)
+    {
+        CommandResult result = Cluster.Bfs(["snapshot", .. arguments]);
+        Assert.Equal(1, result.ExitCode);
+        return result.Error;
+    }
+
+    /// <summary>Without the checks of "bfs snapshot".</summary>
+    private void Sign(DriveCommand command) =>
+        Assert.NotNull(new MemberChanges(Cluster.Files).Make(ChangeOf.Command(command.Encode())));
+
+    /// <summary>The mounted drive of this class's tests. It starts at its first use.</summary>
+    public sealed class Shared : IDisposable
+    {
+        private readonly ClusterFixture _cluster = new() { TakesFaults = true };
+        private readonly Lazy<string> _drive;
+
+        public Shared() => _drive = new(() => _cluster.Start("--size", "48M").Mount("drive", "-o", "xattr"));
+
+        internal ClusterFixture Cluster => _cluster;
+
+        internal string Drive => _drive.Value;
+
+        public void Dispose() => _cluster.Dispose();
+    }
+}
