@@ -20,7 +20,7 @@ internal static class SnapshotWire
     public const int MaxPathBytes = 4095;
 
     /// <summary>The directory that lists the snapshots.</summary>
-    public static readonly FileHandle Directory = new(InodeBit, 0);
+    public static readonly FileHandle Directory = HandleOf(snapshot: 0, FileHandle.Root.Inode);
 
     /// <summary>Its name in the drive's root, which no listing shows.</summary>
     public static ReadOnlySpan<byte> DirectoryName => ".snapshots"u8;

@@ -4,17 +4,17 @@ namespace BfsReplica.Snfsd;
 
 /// <summary>
 /// Work that no client waits for, in bounded steps that the replicas request themselves: freeing deferred blocks,
-/// cleaning up after revoked clients, and the scans for quotas and for the parents of files.
+/// cleaning up after revoked clients, the scans for quotas and for the parents of files, and snapshots.
 /// </summary>
 internal sealed class BackgroundWork(Volume volume, MutationScope mutation, BlockReclaimer blocks,
-    SessionOperations sessions, QuotaUsage usage, QuotaScan quotaScan, FileParents parents)
+    SessionOperations sessions, QuotaUsage usage, QuotaScan quotaScan, FileParents parents, SnapshotWork snapshots)
 {
     /// <summary>Whether there is work that follows from the state alone.</summary>
-    public bool IsPending => blocks.HasDeferred || quotaScan.IsDue;
+    public bool IsPending => blocks.HasDeferred || quotaScan.IsDue || snapshots.IsPending || volume.CanAddInodes;
 
-    /// <summary>Also considers work that depends on the list of clients.</summary>
+    /// <summary>Also considers work that depends on the list of clients, or on the clock.</summary>
     public bool IsPendingIn(in ExecutionContext context) =>
-        IsPending || NextRevoked(context) >= 0 || IsParentScanDue(context);
+        IsPending || NextRevoked(context) >= 0 || IsParentScanDue(context) || snapshots.IsDueAt(context.ClockNanos);
 
     public void Step(in ExecutionContext context)
     {
@@ -28,7 +28,12 @@ internal sealed class BackgroundWork(Volume volume, MutationScope mutation, Bloc
             parents.Scan();
         }
         mutation.End();
+        snapshots.Step(context);
     }
+
+    /// <inheritdoc cref="SnapshotWork.Execute"/>
+    public void Execute(ReadOnlySpan<byte> command, in ExecutionContext context) =>
+        snapshots.Execute(command, context.ClockNanos);
 
     /// <summary>Only the handles of limited clients are checked against the parents of files.</summary>
     private bool IsParentScanDue(in ExecutionContext context) => Feature.ConfinedClients.IsIn(context.Version)

@@ -65,18 +65,18 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
         BfsAssert.That(config.Clients.Count <= Volume.MaxClients);
         Volume = new Volume(state, config.OwnerUid, config.OwnerGid, ZoneBlocks, config.SharedRoot);
         Directories = new Directory(Volume);
-        Quotas = new QuotaTable(Volume, Volume.MapOf(InodeFlags.None));
+        Quotas = new QuotaTable(Volume);
         _usage = new QuotaUsage(Volume, Quotas);
         (_requests, _background) = Assemble(Volume, Directories);
     }
 
-    /// <summary>Nothing is cached outside the region but its layout, which never changes.</summary>
+    /// <summary>Nothing is cached outside the region but its layout, which changes only with its size.</summary>
     public void StateReplaced()
     {
     }
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) =>
-        OperationRouter.IsReadOnly((FileOp)new WireReader(operation).U16());
+        ReadRouter.IsReadOnly((FileOp)new WireReader(operation).U16());
 
     public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
@@ -88,6 +88,10 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
         if (operation.IsEmpty && context.Client == default)
         {
             _background.Step(context);
+        }
+        else if (context.Client == default)
+        {
+            _background.Execute(operation, context);
         }
         else
         {
@@ -132,7 +136,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
         var acls = new AclStore(volume, xattrs, space);
         var orphans = new OrphanLists(volume);
         var inodes = new InodeFactory(volume, handles, orphans, quota);
-        var reclaimer = new InodeReclaimer(volume, directories, orphans, blocks, xattrs, _budget);
+        var reclaimer = new InodeReclaimer(volume, directories, orphans, blocks, xattrs, space, _budget);
 
         var creates = new CreateOperations(volume, directories, handles, space, quota, trees, inodes, content, times,
             acls, parents, orphans);
@@ -144,18 +148,25 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
         var conflicts = new DelegationConflicts(volume, partial, footprint, reclaimer);
         var delegation = new DelegationOperations(volume, Quotas, times, inodes, reclaimer, partial, conflicts);
         var sessions = new SessionOperations(volume, handles, reclaimer, delegation, locks);
-        var router = new OperationRouter(volume, new LookupOperations(volume, directories, handles),
-            new ReadOperations(volume, handles, content),
+        var quotas = new QuotaOperations(volume, handles, space, Quotas, _usage, trees, times);
+        var taker = new SnapshotTaker(volume, space, delegation);
+        var router = new OperationRouter(volume, ReadRouter.For(volume, handles),
             new WriteOperations(volume, handles, space, quota, content, times, xattrs, orphans),
             new AttributeOperations(volume, handles, space, quota, content, times, xattrs, acls, orphans),
             creates, removes,
             new RenameOperation(volume, directories, handles, space, quota, trees, _budget, times, parents, creates,
                 removes),
-            new XattrOperations(volume, handles, xattrs, acls, times), locks, delegation, sessions,
-            new QuotaOperations(volume, handles, space, Quotas, _usage, trees, times));
+            new XattrOperations(volume, handles, xattrs, acls, times), locks, delegation, sessions, quotas,
+            new SnapshotOperations(volume, directories, volume.NewView(), taker, config.HasAdministrators));
 
         var mutation = new MutationScope(volume, parents, _usage, times, reclaimer, blocks, _budget);
-        return (new RequestExecutor(config, volume, handles, delegation, conflicts, mutation, router, times, _budget),
-            new BackgroundWork(volume, mutation, blocks, sessions, _usage, quotaScan, parents));
+        var requests = new RequestExecutor(config, volume, handles, delegation, conflicts, mutation, router,
+            SnapshotReads.For(volume, quotas), new CopyAdmission(volume, directories, volume.NewView(), space), times,
+            _budget);
+        var deleter = new SnapshotDeleter(volume);
+        var snapshots = new SnapshotWork(volume, taker, deleter, new SnapshotScheduler(volume, taker, deleter),
+            new Restorer(volume, directories, volume.NewView(), space, new RestoreClient(volume, requests.Run)));
+        return (requests,
+            new BackgroundWork(volume, mutation, blocks, sessions, _usage, quotaScan, parents, snapshots));
     }
 }

@@ -4,40 +4,29 @@ using BfsCore.State;
 namespace BfsReplica.Snfsd;
 
 /// <summary>Routes each opcode to its handler. An operation that the drive's version lacks fails with ENOSYS.</summary>
-internal sealed class OperationRouter(Volume volume, LookupOperations lookups, ReadOperations reads,
-    WriteOperations writes, AttributeOperations attributes, CreateOperations creates, RemoveOperations removes,
+internal sealed class OperationRouter(Volume volume, ReadRouter reads, WriteOperations writes,
+    AttributeOperations attributes, CreateOperations creates, RemoveOperations removes,
     RenameOperation renames, XattrOperations xattrs, LockOperations locks, DelegationOperations delegation,
-    SessionOperations sessions, QuotaOperations quotas)
+    SessionOperations sessions, QuotaOperations quotas, SnapshotOperations snapshots)
 {
-    public static bool IsReadOnly(FileOp op) => op is FileOp.Lookup or FileOp.GetAttr or FileOp.Readlink or FileOp.Read
-        or FileOp.Readdir or FileOp.Statfs or FileOp.Access or FileOp.Open or FileOp.GetLocks
-        or FileOp.GetExtended or FileOp.ListExtended or FileOp.Seek or FileOp.GetQuotas;
-
     /// <summary>Builds of earlier versions treat an operation that they do not know as a mutation.</summary>
     public bool IsKnownReadOnly(FileOp op) => op switch
     {
         FileOp.GetQuotas => volume.Has(Feature.Quotas),
+        FileOp.GetSnapshots => volume.Has(Feature.Snapshots),
         FileOp.Seek => volume.Has(Feature.Seek),
-        _ => IsReadOnly(op),
+        _ => ReadRouter.IsReadOnly(op),
     };
 
     public Errno Route(FileOp op, ref WireReader reader, scoped in Caller caller, ResultPages? pages,
         ref WireWriter body) => op switch
         {
             FileOp.Copy or FileOp.Allocate or FileOp.SetQuota when caller.HasBatchBudget => Errno.ENOSYS,
-            FileOp.Lookup => lookups.Lookup(ref reader, caller, ref body),
-            FileOp.Readdir => lookups.Readdir(ref reader, caller, ref body),
-            FileOp.Read => reads.Read(ref reader, caller, pages, ref body),
-            FileOp.Open => reads.Open(ref reader, caller, pages, ref body),
-            FileOp.Readlink => reads.Readlink(ref reader, ref body),
-            FileOp.Seek when volume.Has(Feature.Seek) => reads.Seek(ref reader, caller, ref body),
             FileOp.Write => writes.Write(ref reader, caller, ref body),
             FileOp.WriteParts => writes.WriteParts(ref reader, caller, ref body),
             FileOp.Allocate when caller.Has(Rule.Allocate) => writes.Allocate(ref reader, caller, ref body),
             FileOp.Copy when volume.Has(Feature.Copy) => writes.Copy(ref reader, caller, ref body),
-            FileOp.GetAttr => attributes.GetAttr(ref reader, ref body),
             FileOp.SetAttr => attributes.SetAttr(ref reader, caller, ref body),
-            FileOp.Access => attributes.Access(ref reader, caller),
             FileOp.Fsync => attributes.Fsync(ref reader),
             FileOp.Protect when volume.Has(Feature.ProtectedFiles) => attributes.Protect(ref reader, caller, ref body),
             FileOp.Create => creates.Create(ref reader, caller, ref body),
@@ -50,8 +39,6 @@ internal sealed class OperationRouter(Volume volume, LookupOperations lookups, R
             FileOp.Unlink => removes.Unlink(ref reader, caller, ref body),
             FileOp.Rmdir => removes.Rmdir(ref reader, caller, ref body),
             FileOp.Rename => renames.Rename(ref reader, caller, ref body),
-            FileOp.GetExtended when caller.Has(Rule.Xattrs) => xattrs.Get(ref reader, caller, ref body),
-            FileOp.ListExtended when caller.Has(Rule.Xattrs) => xattrs.List(ref reader, caller, ref body),
             FileOp.SetExtended when caller.Has(Rule.Xattrs) => xattrs.Set(ref reader, caller, ref body),
             FileOp.SetLocks when caller.Has(Rule.Locks) => locks.Set(ref reader, caller, ref body),
             FileOp.GetLocks when caller.Has(Rule.Locks) => locks.Get(ref reader, caller, ref body),
@@ -65,7 +52,11 @@ internal sealed class OperationRouter(Volume volume, LookupOperations lookups, R
             FileOp.Statfs => quotas.Statfs(ref reader, ref body),
             FileOp.SetQuota when volume.Has(Feature.Quotas) => quotas.Set(ref reader, caller, ref body),
             FileOp.GetQuotas when volume.Has(Feature.Quotas) => quotas.Get(ref reader, ref body),
-            _ => Errno.ENOSYS,
+            FileOp.CreateSnapshot when volume.Has(Feature.Snapshots) => snapshots.Create(ref reader, caller, ref body),
+            FileOp.RestoreSnapshot when volume.Has(Feature.Snapshots) =>
+                snapshots.Restore(ref reader, caller, ref body),
+            FileOp.GetSnapshots when volume.Has(Feature.Snapshots) => snapshots.Get(ref reader, caller, ref body),
+            _ => reads.Route(op, ref reader, caller, pages, ref body),
         };
 
     private Errno Fenced(ref WireReader reader, scoped in Caller caller, ResultPages? pages, ref WireWriter body)

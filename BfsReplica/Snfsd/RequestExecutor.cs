@@ -11,7 +11,7 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 internal sealed class RequestExecutor(ClusterConfig config, Volume volume, HandleResolver handles,
     DelegationOperations delegation, DelegationConflicts conflicts, MutationScope mutation, OperationRouter router,
-    Timestamps times, WorkBudget budget)
+    SnapshotReads snapshots, CopyAdmission copies, Timestamps times, WorkBudget budget)
 {
     /// <summary>How far a predicted change time may be ahead of the agreed time.</summary>
     private const long MaxAheadNanos = Timestamps.NanosPerSecond;
@@ -25,14 +25,19 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
     public Errno Execute(scoped in ExecutionContext context, ref WireReader reader, ref WireWriter body)
     {
         Errno status = Caller.Read(ref reader, config, volume, context, out FileOp op, out Caller caller);
-        if (status != Errno.Ok)
-        {
-            return status;
-        }
+        return status != Errno.Ok ? status
+            : snapshots.Serves(op, reader) ? snapshots.Execute(op, ref reader, caller, context.ResultPages, ref body)
+            : Run(op, ref reader, caller, context, ref body);
+    }
+
+    /// <summary>Executes an operation on the live drive.</summary>
+    public Errno Run(FileOp op, ref WireReader reader, scoped in Caller caller, scoped in ExecutionContext context,
+        ref WireWriter body)
+    {
         handles.BeginRequest(caller.LimitedClient, caller.Client);
         long allocated = volume.Zones.Allocated;
-        bool isRead = OperationRouter.IsReadOnly(op);
-        status = !delegation.Admits(op, reader, caller, isOrdered: !context.ReadOnly, isRead) ? Errno.EDELEGATED
+        bool isRead = ReadRouter.IsReadOnly(op);
+        Errno status = !delegation.Admits(op, reader, caller, isOrdered: !context.ReadOnly, isRead) ? Errno.EDELEGATED
             : context.ReadOnly && !isRead ? Errno.EROFS
             : context.ReadOnly || router.IsKnownReadOnly(op)
                 ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
@@ -46,7 +51,8 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
     {
         mutation.BeginOperation(caller, reader.Remaining);
         Errno status = op == FileOp.Changes ? Changes(ref reader, caller, context, ref body)
-            : router.Route(op, ref reader, caller, context.ResultPages, ref body);
+            : copies.Admits(op, reader, caller) ? router.Route(op, ref reader, caller, context.ResultPages, ref body)
+            : Errno.ENOSPC;
         mutation.End();
         // The mount has not predicted such a write, and resends it outside a Changes.
         return status == Errno.ENOSPC && budget.IsTooScattered ? Errno.EOUTDATED : status;

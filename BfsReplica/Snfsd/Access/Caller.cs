@@ -6,6 +6,11 @@ namespace BfsReplica.Snfsd;
 /// <summary>The credentials of an operation, within its client's rights, and what POSIX permits them.</summary>
 internal ref struct Caller
 {
+    /// <summary>The index under which the replicas themselves take and restore snapshots: no client has it.</summary>
+    private const int ReplicasClient = Volume.MaxClients;
+
+    private static readonly ClientInfo s_replicas = new(default, "replicas", default, false, []);
+
     public uint Uid;
     public uint Gid;
 
@@ -49,6 +54,12 @@ internal ref struct Caller
     public readonly bool HasBatchBudget => IsWriteBack && Volume.Has(Feature.BoundedWork);
 
     public readonly bool IsRoot => Uid == 0;
+
+    public readonly bool IsOfReplicas => Client == ReplicasClient;
+
+    /// <summary>Whether the caller may take and restore snapshots, which concerns all users' files.</summary>
+    public readonly bool MayManage(in Inode root) => (IsRoot || Uid == root.Uid) && !_client.RootSquash
+        && _client.MayActAs(0);
 
     /// <summary>Whether the caller may do what requires root regardless of a file's owner.</summary>
     public readonly bool IsPrivileged => IsRoot || Overrides(0);
@@ -207,6 +218,10 @@ internal ref struct Caller
         caller.LimitedClient = volume.Has(Feature.ConfinedClients) && caller._client.IsLimited ? caller._client : null;
         return caller._client.MayActAs(caller.Uid) ? Errno.Ok : Errno.EACCES;
     }
+
+    /// <summary>Root, on a client of its own.</summary>
+    public static Caller ForReplicas(Volume volume, scoped in BfsCore.ExecutionContext context) =>
+        For(ReplicasClient, volume, context) with { _client = s_replicas };
 
     /// <summary>A caller without credentials, for work that the replicas do on a client's behalf.</summary>
     public static Caller For(int client, Volume volume, scoped in BfsCore.ExecutionContext context) => new()

@@ -24,16 +24,21 @@ internal sealed class HandleResolver(Volume volume, Reachability reachability)
             ? Errno.ESTALE : status;
     }
 
+    /// <summary>The source of a link or a copy, for which a snapshot is another file system.</summary>
+    public Errno ResolveSource(FileHandle handle, out uint number) =>
+        Resolve(handle, out number) is not Errno.EROFS and var status ? status : Errno.EXDEV;
+
     /// <summary>The inode of a file, or a reserved inode.</summary>
     public Errno ResolveInode(FileHandle handle, out uint number)
     {
-        number = handle.Inode;
+        number = volume.SnapshotId == 0 ? handle.Inode : handle.LiveInode();
         if (!volume.InodeExists(number))
         {
-            return Errno.ESTALE;
+            // Reads of snapshots never get here.
+            return number != handle.LiveInode() && volume.Has(Feature.Snapshots) ? Errno.EROFS : Errno.ESTALE;
         }
         ref readonly Inode inode = ref volume.GetInode(number);
-        return inode.Mode == 0 || inode.Generation != handle.Generation ? Errno.ESTALE
+        return inode.Mode == 0 || volume.HandleOf(number, inode) != handle ? Errno.ESTALE
             : _limited.Rights is { } rights && !reachability.Reaches(rights, _limited.Index, number) ? Errno.EACCES
             : Errno.Ok;
     }

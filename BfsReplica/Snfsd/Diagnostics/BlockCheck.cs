@@ -23,11 +23,8 @@ internal sealed class BlockCheck(Volume volume, UsedPages used, Inconsistencies 
         return false;
     }
 
-    public void Reference(string what, in MapRoots roots, InodeFlags flags)
-    {
-        BlockMap map = volume.MapOf(flags);
+    public void Reference(string what, in MapRoots roots, BlockMap map) =>
         map.Visit(roots, (block, _, _) => Reference(what, block, map.Reach));
-    }
 
     /// <summary>Call after the last reference.</summary>
     public void CheckBitmap()
@@ -35,7 +32,7 @@ internal sealed class BlockCheck(Volume volume, UsedPages used, Inconsistencies 
         (Zones zones, long zoneBlocks) = (volume.Zones, volume.Layout.ZoneBlocks);
         long[] free = [.. Enumerable.Range(0, zones.Count)
             .Select(zone => zone < zones.Count - 1 ? zoneBlocks : zones.Blocks - (zone * zoneBlocks))];
-        foreach (long bit in used.SetBits(volume.Layout.BlockBitmapPage, zones.Blocks))
+        foreach (long bit in used.SetBits(Part.BlockBitmap, zones.Blocks))
         {
             free[zones.Of(bit + 1)]--;
             if (!_referenced.Contains(bit + 1))

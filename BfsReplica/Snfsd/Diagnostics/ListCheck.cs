@@ -19,7 +19,7 @@ internal sealed class ListCheck(Volume volume, IReadOnlyList<uint> inodes, Block
         {
             long before = blocks.Count - 1;
             DeferredFree entry = volume.GetDeferred(at);
-            blocks.Reference(what, entry.Map, entry.Flags);
+            blocks.Reference(what, entry.Map, volume.MapOf(entry));
             uint count = (uint)(blocks.Count - before);
             if (volume.IsCountedByOwner(entry))
             {

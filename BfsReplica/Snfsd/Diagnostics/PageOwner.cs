@@ -42,6 +42,9 @@ public enum PageKind
 
     /// <summary>Quotas of users and directories, with their usage.</summary>
     Quotas,
+
+    /// <summary>A block that only snapshots contain, or one of their tables.</summary>
+    Snapshots,
 }
 
 /// <summary>An inode that a page holds or belongs to.</summary>
@@ -114,6 +117,7 @@ public sealed record PageOwner(long Page, PageKind Kind)
         PageKind.LostBlock => "owner of a block in use",
         PageKind.RemovedBlock => "block of a file that was removed or made shorter",
         PageKind.Locks => "locks or delegations",
+        PageKind.Snapshots => "block of a snapshot",
         PageKind.Quotas => "limits of users and directories",
         PageKind.ExtendedAttributes => $"extended attributes of {Inodes[0]}",
         _ => "outside the file system",

@@ -51,9 +51,9 @@ public static class PageOwners
 
     private sealed class Search(StateRegion region, IReadOnlyList<long> pages)
     {
-        private const int InodesPerPage = Volume.BlockBytes / Inode.SizeBytes;
+        private const int InodesPerPage = VolumeLayout.InodesPerPage;
 
-        private readonly VolumeLayout _layout = VolumeLayout.For(region.SizeBytes);
+        private readonly VolumeLayout _layout = VolumeLayout.For(region);
         private readonly Dictionary<long, Claim> _claims = [];
         private readonly HashSet<(long Block, PageKind Kind, int Level)> _read = [];
         private InodePaths _paths = null!;
@@ -87,15 +87,18 @@ public static class PageOwners
         }
 
         private PageKind KindOf(long page) =>
-            page < 0 || page >= _layout.DataPage + _layout.BlockCount ? PageKind.Outside
+            page < 0 || page > _layout.PageOfBlock(_layout.BlockCount) ? PageKind.Outside
             : page == 0 ? PageKind.Superblock
             : page < _layout.InodeBitmapPage ? PageKind.OrphanLists
-            : page < _layout.BlockBitmapPage ? PageKind.InodeBitmap
-            : page < _layout.InodeTablePage ? PageKind.BlockBitmap
-            : page < _layout.DataPage ? PageKind.InodeTable
-            : PageKind.FreeBlock;
+            : _layout.PartAt(page).Part switch
+            {
+                Part.InodeBitmap => PageKind.InodeBitmap,
+                Part.BlockBitmap => PageKind.BlockBitmap,
+                Part.InodeTable => PageKind.InodeTable,
+                _ => PageKind.FreeBlock,
+            };
 
-        private long BlockOn(long page) => page - _layout.DataPage + 1;
+        private long BlockOn(long page) => _layout.PartAt(page).Index + 1;
 
         /// <summary>
         /// Searches the inodes that are marked used. The others are searched only if a used block is left without an
@@ -115,6 +118,7 @@ public static class PageOwners
             _volume.MapOf(InodeFlags.None).Visit(_volume.Super.QuotaFile.Map, (block, levels, _) =>
                 OnBlock(block, PageKind.Quotas, null) && levels > 0 && _read.Add((block, PageKind.Quotas, levels)));
             ClaimFor(marked: true);
+            FindSnapshots();
             foreach ((long block, Claim claim) in _claims)
             {
                 if (!claim.IsFound && _volume.Zones.IsUsed(block))
@@ -134,6 +138,33 @@ public static class PageOwners
             {
                 ref readonly DeferredFree entry = ref _volume.GetDeferred(at);
                 _volume.MapOf(entry.Flags).Visit(entry.Map, (block, levels, _) => OnDeferred(block, levels));
+            }
+        }
+
+        private void FindSnapshots()
+        {
+            bool isValid = true;
+            void Find(in SystemFile file) => _volume.SystemMap(Reach.Wide).Visit(file.Map, (block, levels, _) =>
+            {
+                bool exists = OnBlock(block, PageKind.Snapshots, null);
+                isValid &= exists;
+                return exists && levels > 0 && _read.Add((block, PageKind.Snapshots, levels));
+            });
+            ref readonly SnapshotState state = ref _volume.Super.Snapshots;
+            Find(state.Catalog);
+            Find(state.Versions);
+            for (int place = 0; isValid && place < _volume.Catalog.Count; place++)
+            {
+                for (long page = _volume.Catalog[place].FirstDead; _unclaimed > 0 && KindOf(page) == PageKind.FreeBlock
+                    && _read.Add((BlockOn(page), PageKind.Snapshots, 0)); page = _volume.Versions[page].NextDead)
+                {
+                    OnBlock(BlockOn(page), PageKind.Snapshots, null);
+                }
+            }
+            if (OnBlock(state.RestoreBlock, PageKind.Snapshots, null))
+            {
+                OnBlock(RestoreJobs.Get(_volume).PathBlock, PageKind.Snapshots, null);
+                Find(RestoreJobs.Get(_volume).Inodes);
             }
         }
 
@@ -225,7 +256,7 @@ public static class PageOwners
         {
             named = [];
             more = 0;
-            long first = (page - _layout.InodeTablePage) * InodesPerPage;
+            long first = _layout.PartAt(page).Index * InodesPerPage;
             for (long number = Math.Max(1, first); number < first + InodesPerPage
                 && number <= _layout.InodeCount; number++)
             {
@@ -285,11 +316,12 @@ public static class PageOwners
             ref readonly Superblock super = ref _volume.Super;
             return !_volume.Page(0).ContainsAnyExcept((byte)0)
                 || (super.Magic == Superblock.ExpectedMagic && super.Version == Superblock.ExpectedVersion
-                    && super.InodeCount == _layout.InodeCount && super.BlockCount == _layout.NarrowBlockCount
+                    && super.InodeCount >= _layout.FoundingInodes && super.InodeCount <= _layout.InodeCount
+                    && super.BlockCount == _layout.NarrowBlockCount
                     && super.InodeBitmapPage == _layout.InodeBitmapPage
                     && super.BlockBitmapPage == _layout.BlockBitmapPage
                     && super.InodeTablePage == _layout.InodeTablePage && super.DataPage == _layout.DataPage
-                    && super.InodesFree <= super.InodeCount && super.BlocksFree <= super.BlockCount
+                    && super.InodesFree <= super.InodeCount && super.BlocksFree <= _layout.BlockCount
                     && super.DelegatedTo <= Volume.MaxClients);
         }
 

@@ -6,7 +6,7 @@ namespace BfsReplica.Snfsd;
 internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck blocks, Inconsistencies problems)
 {
     private readonly Directory _directories = new(volume);
-    private readonly QuotaTable _quotas = new(volume, volume.MapOf(InodeFlags.None));
+    private readonly QuotaTable _quotas = new(volume);
     private readonly List<uint> _inodes = [.. used.Inodes()];
     private readonly Dictionary<uint, uint> _names = [];
     private readonly Dictionary<uint, uint> _subdirectories = [];
@@ -24,13 +24,16 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
         CheckParents();
         problems.Try("the queue of directories", lists.CheckQueue);
         problems.Try("the quota table", CheckQuotas);
+        problems.Try("the list of snapshots", new SnapshotCheck(volume, blocks, problems).Run);
         blocks.CheckBitmap();
     }
 
     private void CheckInodes(ListCheck lists)
     {
-        problems.Compare("inodes", volume.Super.InodeCount, volume.Layout.InodeCount);
-        foreach (long bit in used.SetBits(volume.Layout.InodeBitmapPage, volume.LastInode + 1L))
+        // Those of a resize may not be added yet.
+        uint all = Math.Clamp(volume.Super.InodeCount, volume.Layout.FoundingInodes, volume.Layout.InodeCount);
+        problems.Compare("inodes", volume.Super.InodeCount, all);
+        foreach (long bit in used.SetBits(Part.InodeBitmap, volume.LastInode + 1L))
         {
             if (bit > 0 && volume.GetInode((uint)bit).Mode == 0)
             {
@@ -48,7 +51,7 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
             string what = $"inode {number}";
             problems.Try(what, () => CheckContent(what, number, lists.DeferredOf(number)));
         }
-        problems.Compare("free inodes", volume.Super.InodesFree, volume.Layout.InodeCount - count);
+        problems.Compare("free inodes", volume.Super.InodesFree, all - count);
     }
 
     private void CheckContent(string what, uint number, uint deferred)
@@ -68,7 +71,7 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
         }
         else if (!inode.IsInline)
         {
-            blocks.Reference(what, inode.Map, inode.Flags);
+            blocks.Reference(what, inode.Map, volume.MapOf(inode.Flags));
             CheckTail(number, inode);
         }
         problems.Compare($"blocks of {what}", inode.Blocks,
@@ -182,7 +185,7 @@ internal sealed class VolumeCheck(Volume volume, UsedPages used, BlockCheck bloc
     {
         ref readonly Superblock super = ref volume.Super;
         (long before, long found) = (blocks.Count, problems.Count);
-        blocks.Reference("the quota table", super.QuotaFile.Map, InodeFlags.None);
+        blocks.Reference("the quota table", super.QuotaFile.Map, volume.SystemMap(Reach.Narrow));
         if (problems.Count > found)
         {
             return;

@@ -79,8 +79,7 @@ internal sealed class BlockReclaimer(Volume volume)
     private void Defer(uint number, ref Inode inode, long first)
     {
         ref Superblock super = ref volume.ChangeSuper();
-        long block = volume.Zones.Allocate(Reach.Wide);
-        volume.ChangeBlock(block).Clear();
+        long block = volume.AllocateSystemBlock(Reach.Wide);
         ref DeferredFree entry = ref volume.ChangeDeferred(block);
         bool isUnique = volume.Has(Feature.UniqueTruncationIds);
         // An ID from before the counter restarted would be issued a second time.
@@ -90,6 +89,7 @@ internal sealed class BlockReclaimer(Volume volume)
             inode.TruncationId = super.NextGeneration++;
         }
         (entry.Owner, entry.TruncationId, entry.Flags) = (number, inode.TruncationId, inode.Flags & InodeFlags.Wide);
+        entry.IsShared = super.Snapshots.SharedBefore > 0;
         inode.Blocks += 1 + volume.MapOf(inode.Flags).Cut(ref inode.Map, first, ref entry.Map);
         (entry.Next, super.FirstDeferred) = (super.FirstDeferred, block);
     }
@@ -102,10 +102,10 @@ internal sealed class BlockReclaimer(Volume volume)
             ref DeferredFree entry = ref volume.ChangeDeferred(block);
             DeferredFree before = entry;
             int left = max;
-            if (volume.MapOf(entry.Flags).FreeFrom(ref entry.Map, 0, ref left) && left > 0)
+            if (volume.MapOf(entry).FreeFrom(ref entry.Map, 0, ref left) && left > 0)
             {
                 volume.ChangeSuper().FirstDeferred = entry.Next;
-                volume.FreeBlock(block);
+                volume.FreeSystemBlock(block);
                 left--;
             }
             CountFreed(before, (uint)(max - left));
@@ -117,7 +117,7 @@ internal sealed class BlockReclaimer(Volume volume)
     {
         if (volume.IsCountedByOwner(entry))
         {
-            volume.ChangeInode(entry.Owner).Freed += blocks;
+            volume.ChangeAccounting(entry.Owner).Freed += blocks;
         }
         else
         {

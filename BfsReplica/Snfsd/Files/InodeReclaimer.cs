@@ -7,7 +7,7 @@ namespace BfsReplica.Snfsd;
 /// other clients may have the file open, it is retained for 30 s, and a client that has it open renews that time.
 /// </summary>
 internal sealed class InodeReclaimer(Volume volume, Directory directories, OrphanLists orphans, BlockReclaimer blocks,
-    XattrStore xattrs, WorkBudget budget)
+    XattrStore xattrs, SpaceCheck space, WorkBudget budget)
 {
     /// <summary>How long a file is retained, and how long a client counts as having files open.</summary>
     private const long RetainNanos = 30 * Timestamps.NanosPerSecond;
@@ -91,7 +91,7 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
         for (int i = 0; i < MaxReleased; i++)
         {
             uint number = volume.OrphanHead(caller.Client);
-            if (number == 0 || !budget.TryFreeFile())
+            if (number == 0 || !MayFree() || !budget.TryFreeFile())
             {
                 return number == 0;
             }
@@ -106,15 +106,15 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
         ref readonly Superblock super = ref volume.Super;
         for (int i = 0; (super.Unclaimed.First | super.Claimed.First) != 0; i++)
         {
-            bool isShort = super.InodesFree < MinFreeInodes || volume.Zones.FreeIn(Reach.Wide) + super.DeferredBlocks
-                < Volume.ReservedBlocks + volume.BlocksForNames + MinFreeBlocks
+            bool isShort = super.InodesFree < MinFreeInodes || volume.Zones.FreeIn(Reach.Wide) + volume.BlocksBeingFreed
+                < Volume.ReservedBlocks + volume.BlocksForNames + volume.BlocksForSnapshots + MinFreeBlocks
                 || volume.SpaceLeft < MinFreeBlocks * Volume.BlockBytes;
             bool exceedsShare = super.ClaimedBlocks > volume.Zones.Blocks / ClaimedShare
                 || super.Claimed.Inodes > super.InodeCount / ClaimedShare;
             uint victim = IsDue(super.Unclaimed.First, isShort, nowNanos) ? super.Unclaimed.First
                 : IsDue(super.Claimed.First, isShort && exceedsShare, nowNanos) ? super.Claimed.First
                 : 0;
-            if (victim == 0 || i == (isShort ? MaxEvicted : MaxExpired) || !budget.TryFreeFile())
+            if (victim == 0 || i == (isShort ? MaxEvicted : MaxExpired) || !MayFree() || !budget.TryFreeFile())
             {
                 return;
             }
@@ -123,6 +123,9 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
             Free(victim, ref inode);
         }
     }
+
+    /// <summary>Whether there is space to free a nameless file, whose blocks may be in a snapshot.</summary>
+    public bool MayFree() => !volume.HasSnapshots || space.HasHeadroom(Headroom.Cleanup);
 
     private bool IsDue(uint number, bool mustEvict, long nowNanos) =>
         number != 0 && (mustEvict || volume.PeekInode(number).RetainedUntilNanos <= nowNanos);

@@ -35,11 +35,31 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
         {
             return false;
         }
-        long inReach = needed + Volume.ReservedBlocks, inAll = inReach + (forName ? 0 : volume.BlocksForNames);
+        long inReach = needed + Volume.ReservedBlocks, inAll = inReach + volume.BlocksForSnapshots
+            + (forName ? 0 : volume.BlocksForNames);
         long Lacking() => Math.Max(inReach - volume.Zones.FreeIn(reach), inAll - volume.Zones.FreeIn(Reach.Wide));
         reclaimer.FreeDeferred(budget.TakeForDrive((int)Math.Clamp(Lacking(), 0, MaxFreedPerCheck)));
         return Lacking() <= 0;
     }
+
+    /// <summary>Whether work may start that can copy pages for snapshots.</summary>
+    public bool HasHeadroom(Headroom headroom, long moreBlocks = 0)
+    {
+        long Lacking() => Volume.ReservedBlocks + volume.BlocksForVersions + (int)headroom + moreBlocks
+            - volume.Zones.FreeIn(Reach.Wide);
+        if (Lacking() > 0)
+        {
+            // Blocks that a snapshot contains do not become free, so more may have to be tried than are lacking.
+            reclaimer.FreeDeferred(budget.TakeForDrive(MaxFreedPerCheck / 4));
+        }
+        return Lacking() <= 0;
+    }
+
+    /// <summary>The same for any operation, on the replicas' disks too.</summary>
+    /// <param name="forName">It may use the reserve for directories, so that files can be removed.</param>
+    public bool HasRoomForCopies(scoped in Caller caller, bool forName) =>
+        HasHeadroom(Headroom.Operation, forName ? 0 : volume.BlocksForNames)
+        && FitsDisks((long)Headroom.Operation * Volume.BlockBytes, caller, forName);
 
     /// <summary>For an operation on names, which may also need an inode.</summary>
     public bool HasRoomForNames(long blocks, bool takesInode, scoped in Caller caller) =>

@@ -2,33 +2,10 @@ using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>GetAttr, Access, Fsync, SetAttr and Protect.</summary>
+/// <summary>Fsync, SetAttr and Protect.</summary>
 internal sealed class AttributeOperations(Volume volume, HandleResolver handles, SpaceCheck space, QuotaCheck quota,
     FileContent content, Timestamps times, XattrStore xattrs, AclStore acls, OrphanLists orphans)
 {
-    public Errno GetAttr(ref WireReader reader, ref WireWriter body)
-    {
-        FileHandle handle = reader.Handle();
-        if (!reader.Ok)
-        {
-            return Errno.EINVAL;
-        }
-        Errno status = handles.Resolve(handle, out uint number);
-        return status == Errno.Ok ? volume.WithAttributes(number, ref body) : status;
-    }
-
-    public Errno Access(ref WireReader reader, scoped in Caller caller)
-    {
-        FileHandle handle = reader.Handle();
-        uint mask = reader.U32();
-        if (!reader.Ok || mask > Permission.All)
-        {
-            return Errno.EINVAL;
-        }
-        Errno status = handles.Resolve(handle, out uint number);
-        return status != Errno.Ok ? status : caller.May(volume.GetInode(number), mask) ? Errno.Ok : Errno.EACCES;
-    }
-
     /// <summary>Only validates the handle: the replicas reply once all executed requests are durable.</summary>
     public Errno Fsync(ref WireReader reader)
     {

@@ -128,7 +128,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return Errno.ENOSPC;
         }
-        ref Inode inode = ref volume.ChangeInode(number);
+        ref Inode inode = ref volume.ChangeToName(number);
         inodes.Initialize(ref inode, directory, ModeBits.Regular | (mode & ModeBits.Permissions), caller);
         acls.Inherit(number, directory, mode, caller);
         (inode.Nlink, inode.Tree) = (0, tree);
@@ -151,7 +151,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
             return Errno.EINVAL;
         }
         uint parent = 0;
-        Errno status = handles.Resolve(handle, out uint number);
+        Errno status = handles.ResolveSource(handle, out uint number);
         status = status == Errno.Ok
             ? handles.ResolveDirectory(parentHandle, caller, Permission.Search, out parent) : status;
         status = status == Errno.Ok ? CheckNewName(parent, name, caller, moreBlocks: 0, takesInode: false) : status;
@@ -165,7 +165,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return Errno.ENOSPC;
         }
-        ref Inode inode = ref volume.ChangeInode(number);
+        ref Inode inode = ref volume.ChangeToName(number);
         if (inode.IsUnnamed)
         {
             orphans.Remove(inode);
@@ -213,7 +213,8 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
             return status;
         }
         ref readonly Inode directory = ref volume.GetInode(parent);
-        return Names.IsDots(name) || directories.Find(directory, name) != 0 ? Errno.EEXIST
+        return Names.IsDots(name) || directories.Find(directory, name) != 0
+                || (volume.IsSnapshotsName(parent, name) && !caller.IsOfReplicas) ? Errno.EEXIST
             : directory.Nlink == 0 ? Errno.ENOENT
             : !caller.May(directory, Permission.WriteAndSearch) ? Errno.EACCES
             : directory.IsImmutable ? Errno.EPERM
@@ -261,7 +262,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
             return Errno.ENOSPC;
         }
         long now = times.Next(caller);
-        ref Inode inode = ref volume.ChangeInode(number);
+        ref Inode inode = ref volume.ChangeToName(number);
         inodes.Initialize(ref inode, directory, mode, caller);
         (inode.Rdev, inode.Tree) = (rdev, tree);
         parents.Add(ref inode, parent);

@@ -38,6 +38,11 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     public bool Admits(FileOp op, WireReader arguments, scoped in Caller caller, bool isOrdered, bool isRead)
     {
         partial.BeginRequest(caller.Client);
+        if (op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.GetSnapshots
+            && volume.Has(Feature.Snapshots))
+        {
+            return true;
+        }
         if (volume.Super.Delegations.Count > 0)
         {
             // Without the drive's part: one that all operations share would make each wait for any dead mount's lease.
@@ -108,6 +113,38 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         }
         partial.ReturnRecalled(caller, ref body);
         return Errno.Ok;
+    }
+
+    /// <summary>
+    /// Makes the pending snapshot wait for the present holders, which have confirmed changes that it must contain. They
+    /// may begin a new delegation at once. The requester's mount has sent its changes already, and is awaited only if
+    /// the space that it was promised may not last.
+    /// </summary>
+    public void AwaitHolders(scoped in Caller requester)
+    {
+        ref SnapshotState snapshots = ref volume.ChangeSuper().Snapshots;
+        bool isShort = partial.IsSpaceShort;
+        snapshots.AwaitsDrive = volume.Super.DelegatedTo != 0 && (isShort || !IsHolder(requester));
+        for (int slot = 0; slot < DelegationMark.Slots; slot++)
+        {
+            DelegationSlot holder = volume.Super.Delegations.Slots[slot];
+            snapshots.AwaitedSlots |= holder.IsActive && (isShort || holder.Client != requester.Client + 1)
+                ? 1UL << slot : 0;
+        }
+        NotifyAwaited();
+    }
+
+    /// <summary>Asks those holders to return their delegations.</summary>
+    public void NotifyAwaited()
+    {
+        if (volume.Super.Snapshots.AwaitsDrive)
+        {
+            volume.Touched?.Change(DelegationPart);
+        }
+        for (ulong slots = volume.Super.Snapshots.AwaitedSlots; slots != 0; slots &= slots - 1)
+        {
+            partial.AskToReturn((int)ulong.TrailingZeroCount(slots));
+        }
     }
 
     /// <summary>Ends the delegation of a mount that is gone.</summary>
@@ -233,6 +270,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         reclaimer.NoteOpener(volume.Super.DelegatedTo, nowNanos);
         ref Superblock super = ref volume.ChangeSuper();
         (super.DelegatedTo, super.RecalledNanos, super.UndelegatedUntilNanos) = (0, 0, undelegatedUntilNanos);
+        super.Snapshots.AwaitsDrive = false;
         volume.Touched?.Change(DelegationPart);
     }
 }

@@ -10,7 +10,7 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 internal sealed class LookupOperations(Volume volume, Directory directories, HandleResolver handles)
 {
-    private const ulong AfterDot = 1;
+    public const ulong AfterDot = 1;
     public const ulong AfterDotDot = 2;
 
     private ref struct Listing
@@ -44,7 +44,12 @@ internal sealed class LookupOperations(Volume volume, Directory directories, Han
         uint number = name.SequenceEqual("."u8) ? parent
             : name.SequenceEqual(".."u8) ? directory.Parent
             : directories.Find(directory, name);
-        return number == 0 ? Errno.ENOENT : volume.WithAttributes(number, ref body);
+        if (volume.SnapshotId != 0 && parent == FileHandle.Root.Inode && name.SequenceEqual(".."u8))
+        {
+            return volume.WithSnapshotsDirectory(ref body);
+        }
+        return number != 0 ? volume.WithAttributes(number, ref body)
+            : volume.IsSnapshotsName(parent, name) ? volume.WithSnapshotsDirectory(ref body) : Errno.ENOENT;
     }
 
     public Errno Readdir(ref WireReader reader, scoped in Caller caller, ref WireWriter body)

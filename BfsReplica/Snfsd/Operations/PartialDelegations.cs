@@ -58,8 +58,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         {
             return false;
         }
-        uint block = volume.AllocateBlock();
-        volume.ChangeBlock(block).Clear();
+        uint block = (uint)volume.AllocateSystemBlock();
         ref DelegationTable table = ref volume.ChangeSuper().Delegations;
         ref DelegationSlot taken = ref table.Slots[slot];
         (taken.Block, taken.Client) = (block, (ushort)(caller.Client + 1));
@@ -135,6 +134,13 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
             }
         }
         return haveEnded;
+    }
+
+    /// <summary>Asks a holder to return everything. Nobody waits for it, so there is no deadline and no debt.</summary>
+    public void AskToReturn(int slot)
+    {
+        volume.ChangeDelegation(slot).Ends = 1;
+        volume.Touched?.Change(DelegationWire.RecallPart(slot));
     }
 
     /// <summary>No partial delegation begins for so long.</summary>
@@ -286,7 +292,8 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     private void End(int slot)
     {
         ref DelegationTable table = ref volume.ChangeSuper().Delegations;
-        volume.FreeBlock(table.Slots[slot].Block);
+        volume.FreeSystemBlock(table.Slots[slot].Block);
+        volume.ChangeSuper().Snapshots.AwaitedSlots &= ~(1UL << slot);
         table.Slots[slot].Block = 0;
         table.Count--;
         volume.Own = slot == volume.Own.Slot ? default : volume.Own;

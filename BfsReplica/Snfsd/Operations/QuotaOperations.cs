@@ -63,6 +63,11 @@ internal sealed class QuotaOperations(Volume volume, HandleResolver handles, Spa
         {
             return reader.Ok ? status : Errno.EINVAL;
         }
+        return Statfs(number, ref body);
+    }
+
+    public Errno Statfs(uint number, ref WireWriter body)
+    {
         ref readonly Superblock super = ref volume.Super;
         ref readonly Quota quota = ref quotas.OfTree(trees.TreeOf(number));
         uint inodesFree = super.InodesFree + super.Unclaimed.Inodes;

@@ -4,13 +4,36 @@ using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsReplica.Snfsd;
 
-/// <summary>Read, Open, Readlink and Seek.</summary>
+/// <summary>GetAttr, Access, Read, Open, Readlink and Seek.</summary>
 internal sealed class ReadOperations(Volume volume, HandleResolver handles, FileContent content)
 {
     /// <summary>
     /// Indirect blocks that one Seek reads, each possibly from disk. A file without holes has one per 4 MB.
     /// </summary>
     private const int MaxSeekBlocks = 64;
+
+    public Errno GetAttr(ref WireReader reader, ref WireWriter body)
+    {
+        FileHandle handle = reader.Handle();
+        if (!reader.Ok)
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.Resolve(handle, out uint number);
+        return status == Errno.Ok ? volume.WithAttributes(number, ref body) : status;
+    }
+
+    public Errno Access(ref WireReader reader, scoped in Caller caller)
+    {
+        FileHandle handle = reader.Handle();
+        uint mask = reader.U32();
+        if (!reader.Ok || mask > Permission.All)
+        {
+            return Errno.EINVAL;
+        }
+        Errno status = handles.Resolve(handle, out uint number);
+        return status != Errno.Ok ? status : caller.May(volume.GetInode(number), mask) ? Errno.Ok : Errno.EACCES;
+    }
 
     public Errno Read(ref WireReader reader, scoped in Caller caller, ResultPages? pages, ref WireWriter body)
     {

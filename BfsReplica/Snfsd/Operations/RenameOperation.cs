@@ -87,7 +87,7 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
         {
             return Errno.ENOENT;
         }
-        if (a.Target != 0 && (a.Flags & RenameFlags.NoReplace) != 0)
+        if (a.Target != 0 ? (a.Flags & RenameFlags.NoReplace) != 0 : volume.IsSnapshotsName(a.To, a.NewName))
         {
             return Errno.EEXIST;
         }

@@ -19,11 +19,29 @@ internal static class Results
         return Errno.Ok;
     }
 
+    /// <summary>The attributes of the directory that lists the snapshots. It changes whenever that list does.</summary>
+    public static Errno WithSnapshotsDirectory(this Volume volume, ref WireWriter body)
+    {
+        ref readonly SnapshotState state = ref volume.Super.Snapshots;
+        var attributes = new FileAttributes
+        {
+            Handle = SnapshotWire.Directory,
+            AtimeNanos = state.ChangedNanos,
+            MtimeNanos = state.ChangedNanos,
+            CtimeNanos = state.ChangedNanos,
+            Mode = ModeBits.Directory | 0x16d,
+            Nlink = 2 + state.Readable,
+        };
+        attributes.SetNames(state.Readable);
+        body.Attributes(attributes);
+        return Errno.Ok;
+    }
+
     private static FileAttributes AttributesOf(Volume volume, uint number, in Inode inode)
     {
         var attributes = new FileAttributes
         {
-            Handle = new FileHandle(number, inode.Generation),
+            Handle = volume.HandleOf(number, inode),
             SizeBytes = inode.Size,
             Blocks512 = (ulong)inode.Blocks * (Volume.BlockBytes / 512),
             AtimeNanos = inode.AtimeNanos,
@@ -32,7 +50,7 @@ internal static class Results
             CtimeShiftNanos = volume.Super.Clock.ShiftAt(inode.CtimeNanos),
             BtimeNanos = inode.BtimeNanos,
             Mode = inode.Mode,
-            Tree = inode.Tree,
+            Tree = volume.SnapshotId == 0 ? inode.Tree : default,
             Nlink = inode.Nlink,
             Uid = inode.Uid,
             Gid = inode.Gid,

@@ -42,6 +42,10 @@ internal sealed class SessionOperations(Volume volume, HandleResolver handles, I
         {
             return Errno.EINVAL;
         }
+        if (!reclaimer.MayFree())
+        {
+            return Errno.ENOSPC;
+        }
         reclaimer.ReleaseOrphan(number, caller);
         return Errno.Ok;
     }

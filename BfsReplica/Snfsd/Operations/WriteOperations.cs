@@ -93,7 +93,7 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
             return Errno.EINVAL;
         }
         Errno status = handles.ResolveToChange(targetHandle, caller, out uint target);
-        status = status == Errno.Ok ? handles.Resolve(sourceHandle, out _) : status;
+        status = status == Errno.Ok ? handles.ResolveSource(sourceHandle, out _) : status;
         if (status != Errno.Ok)
         {
             return status;

@@ -48,7 +48,7 @@ internal sealed class QuotaScan(Volume volume, Directory directories, QuotaTable
             }
             if (volume.GetInode(number).Tree != tree)
             {
-                volume.ChangeInode(number).Tree = tree;
+                volume.ChangeAccounting(number).Tree = tree;
             }
             usage.CountExisting(number);
         }

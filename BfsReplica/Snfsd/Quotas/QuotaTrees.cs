@@ -131,7 +131,7 @@ internal sealed class QuotaTrees(Volume volume, QuotaTable quotas, DirectoryQueu
     /// <summary>Stores a tree in an inode, and queues a directory whose entries the scan would miss.</summary>
     public void Join(uint number, ushort tree)
     {
-        ref Inode inode = ref volume.ChangeInode(number);
+        ref Inode inode = ref volume.ChangeAccounting(number);
         inode.Tree = tree;
         if (!volume.Has(Feature.TopDownQuotaScan) || tree == 0 || !inode.IsDirectory || inode.Entries == 0)
         {

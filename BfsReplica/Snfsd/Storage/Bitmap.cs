@@ -5,7 +5,7 @@ using BfsCore.State;
 namespace BfsReplica.Snfsd;
 
 /// <summary>One bit for each inode or block, set if that is in use.</summary>
-internal readonly struct Bitmap(StateRegion region, uint firstPage)
+internal sealed class Bitmap(StateRegion region, VolumeLayout layout, Part part)
 {
     public const int BitsPerPage = Volume.BlockBytes * 8;
 
@@ -63,5 +63,6 @@ internal readonly struct Bitmap(StateRegion region, uint firstPage)
         return (count, bit);
     }
 
-    private long OffsetOf(long bit) => ((long)firstPage * Volume.BlockBytes) + (bit / 64 * sizeof(ulong));
+    private long OffsetOf(long bit) =>
+        (layout.PageOf(part, bit / BitsPerPage) * Volume.BlockBytes) + (bit % BitsPerPage / 64 * sizeof(ulong));
 }

@@ -16,7 +16,8 @@ internal delegate bool MapVisitor(long block, int levels, long index);
 /// costs three indirect blocks. Narrow pointers are one 32-bit word, 1024 to a block. Wide pointers are two words, and
 /// nine trees of three levels compensate for the smaller fanout.
 /// </summary>
-internal sealed class BlockMap(Volume volume, Reach reach)
+/// <param name="isSystem">No snapshot contains these blocks.</param>
+internal sealed class BlockMap(Volume volume, Reach reach, bool isSystem)
 {
     public const int DirectCount = FileRules.DirectBlocks;
     public const int MaxRootWords = 2 * WideRoots;
@@ -38,10 +39,12 @@ internal sealed class BlockMap(Volume volume, Reach reach)
     private int Fanout => 1 << FanoutBits;
 
     /// <summary>The block at an index of the file; zero for a hole.</summary>
-    public long Find(in Inode inode, long index)
+    public long Find(in Inode inode, long index) => Find(inode.Map, index);
+
+    public long Find(in MapRoots map, long index)
     {
         (int root, long within) = Locate(index);
-        long block = Get(inode.Map, root);
+        long block = Get(map, root);
         for (int levels = LevelsOf(root); levels > 0 && block != 0; levels--)
         {
             block = Get(Pointers(block), SlotOf(within, levels));
@@ -120,22 +123,25 @@ internal sealed class BlockMap(Volume volume, Reach reach)
     /// The block at an index, allocated if there was a hole; a new one is cleared unless the caller overwrites all of
     /// it.
     /// </summary>
-    public long FindOrAdd(ref Inode inode, long index, bool clear)
+    public long FindOrAdd(ref Inode inode, long index, bool clear) =>
+        FindOrAdd(ref inode.Map, ref inode.Blocks, index, clear);
+
+    public long FindOrAdd(ref MapRoots map, ref uint blocks, long index, bool clear)
     {
         (int root, long within) = Locate(index);
         int levels = LevelsOf(root);
-        long block = Get(inode.Map, root);
+        long block = Get(map, root);
         if (block == 0)
         {
-            block = NewBlock(ref inode, clear || levels > 0);
-            Set(inode.Map, root, block);
+            block = NewBlock(ref blocks, clear || levels > 0);
+            Set(map, root, block);
         }
         for (; levels > 0; levels--)
         {
             long next = Get(Pointers(block), SlotOf(within, levels));
             if (next == 0)
             {
-                next = NewBlock(ref inode, clear || levels > 1);
+                next = NewBlock(ref blocks, clear || levels > 1);
                 Set(ChangePointers(block), SlotOf(within, levels), next);
             }
             block = next;
@@ -156,15 +162,15 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         if (block != 0)
         {
             Set(parent == 0 ? inode.Map : ChangePointers(parent), slot, 0);
-            volume.FreeBlock(block);
+            FreeBlock(block);
             inode.Blocks--;
         }
     }
 
-    private long NewBlock(ref Inode inode, bool clear)
+    private long NewBlock(ref uint blocks, bool clear)
     {
-        long block = volume.Zones.Allocate(reach);
-        inode.Blocks++;
+        long block = isSystem ? volume.Zones.Allocate(reach) : volume.AllocateBlock(reach);
+        blocks++;
         if (clear)
         {
             volume.ClearBlock(block);
@@ -236,7 +242,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         {
             return false;
         }
-        volume.FreeBlock(Get(pointers, slot));
+        FreeBlock(Get(pointers, slot));
         Set(pointers, slot, 0);
         budget--;
         return true;
@@ -265,8 +271,7 @@ internal sealed class BlockMap(Volume volume, Reach reach)
             Set(pointers, slot, 0);
             return pointer;
         }
-        long tail = volume.Zones.Allocate(reach);
-        taken++;
+        long tail = NewBlock(ref taken, clear: false);
         Span<uint> from = ChangePointers(pointer), to = ChangePointers(tail);
         to.Clear();
         long childSpan = SpanOf(levels - 1);
@@ -340,7 +345,21 @@ internal sealed class BlockMap(Volume volume, Reach reach)
         }
     }
 
-    private ReadOnlySpan<uint> Pointers(long block) => MemoryMarshal.Cast<byte, uint>(volume.Block(block));
+    private ReadOnlySpan<uint> Pointers(long block) =>
+        MemoryMarshal.Cast<byte, uint>(isSystem ? volume.SystemBlock(block) : volume.Block(block));
 
-    private Span<uint> ChangePointers(long block) => MemoryMarshal.Cast<byte, uint>(volume.ChangeBlock(block));
+    private Span<uint> ChangePointers(long block) =>
+        MemoryMarshal.Cast<byte, uint>(isSystem ? volume.ChangeSystemBlock(block) : volume.ChangeBlock(block));
+
+    private void FreeBlock(long block)
+    {
+        if (isSystem)
+        {
+            volume.FreeSystemBlock(block);
+        }
+        else
+        {
+            volume.FreeBlock(block);
+        }
+    }
 }

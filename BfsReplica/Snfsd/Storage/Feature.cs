@@ -85,6 +85,7 @@ internal enum Feature
 
     /// <summary>Many clients hold delegations at once, each of some inodes.</summary>
     PartialDelegations = 8,
+    Snapshots = 8,
 }
 
 /// <summary>

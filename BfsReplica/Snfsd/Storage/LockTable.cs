@@ -81,7 +81,7 @@ internal sealed class LockTable(Volume volume)
     public HeldLock this[int index]
     {
         get => MemoryMarshal.Read<HeldLock>(volume.Block(_blocks[index / PerBlock])[PlaceOf(index)..]);
-        set => MemoryMarshal.Write(volume.ChangeBlock(_blocks[index / PerBlock], PlaceOf(index), s_lockBytes),
+        set => MemoryMarshal.Write(volume.ChangeSystemBlock(_blocks[index / PerBlock])[PlaceOf(index)..],
             in value);
     }
 
@@ -139,8 +139,7 @@ internal sealed class LockTable(Volume volume)
     {
         if (Count == _blocks.Count * PerBlock)
         {
-            uint block = volume.AllocateBlock();
-            volume.ChangeBlock(block).Clear();
+            uint block = (uint)volume.AllocateSystemBlock();
             Link(_blocks.Count, block);
             _blocks.Add(block);
         }
@@ -160,7 +159,7 @@ internal sealed class LockTable(Volume volume)
         if (last % PerBlock == 0)
         {
             Link(_blocks.Count - 1, 0);
-            volume.FreeBlock(_blocks[^1]);
+            volume.FreeSystemBlock(_blocks[^1]);
             _blocks.RemoveAt(_blocks.Count - 1);
         }
     }
@@ -174,7 +173,7 @@ internal sealed class LockTable(Volume volume)
         }
         else
         {
-            MemoryMarshal.Write(volume.ChangeBlock(_blocks[place - 1], 0, sizeof(uint)), in block);
+            MemoryMarshal.Write(volume.ChangeSystemBlock(_blocks[place - 1]), in block);
         }
     }
 }

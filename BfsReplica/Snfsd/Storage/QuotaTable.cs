@@ -7,7 +7,7 @@ namespace BfsReplica.Snfsd;
 /// All quotas, in a sparse file that is indexed by subject: a user ID, or a tree's number after all users. So a lookup
 /// reads a few blocks however many quotas exist. A drive without quotas has no such file.
 /// </summary>
-internal sealed class QuotaTable(Volume volume, BlockMap map)
+internal sealed class QuotaTable(Volume volume)
 {
     private const int PerBlock = Volume.BlockBytes / Quota.SizeBytes;
 
@@ -16,13 +16,15 @@ internal sealed class QuotaTable(Volume volume, BlockMap map)
 
     private static readonly Quota s_none;
 
+    private readonly BlockMap _map = volume.SystemMap(Reach.Narrow);
+
     /// <summary>Whether operations must be charged to quotas.</summary>
     public bool IsUsed => volume.Super.QuotaCount > 0 || IsCounting;
 
     /// <summary>
     /// The scan is in progress: existing files are not all charged, or inodes still have a removed tree's number.
     /// </summary>
-    public bool IsCounting => volume.Super.Counted < volume.Super.ToCount || volume.Super.Uncounted.First != 0;
+    public bool IsCounting => volume.Super.IsCounting;
 
     /// <summary>The inode that the scan visits next.</summary>
     public uint NextToCount => (uint)(volume.Super.Counted % volume.Super.InodeCount) + 1;
@@ -30,15 +32,15 @@ internal sealed class QuotaTable(Volume volume, BlockMap map)
     /// <summary>Zeros if there is none.</summary>
     public ref readonly Quota Get(ulong subject)
     {
-        long block = map.Find(volume.Super.QuotaFile, (long)(subject / PerBlock));
+        long block = _map.Find(volume.Super.QuotaFile, (long)(subject / PerBlock));
         return ref block == 0 ? ref s_none : ref In(volume.Block(block), subject);
     }
 
     /// <summary>A quota, to change. For a new one the caller has checked the space.</summary>
     public ref Quota Change(ulong subject)
     {
-        long block = map.FindOrAdd(ref volume.ChangeSuper().QuotaFile, (long)(subject / PerBlock), clear: true);
-        return ref MemoryMarshal.Cast<byte, Quota>(volume.ChangeBlock(block))[(int)(subject % PerBlock)];
+        long block = _map.FindOrAdd(ref volume.ChangeSuper().QuotaFile, (long)(subject / PerBlock), clear: true);
+        return ref MemoryMarshal.Cast<byte, Quota>(volume.ChangeSystemBlock(block))[(int)(subject % PerBlock)];
     }
 
     private static ref readonly Quota In(ReadOnlySpan<byte> block, ulong subject) =>
@@ -58,12 +60,12 @@ internal sealed class QuotaTable(Volume volume, BlockMap map)
         while (true)
         {
             int budget = int.MaxValue;
-            long index = map.Seek(volume.Super.QuotaFile, (long)(subject / PerBlock), SeekTarget.Data, ref budget);
+            long index = _map.Seek(volume.Super.QuotaFile, (long)(subject / PerBlock), SeekTarget.Data, ref budget);
             if (index == BlockMap.MaxBlocks)
             {
                 return ulong.MaxValue;
             }
-            ReadOnlySpan<byte> block = volume.Block(map.Find(volume.Super.QuotaFile, index));
+            ReadOnlySpan<byte> block = volume.Block(_map.Find(volume.Super.QuotaFile, index));
             ulong end = ((ulong)index + 1) * PerBlock;
             for (subject = Math.Max(subject, end - PerBlock); subject < end; subject++)
             {
@@ -98,7 +100,7 @@ internal sealed class QuotaTable(Volume volume, BlockMap map)
         }
         if (quota.Directory != 0)
         {
-            volume.ChangeInode(quota.Directory).Tree = 0;
+            volume.ChangeAccounting(quota.Directory).Tree = 0;
         }
         Remove(subject);
     }
@@ -107,9 +109,9 @@ internal sealed class QuotaTable(Volume volume, BlockMap map)
     {
         Change(subject) = default;
         long index = (long)(subject / PerBlock);
-        if (!volume.Block(map.Find(volume.Super.QuotaFile, index)).ContainsAnyExcept((byte)0))
+        if (!volume.Block(_map.Find(volume.Super.QuotaFile, index)).ContainsAnyExcept((byte)0))
         {
-            map.Remove(ref volume.ChangeSuper().QuotaFile, index);
+            _map.Remove(ref volume.ChangeSuper().QuotaFile, index);
         }
     }
 
@@ -138,7 +140,7 @@ internal sealed class QuotaTable(Volume volume, BlockMap map)
         {
             ref Superblock super = ref volume.ChangeSuper();
             int budget = int.MaxValue;
-            map.FreeFrom(ref super.QuotaFile.Map, 0, ref budget);
+            _map.FreeFrom(ref super.QuotaFile.Map, 0, ref budget);
             (super.QuotaFile, super.Counted, super.ToCount) = (default, 0, 0);
         }
     }

@@ -115,8 +115,15 @@ internal struct Superblock
 
     public DelegationTable Delegations;
 
+    /// <summary>The blocks beyond the founding size that the zones count.</summary>
+    public long AddedBlocks;
+    public SnapshotState Snapshots;
+
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>
     public readonly bool HasZones => InodesEnd != 0;
+
+    /// <summary>Whether the quota scan is in progress.</summary>
+    public readonly bool IsCounting => Counted < ToCount || Uncounted.First != 0;
 
     /// <summary>The block of the first <see cref="DeferredFree"/>; 0: there is none.</summary>
     public long FirstDeferred
@@ -203,6 +210,9 @@ internal struct DeferredFree
 
     /// <summary><see cref="InodeFlags.Wide"/> if the file was.</summary>
     public InodeFlags Flags;
+
+    /// <summary>There were snapshots when the file lost these blocks, which may contain them.</summary>
+    public bool IsShared;
 
     /// <summary>The block of the next entry.</summary>
     public long Next

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 using BfsCore.State;
 
@@ -5,6 +6,8 @@ namespace BfsReplica.Snfsd;
 
 /// <summary>
 /// The on-disk structures of a drive, and its allocators. All state is in the region; only the layout is cached.
+/// Inodes and the blocks of files are changed only through it, so that snapshots keep their content. A second instance
+/// reads the drive as it was in a snapshot (<see cref="Select"/>).
 /// </summary>
 internal sealed class Volume
 {
@@ -13,19 +16,24 @@ internal sealed class Volume
     /// <summary>Blocks reserved for removals, so that a full drive can always be emptied.</summary>
     public const uint ReservedBlocks = 16;
 
+    private static readonly Inode s_free;
+
     private readonly StateRegion _region;
     // Not read from the superblock, which an attacker may have changed before a recovery (simulator seed 9200594).
     private readonly VolumeLayout _layout;
     private readonly Bitmap _inodes;
     private readonly BlockMap _narrow;
     private readonly BlockMap _wide;
+    private readonly BlockMap _narrowSystem;
+    private readonly BlockMap _wideSystem;
+    private uint _epoch;
 
     /// <param name="ownerUid">The owner of the root directory, if the region is blank.</param>
     /// <param name="ownerGid">Its group.</param>
     /// <param name="sharedRoot">Everybody may create files in it, and remove only their own.</param>
     public Volume(StateRegion region, uint ownerUid, uint ownerGid, long zoneBlocks = Zone.DefaultBlocks,
         bool sharedRoot = false)
-        : this(region, VolumeLayout.For(region.SizeBytes) with { ZoneBlocks = zoneBlocks })
+        : this(region, VolumeLayout.For(region) with { ZoneBlocks = zoneBlocks })
     {
         if (region.Get<Superblock>(0).Magic == 0)
         {
@@ -42,14 +50,43 @@ internal sealed class Volume
         BfsCore.BfsAssert.That(layout.Fits);
         _region = region;
         _layout = layout;
-        _inodes = new Bitmap(region, layout.InodeBitmapPage);
-        Zones = new Zones(this, layout, new Bitmap(region, layout.BlockBitmapPage));
-        (_narrow, _wide) = (new BlockMap(this, Reach.Narrow), new BlockMap(this, Reach.Wide));
+        _inodes = new Bitmap(region, layout, Part.InodeBitmap);
+        Zones = new Zones(this, layout, new Bitmap(region, layout, Part.BlockBitmap));
+        (_narrow, _wide) = (new BlockMap(this, Reach.Narrow, false), new BlockMap(this, Reach.Wide, false));
+        (_narrowSystem, _wideSystem) = (new BlockMap(this, Reach.Narrow, true), new BlockMap(this, Reach.Wide, true));
+        (Catalog, Versions) = (new SnapshotCatalog(this), new VersionTable(this));
+        Shared = new SharedPages(this, Versions, Catalog);
     }
 
     public Zones Zones { get; }
+    public SnapshotCatalog Catalog { get; }
+    public VersionTable Versions { get; }
+    public SharedPages Shared { get; }
 
-    public VolumeLayout Layout => _layout;
+    public ref readonly VolumeLayout Layout => ref _layout;
+
+    /// <summary>The snapshot that this instance reads; 0 for the live drive.</summary>
+    public uint SnapshotId { get; private set; }
+
+    /// <summary>Another instance over the same region, in which a snapshot can be selected.</summary>
+    public Volume NewView() => new(_region, _layout) { Version = Version };
+
+    /// <summary>From now on inodes and blocks read as they were in a snapshot, and must not be changed.</summary>
+    public Volume Select(in Snapshot snapshot)
+    {
+        (SnapshotId, _epoch) = (snapshot.Id, snapshot.Epoch);
+        return this;
+    }
+
+    public FileHandle HandleOf(uint number, in Inode inode) =>
+        SnapshotId == 0 ? new FileHandle(number, inode.Generation) : SnapshotWire.HandleOf(SnapshotId, number);
+
+    /// <summary>Whether an entry of a directory would take the name of the snapshots' directory.</summary>
+    public bool IsSnapshotsName(uint directory, scoped ReadOnlySpan<byte> name) => directory == FileHandle.Root.Inode
+        && SnapshotId == 0 && Super.Snapshots.Count > 0 && name.SequenceEqual(SnapshotWire.DirectoryName);
+
+    /// <summary>The block map for the drive's own files.</summary>
+    public BlockMap SystemMap(Reach reach) => reach == Reach.Wide ? _wideSystem : _narrowSystem;
 
     /// <summary>The block map for a file with these flags; for an inline file, the one it gets when it grows.</summary>
     public BlockMap MapOf(InodeFlags flags) =>
@@ -58,15 +95,35 @@ internal sealed class Volume
 
     /// <summary>
     /// Before each mutation: the first one with <see cref="Feature.LargeDrives"/> initializes the superblock's new
-    /// fields. Only the used part of the bitmaps is read.
+    /// fields, for which only the used part of the bitmaps is read. The first one after a resize counts the new space.
     /// </summary>
     public void Upgrade()
     {
         if (Has(Feature.LargeDrives) && !Super.HasZones)
         {
-            long bits = _layout.InodeCount + 1;
+            long bits = _layout.FoundingInodes + 1;
             ChangeSuper().InodesEnd = (uint)_inodes.CountUsed(0, bits, bits - Super.InodesFree).End;
             Zones.Split();
+        }
+        if (_layout.AddedPages > 0)
+        {
+            Zones.Grow();
+            AddInodes();
+        }
+    }
+
+    /// <summary>New inodes wait for the end of the quota scan, whose position depends on their number.</summary>
+    public bool CanAddInodes => _layout.AddedPages > 0 && Super.InodeCount < _layout.InodeCount && !Super.IsCounting;
+
+    private void AddInodes()
+    {
+        if (CanAddInodes)
+        {
+            ref Superblock super = ref ChangeSuper();
+            uint added = _layout.InodeCount - super.InodeCount;
+            (super.InodeCount, super.InodesFree) = (super.InodeCount + added, super.InodesFree + added);
+            // They count as scanned for every quota.
+            super.Counted += super.ToCount != 0 ? added : 0;
         }
     }
 
@@ -87,7 +144,7 @@ internal sealed class Volume
         super.BlockBitmapPage = layout.BlockBitmapPage;
         super.InodeTablePage = layout.InodeTablePage;
         super.DataPage = layout.DataPage;
-        super.InodeCount = layout.InodeCount;
+        super.InodeCount = layout.FoundingInodes;
         super.BlockCount = layout.NarrowBlockCount;
         super.InodesFree = super.InodeCount - 1;
         super.BlocksFree = super.BlockCount;
@@ -118,7 +175,7 @@ internal sealed class Volume
     /// <summary>An inode, to read.</summary>
     public ref readonly Inode GetInode(uint number)
     {
-        Touched?.ReadObject(number);
+        Touched?.ReadObject(SnapshotId == 0 ? number : SnapshotWire.HandleOf(SnapshotId, number).Inode);
         return ref PeekInode(number);
     }
 
@@ -126,7 +183,14 @@ internal sealed class Volume
     public ref readonly Inode PeekInode(uint number)
     {
         InodeReads++;
-        return ref _region.Get<Inode>(InodeAt(number));
+        long offset = InodeAt(number);
+        if (SnapshotId == 0)
+        {
+            return ref _region.Get<Inode>(offset);
+        }
+        // Nameless inodes change without a copy, so they are no part of a snapshot.
+        return ref offset < BlockBytes || _region.Get<Inode>(offset).Nlink == 0
+            ? ref s_free : ref _region.Get<Inode>(offset);
     }
 
     /// <summary>An inode, to change fields that neither clients nor quotas see.</summary>
@@ -140,6 +204,37 @@ internal sealed class Volume
 
     /// <summary>An inode, to change. Must also be called to change a file's blocks or a directory's entries.</summary>
     public ref Inode ChangeInode(uint number)
+    {
+        if (Super.Snapshots.SharedBefore > 0 && _region.Get<Inode>(InodeAt(number)).Nlink > 0)
+        {
+            PreserveInode(number);
+        }
+        return ref ChangeAccounting(number);
+    }
+
+    /// <summary>An inode that may have no name, to give it one.</summary>
+    public ref Inode ChangeToName(uint number)
+    {
+        PreserveInode(number);
+        return ref ChangeAccounting(number);
+    }
+
+    private void PreserveInode(uint number)
+    {
+        long page = _layout.PageOfInode(number);
+        if (Shared.IsShared(page))
+        {
+            bool isEmpty = true;
+            foreach (ref readonly Inode inode in MemoryMarshal.Cast<byte, Inode>(Page(page)))
+            {
+                isEmpty &= inode.Nlink == 0;
+            }
+            Shared.Preserve(page, isEmpty);
+        }
+    }
+
+    /// <summary>An inode, to change fields that clients or quotas see, but not snapshots. Needs no space.</summary>
+    public ref Inode ChangeAccounting(uint number)
     {
         ref Inode inode = ref _region.Modify<Inode>(InodeAt(number));
         // No other client has a new or private inode cached, though its lease may list the number from an earlier file.
@@ -156,10 +251,14 @@ internal sealed class Volume
     }
 
     /// <summary>The offset of an inode in the region.</summary>
-    public long InodeAt(uint number) => ((long)_layout.InodeTablePage * BlockBytes) + ((long)number * Inode.SizeBytes);
+    public long InodeAt(uint number) =>
+        (Locate(_layout.PageOfInode(number)) * BlockBytes) + (number % VolumeLayout.InodesPerPage * Inode.SizeBytes);
+
+    /// <summary>Where a page's content is for this instance; 0 if the snapshot has none.</summary>
+    private long Locate(long page) => SnapshotId == 0 ? page : Versions.Locate(page, _epoch);
 
     /// <summary>A page of the region, to read.</summary>
-    public ReadOnlySpan<byte> Page(uint number) => _region.Read((long)number * BlockBytes, BlockBytes);
+    public ReadOnlySpan<byte> Page(long number) => _region.Read(number * BlockBytes, BlockBytes);
 
     /// <summary>A data block, to read. Blocks are numbered from 1; 0 is a hole.</summary>
     public ReadOnlySpan<byte> Block(long number)
@@ -170,11 +269,36 @@ internal sealed class Volume
 
     /// <summary>Part of a data block, to change.</summary>
     public Span<byte> ChangeBlock(long number, int offset, int length) =>
-        _region.Modify(OffsetOf(number) + offset, length);
+        _region.Modify(Unshare(number) + offset, length);
 
-    public Span<byte> ChangeBlock(long number) => _region.Modify(OffsetOf(number), BlockBytes);
+    public Span<byte> ChangeBlock(long number) => _region.Modify(Unshare(number), BlockBytes);
 
-    /// <summary>Zeroes a data block; costs nothing if it is zero already.</summary>
+    /// <returns>The offset of a block, which no snapshot refers to from now on.</returns>
+    private long Unshare(long number)
+    {
+        long page = _layout.PageOfBlock(number);
+        if (Shared.IsShared(page))
+        {
+            Shared.Preserve(page);
+        }
+        return page * BlockBytes;
+    }
+
+    /// <summary>A block that the drive keeps for itself, to read. No snapshot contains it.</summary>
+    public ReadOnlySpan<byte> SystemBlock(long number) => Page(_layout.PageOfBlock(number));
+
+    public Span<byte> ChangeSystemBlock(long number) =>
+        _region.Modify(_layout.PageOfBlock(number) * BlockBytes, BlockBytes);
+
+    /// <summary>Allocates a zeroed block of that kind. The caller has checked the space.</summary>
+    public long AllocateSystemBlock(Reach reach = Reach.Near)
+    {
+        long number = Zones.Allocate(reach);
+        ChangeSystemBlock(number).Clear();
+        return number;
+    }
+
+    /// <summary>Zeroes a block that was just allocated; costs nothing if it is zero already.</summary>
     public void ClearBlock(long number) => _region.ClearPage(OffsetOf(number));
 
     /// <summary>The deferred free that is stored in a data block, to read.</summary>
@@ -191,6 +315,10 @@ internal sealed class Volume
     public ref PartialDelegation ChangeDelegation(int slot) =>
         ref _region.Modify<PartialDelegation>(OffsetOf(Super.Delegations.Slots[slot].Block));
 
+    /// <summary>The block map of deferred blocks.</summary>
+    public BlockMap MapOf(in DeferredFree entry) =>
+        entry.IsShared ? MapOf(entry.Flags) : SystemMap(MapOf(entry.Flags).Reach);
+
     /// <summary>Whether the deferred blocks are counted by their file; otherwise the superblock counts them.</summary>
     public bool IsCountedByOwner(in DeferredFree entry)
     {
@@ -199,20 +327,43 @@ internal sealed class Volume
     }
 
     /// <summary>Makes a data block a copy of <paramref name="content"/>.</summary>
-    public void SetBlock(long number, ReadOnlySpan<byte> content) => _region.SetPage(OffsetOf(number), content);
+    public void SetBlock(long number, ReadOnlySpan<byte> content) => _region.SetPage(Unshare(number), content);
 
     /// <summary>The page-aligned offset of a data block in the region.</summary>
-    public long OffsetOf(long number) => (_layout.DataPage + number - 1) * BlockBytes;
+    public long OffsetOf(long number)
+    {
+        long page = Locate(_layout.PageOfBlock(number));
+        BfsCore.BfsAssert.That(page != 0);
+        return page * BlockBytes;
+    }
 
     /// <summary>Free blocks that file content may use.</summary>
     public long BlocksAvailable =>
         Math.Min(BlocksUnused - Math.Min(BlocksUnused, ReservedBlocks + BlocksForNames), BlocksOnDisks);
 
     /// <summary>
-    /// Blocks that the holder of the delegation may rely on: none if directories could run out of space.
+    /// Blocks that the holder of the delegation may rely on: none if directories could run out of space, and a third
+    /// if there are snapshots, as no holder predicts the copies.
     /// </summary>
     public long BlocksPromised =>
-        Zones.Count > 1 && Zones.FreeIn(Reach.Near) < BlocksForNames / 2 ? 0 : BlocksAvailable;
+        Zones.Count > 1 && Zones.FreeIn(Reach.Near) < BlocksForNames / 2 ? 0
+        : HasSnapshots ? BlocksAvailable / 3 : BlocksAvailable;
+
+    /// <summary>Including one that is pending or being deleted.</summary>
+    public bool HasSnapshots => Super.Snapshots.Count > 0;
+
+    /// <summary>Free blocks that are kept for the rest of the <see cref="VersionTable"/>.</summary>
+    public long BlocksForVersions =>
+        SystemFile.MaxBlocksFor<PageVersion>(_layout.Pages) - Super.Snapshots.Versions.Blocks;
+
+    /// <summary>Free blocks that no allocation but a copy for a snapshot may take.</summary>
+    public long BlocksForSnapshots => HasSnapshots ? BlocksForVersions + (int)Headroom.Operation : 0;
+
+    /// <summary>Deferred blocks that are sure to become free: a snapshot may contain any of them.</summary>
+    public long BlocksBeingFreed => HasSnapshots ? 0 : Super.DeferredBlocks;
+
+    /// <summary>The same for retained files that can be evicted.</summary>
+    private long BlocksEvictable => HasSnapshots ? 0 : Super.UnclaimedBlocks;
 
     /// <summary>Free blocks, including the reserved ones.</summary>
     public long BlocksFree => Math.Min(BlocksUnused, BlocksOnDisks);
@@ -221,8 +372,8 @@ internal sealed class Volume
     public long BlockCount => Zones.Blocks + BlocksAfterUpgrade - BlocksUnused + BlocksFree;
 
     /// <summary>Free blocks, plus deferred ones and those of retained files that can be evicted.</summary>
-    private long BlocksUnused =>
-        Zones.FreeIn(Reach.Wide) + BlocksAfterUpgrade + Super.UnclaimedBlocks + Super.DeferredBlocks;
+    private long BlocksUnused => Math.Max(0,
+        Zones.FreeIn(Reach.Wide) + BlocksAfterUpgrade + BlocksEvictable + BlocksBeingFreed - BlocksForSnapshots);
 
     /// <summary>Blocks that the next <see cref="Upgrade"/> adds.</summary>
     private long BlocksAfterUpgrade => Has(Feature.LargeDrives) ? _layout.BlockCount - Zones.Blocks : 0;
@@ -242,11 +393,15 @@ internal sealed class Volume
         + ((long)(Super.InodeCount - Super.InodesFree) * Inode.SizeBytes);
 
     /// <summary>Bytes left under the limit once the deferred blocks are free; negative above the limit.</summary>
-    public long SpaceLeft =>
-        SpaceLimit is { } limit ? limit - SpaceUsed + (Super.DeferredBlocks * BlockBytes) : long.MaxValue;
+    public long SpaceLeft => SpaceLimit is { } limit
+        ? limit - SpaceUsed + ((BlocksBeingFreed - DiskBlocksForVersions) * BlockBytes) : long.MaxValue;
+
+    /// <summary>What removing all files would add to the <see cref="VersionTable"/>, if they lie together.</summary>
+    private long DiskBlocksForVersions => !HasSnapshots ? 0
+        : Math.Max(0, SystemFile.MaxBlocksFor<PageVersion>(SpaceUsed / BlockBytes) - Super.Snapshots.Versions.Blocks);
 
     private long BlocksOnDisks =>
-        SpaceLimit is null ? long.MaxValue : Math.Max(0, (SpaceLeft / BlockBytes) + Super.UnclaimedBlocks);
+        SpaceLimit is null ? long.MaxValue : Math.Max(0, (SpaceLeft / BlockBytes) + BlocksEvictable);
 
     /// <summary>
     /// Blocks reserved for directories, so that files can be created, linked and moved on a full drive: one in 64, at
@@ -260,9 +415,30 @@ internal sealed class Volume
     public bool ClearsFreed => Has(Rule.ZeroedFreeBlocks);
 
     /// <summary>Allocates a metadata block, without clearing it. The caller has checked the space.</summary>
-    public uint AllocateBlock() => (uint)Zones.Allocate(Reach.Near);
+    public uint AllocateBlock() => (uint)AllocateBlock(Reach.Near);
 
+    public long AllocateBlock(Reach reach)
+    {
+        long number = Zones.Allocate(reach);
+        Shared.NoteBirth(_layout.PageOfBlock(number));
+        return number;
+    }
+
+    /// <summary>Frees a block of a file or directory, unless a snapshot contains it.</summary>
     public void FreeBlock(long number)
+    {
+        long page = _layout.PageOfBlock(number);
+        if (Shared.IsShared(page))
+        {
+            Shared.Hold(page);
+        }
+        else
+        {
+            FreeSystemBlock(number);
+        }
+    }
+
+    public void FreeSystemBlock(long number)
     {
         Zones.Free(number);
         if (ClearsFreed)

@@ -31,12 +31,14 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
     /// <summary>How far the search for recently freed blocks extends: 64 MB of the drive.</summary>
     private const int FreedWindowWords = 256;
 
+    private readonly long _blocks = layout.BlockCount;
+    private readonly long _narrowBlocks = layout.NarrowBlockCount;
     private readonly int _count = (int)((layout.BlockCount + layout.ZoneBlocks - 1) / layout.ZoneBlocks);
 
     public int Count => _count > 1 && volume.Super.HasZones ? _count : 1;
 
     /// <summary>Of all zones.</summary>
-    public long Blocks => Count > 1 ? layout.BlockCount : layout.NarrowBlockCount;
+    public long Blocks => volume.Super.HasZones ? _blocks : _narrowBlocks;
 
     /// <summary>Counts allocations. Not part of the state: only differences are meaningful.</summary>
     public long Allocated { get; private set; }
@@ -104,12 +106,34 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
         long used = layout.NarrowBlockCount - super.BlocksFree;
         for (int index = 0; index < Count; index++)
         {
-            (long first, long end) = BitsOf(index);
-            long here = bitmap.CountUsed(first, end, used).Count;
-            super.SetZone(index, new Zone((uint)(end - first - here), Hint: 0, FreedHint: 0));
+            long first = BitsOf(index).First, size = SizeWithin(index, layout.FoundingBlocks);
+            long here = bitmap.CountUsed(first, first + size, used).Count;
+            super.SetZone(index, new Zone((uint)(size - here), Hint: 0, FreedHint: 0));
             used -= here;
         }
     }
+
+    /// <summary>Counts the blocks that a resize has added as free.</summary>
+    public void Grow()
+    {
+        long counted = layout.FoundingBlocks + volume.Super.AddedBlocks;
+        if (counted == _blocks)
+        {
+            return;
+        }
+        ref Superblock super = ref volume.ChangeSuper();
+        for (int index = 0; index < Count; index++)
+        {
+            Zone zone = super.GetZone(index);
+            long added = SizeWithin(index, _blocks) - SizeWithin(index, counted);
+            super.SetZone(index, zone with { Free = (uint)(zone.Free + added) });
+        }
+        super.AddedBlocks = _blocks - layout.FoundingBlocks;
+    }
+
+    /// <summary>How many of the first so many blocks are in a zone.</summary>
+    private long SizeWithin(int index, long blocks) =>
+        Math.Clamp(blocks - (index * layout.ZoneBlocks), 0, layout.ZoneBlocks);
 
     /// <summary>
     /// Zones that shorter pointers reach are used last. The others are filled in order, because saving is fastest at

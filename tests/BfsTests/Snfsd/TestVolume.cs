@@ -44,6 +44,7 @@ internal sealed class TestVolume : IDisposable
         {
             Replicas = [],
             Clients = [.. clients],
+            Administrator = new byte[65],
             OwnerUid = ownerUid,
             OwnerGid = ownerGid,
             Administrators = hasAdministrators ? Administrators.Single(new byte[65]) : Administrators.None,

@@ -1,0 +1,33 @@
+namespace BfsReplica.Snfsd;
+
+/// <summary>Who may read and write an extended attribute.</summary>
+internal enum XattrNamespace
+{
+    /// <summary>Follows the file's read and write permissions.</summary>
+    User,
+
+    /// <summary>Root only.</summary>
+    Trusted,
+
+    /// <summary>Everybody reads, root writes.</summary>
+    Security,
+
+    /// <summary>As <see cref="Security"/>, but any writer may remove it, which kernels do on a write.</summary>
+    Capabilities,
+
+    /// <summary>Everybody reads, the owner writes.</summary>
+    Acl,
+    Unknown,
+}
+
+internal static class XattrNamespaces
+{
+    public static XattrNamespace NamespaceOf(this Volume volume, scoped ReadOnlySpan<byte> name) =>
+        name.StartsWith("user."u8) ? XattrNamespace.User
+        : name.StartsWith("trusted."u8) ? XattrNamespace.Trusted
+        : name.SequenceEqual(XattrStore.CapabilitiesName)
+            ? (volume.Has(Feature.FileCapabilities) ? XattrNamespace.Capabilities : XattrNamespace.Unknown)
+        : name.StartsWith("security."u8) ? XattrNamespace.Security
+        : Acl.IsName(name) && volume.Has(Feature.Acls) ? XattrNamespace.Acl
+        : XattrNamespace.Unknown;
+}

@@ -1,0 +1,165 @@
+using BfsCore;
+using BfsCore.FileProtocol;
+using ExecutionContext = BfsCore.ExecutionContext;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>Executes an operation as if a client had sent it.</summary>
+internal delegate Errno OperationRunner(FileOp op, ref WireReader arguments, scoped in Caller caller,
+    scoped in ExecutionContext context, ref WireWriter body);
+
+/// <summary>
+/// Changes the live drive for a restore, with ordinary operations of root. So delegations, leases, quotas, open files
+/// and the snapshots themselves need no rule of their own. After the first error, or once the step's budget is spent,
+/// it does nothing more: callers look at the state again in the next step.
+/// </summary>
+internal sealed class RestoreClient(Volume volume, OperationRunner run)
+{
+    /// <summary>A step's work, in blocks written: a few milliseconds.</summary>
+    private const int MaxPerStep = 512;
+    private const int CostOfOperation = 4;
+
+    private readonly byte[] _arguments = new byte[Limits.MaxOperationBytes];
+    private readonly byte[] _result = new byte[RequestResultBytes];
+    private ExecutionContext _context;
+    private int _left;
+
+    private static int RequestResultBytes => 4 * BfsCore.FileProtocol.FileAttributes.WireBytes;
+
+    /// <summary>EAGAIN if the step has only run out of time, or must wait for a holder.</summary>
+    public Errno Status { get; private set; }
+
+    public bool IsOk => Status == Errno.Ok;
+
+    public void BeginStep(in ExecutionContext context) => (_context, _left, Status) = (context, MaxPerStep, Errno.Ok);
+
+    /// <summary>Counts work; returns whether the step goes on.</summary>
+    public bool Spend(int cost = 1)
+    {
+        Fail(_left <= 0 ? Errno.EAGAIN : Errno.Ok);
+        _left -= cost;
+        return IsOk;
+    }
+
+    public void Fail(Errno error) => Status = IsOk ? error : Status;
+
+    /// <summary>Creates an empty file of the same kind, which only root can use until it gets its attributes.</summary>
+    public void Create(FileHandle directory, ReadOnlySpan<byte> name, in Inode like, ReadOnlySpan<byte> target)
+    {
+        WireWriter writer = Begin(directory);
+        writer.Name(name);
+        if (like.IsSymlink)
+        {
+            writer.Name(target);
+        }
+        else
+        {
+            writer.U32((like.Mode & ModeBits.TypeMask) | (like.IsDirectory ? 0x1c0u : 0x180u));
+            writer.U32(like.IsDevice ? like.Rdev : 0);
+        }
+        Run(like.IsSymlink ? FileOp.Symlink : like.IsDirectory ? FileOp.Mkdir : FileOp.Mknod, writer);
+    }
+
+    public void Link(FileHandle file, FileHandle directory, ReadOnlySpan<byte> name)
+    {
+        WireWriter writer = Begin(file);
+        writer.Handle(directory);
+        writer.Name(name);
+        Run(FileOp.Link, writer);
+    }
+
+    public void Remove(FileHandle directory, ReadOnlySpan<byte> name, bool isDirectory)
+    {
+        WireWriter writer = Begin(directory);
+        writer.Name(name);
+        writer.U16(0);
+        Run(isDirectory ? FileOp.Rmdir : FileOp.Unlink, writer);
+    }
+
+    /// <summary>Sets some attributes to those of an inode.</summary>
+    public void SetAttributes(FileHandle file, SetAttrMask mask, in Inode like)
+    {
+        WireWriter writer = Begin(file);
+        writer.U32((uint)mask);
+        writer.U32(like.Mode & ModeBits.Permissions);
+        writer.U32(like.Uid);
+        writer.U32(like.Gid);
+        writer.U64(like.Size);
+        writer.I64(like.AtimeNanos);
+        writer.I64(like.MtimeNanos);
+        Run(FileOp.SetAttr, writer);
+    }
+
+    public void SetExtended(FileHandle file, ReadOnlySpan<byte> name, ExtendedChange change, ReadOnlySpan<byte> value)
+    {
+        WireWriter writer = Begin(file);
+        writer.Name(name);
+        writer.U8((byte)change);
+        writer.Bytes(value);
+        Run(FileOp.SetExtended, writer);
+    }
+
+    public void Protect(FileHandle file, InodeFlags flags)
+    {
+        WireWriter writer = Begin(file);
+        writer.U32((uint)(((flags & InodeFlags.Immutable) != 0 ? AttributeFlags.IsImmutable : 0)
+            | ((flags & InodeFlags.AppendOnly) != 0 ? AttributeFlags.IsAppendOnly : 0)));
+        Run(FileOp.Protect, writer);
+    }
+
+    /// <summary>Clears the flags with which even root cannot change a file, if it has them.</summary>
+    public void Unprotect(FileHandle file)
+    {
+        if (volume.PeekInode(file.Inode).IsProtected)
+        {
+            Protect(file, InodeFlags.None);
+        }
+    }
+
+    public void Write(FileHandle file, ulong offset, ReadOnlySpan<byte> data)
+    {
+        WireWriter writer = Begin(file);
+        writer.U64(offset);
+        writer.U8(0);
+        writer.Bytes(data);
+        Run(FileOp.Write, writer);
+    }
+
+    public void PunchHole(FileHandle file, ulong offset, int length)
+    {
+        WireWriter writer = Begin(file);
+        writer.U64(offset);
+        writer.U32((uint)length);
+        writer.U8((byte)AllocateChange.Free);
+        Run(FileOp.Allocate, writer);
+    }
+
+    private WireWriter Begin(FileHandle handle)
+    {
+        var writer = new WireWriter(_arguments);
+        writer.Handle(handle);
+        return writer;
+    }
+
+    private void Run(FileOp op, WireWriter arguments)
+    {
+        if (!Spend(CostOfOperation + (arguments.Length / Volume.BlockBytes)))
+        {
+            return;
+        }
+        Errno status = Run(op, _arguments.AsSpan(0, arguments.Length));
+        if (status == Errno.EDELEGATED)
+        {
+            // The refusal has recalled what partial holders have; the whole drive needs a Recall.
+            Run(FileOp.Recall, [DelegationWire.Selective]);
+        }
+        Fail(status == Errno.EDELEGATED ? Errno.EAGAIN : status);
+    }
+
+    private Errno Run(FileOp op, ReadOnlySpan<byte> arguments)
+    {
+        var reader = new WireReader(arguments);
+        var body = new WireWriter(_result);
+        return run(op, ref reader, Caller.ForReplicas(volume, _context), _context, ref body);
+    }
+}

@@ -1,0 +1,122 @@
+using BfsCore.FileProtocol;
+
+namespace BfsReplica.Snfsd;
+
+/// <summary>
+/// Deletes snapshots, and frees their blocks in bounded steps. Each version on a deleted snapshot's dead list is either
+/// in no other snapshot, or moves to the list of the one before, as in ZFS. None of this allocates a block.
+/// </summary>
+internal sealed class SnapshotDeleter(Volume volume)
+{
+    /// <summary>Versions per step. Each may lie on a page of its own, which may have to be read from disk.</summary>
+    private const int MaxPerStep = 512;
+
+    private SnapshotCatalog Catalog => volume.Catalog;
+
+    /// <summary>The tables are freed after the last snapshot.</summary>
+    public bool IsDue => volume.Super.Snapshots.IsDeleting
+        || (!volume.HasSnapshots && volume.Super.Snapshots is not { Catalog.Blocks: 0, Versions.Blocks: 0 });
+
+    /// <summary>Does nothing to a snapshot that is younger than its minimum age, whoever asks.</summary>
+    public void Delete(int place, long clockNanos)
+    {
+        ref SnapshotState state = ref volume.ChangeSuper().Snapshots;
+        if (state.Age.Nanos < Catalog[place].ProtectedUntilNanos)
+        {
+            return;
+        }
+        Catalog.SetFlags(place, SnapshotFlags.Deleted, clockNanos);
+        state.IsDeleting = true;
+        if (Catalog.After(place) is >= 0 and var next)
+        {
+            // It may now be the only one to contain versions that it shared with this one.
+            ref Snapshot later = ref Catalog.Change(next);
+            (later.Exclusive, later.Uncounted) = (0, later.FirstDead);
+        }
+        volume.Touched?.ChangeObject(SnapshotWire.Directory.Inode);
+    }
+
+    public void Step()
+    {
+        if (volume.Super.Snapshots.IsDeleting)
+        {
+            int left = MaxPerStep;
+            volume.ChangeSuper().Snapshots.IsDeleting = !(TryFreeDeleted(ref left) && TryCount(ref left));
+        }
+        else if (IsDue)
+        {
+            // A snapshot may be taken before this ends. Without versions, it does not matter which births are left.
+            ref SnapshotState state = ref volume.ChangeSuper().Snapshots;
+            state.Catalog.Free(volume, int.MaxValue);
+            state.Versions.Free(volume, MaxPerStep);
+        }
+    }
+
+    /// <returns>Whether no deleted snapshot is left.</returns>
+    private bool TryFreeDeleted(ref int left)
+    {
+        // From the end, so that removing an entry moves few others.
+        for (int place = Catalog.Count - 1; place >= 0; place--)
+        {
+            if (!Catalog[place].IsDeleted)
+            {
+                continue;
+            }
+            if (!TryEmpty(place, ref left))
+            {
+                return false;
+            }
+            Catalog.RemoveAt(place);
+            left -= 1 + ((Catalog.Count - place) / 8);
+            if (!volume.HasSnapshots)
+            {
+                volume.Touched?.ChangeObject(FileHandle.Root.Inode);
+            }
+        }
+        return true;
+    }
+
+    private bool TryEmpty(int place, ref int left)
+    {
+        int older = Catalog.Before(place);
+        (uint olderEnd, uint oldestEnd) = (Catalog.EndOf(older), Catalog.EndOf(Catalog.Before(older)));
+        for (; left > 0 && Catalog[place].FirstDead is not 0 and var page; left--)
+        {
+            Catalog.Change(place).FirstDead = volume.Versions[page].NextDead;
+            if (volume.Versions[page].ContentBirth < olderEnd)
+            {
+                volume.Shared.AddDead(page, older, oldestEnd);
+            }
+            else
+            {
+                volume.Shared.Release(page);
+            }
+        }
+        return left > 0;
+    }
+
+    /// <returns>Whether every snapshot's exclusive blocks are counted.</returns>
+    private bool TryCount(ref int left)
+    {
+        for (int place = 0; place < Catalog.Count; place++)
+        {
+            if (Catalog[place].Uncounted == 0)
+            {
+                continue;
+            }
+            uint olderEnd = Catalog.EndOf(Catalog.Before(place));
+            ref Snapshot snapshot = ref Catalog.Change(place);
+            for (; left > 0 && snapshot.Uncounted != 0; left--)
+            {
+                ref readonly PageVersion version = ref volume.Versions[snapshot.Uncounted];
+                snapshot.Exclusive += version.ContentBirth >= olderEnd ? 1 : 0;
+                snapshot.Uncounted = version.NextDead;
+            }
+            if (snapshot.Uncounted != 0)
+            {
+                return false;
+            }
+        }
+        return true;
+    }
+}
