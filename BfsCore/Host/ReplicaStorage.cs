@@ -72,6 +72,7 @@ internal sealed class ReplicaStorage : IDisposable
         (_system, _recovers, _logger, _post) = (host.System, recovers, logger, post);
         _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config), new StateFileOptions(
             config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger()));
+        _file.AwaitSyncStep = AwaitSyncStep;
         try
         {
             if (config.Mode == ClusterMode.NoRep && !Pages.IsTrusted)
@@ -463,16 +464,22 @@ internal sealed class ReplicaStorage : IDisposable
 
     private void RunSave() => _saving = _system.Start(_file.RunSave, ended => _post(() => EndSaveIncrementally(ended)));
 
-    private void AwaitSave()
+    /// <summary>Leaves the save's end, which calls the replica, to the event loop: a batch may be executing.</summary>
+    private void AwaitSyncStep()
     {
         if (_file.IsSaving && _saving is null)
         {
             _ = _file.TryWrite(int.MaxValue);
             RunSave();
         }
+        _saving?.Wait();
+    }
+
+    private void AwaitSave()
+    {
+        AwaitSyncStep();
         if (_saving is { } saving)
         {
-            saving.Wait();
             while (!TryEndSave(saving, int.MaxValue))
             {
             }

@@ -94,6 +94,13 @@ internal sealed unsafe class CheckpointChain : IDisposable
         _epoch.Advance();
     }
 
+    /// <summary>The tree has got a new root.</summary>
+    public void AddLevel()
+    {
+        _held.ForEach(copies => copies.AddLevel());
+        _spare.Clear();
+    }
+
     /// <summary>Gives the only checkpoint the lowest number, because its content may be of any or none.</summary>
     public void ResetNumber() => Newest.Number = default;
 

@@ -13,7 +13,7 @@ internal sealed unsafe class CheckpointCopies
 
     private long[] _pages = new long[64];
     private nint[] _copies = new nint[64];
-    private readonly DigestLog[] _digests;
+    private DigestLog[] _digests;
 
     public CheckpointCopies(int levels)
     {
@@ -42,6 +42,17 @@ internal sealed unsafe class CheckpointCopies
 
     /// <summary>The digests that the next checkpoint replaced at a level, ascending by index.</summary>
     public DigestLog DigestsAt(int level) => _digests[level];
+
+    /// <summary>The tree has got a new root, which had the old root's digest at this checkpoint.</summary>
+    public void AddLevel()
+    {
+        var root = new DigestLog();
+        if (_digests[0].TryFind(0, out Digest digest))
+        {
+            root.Add(0, digest);
+        }
+        _digests = [root, .. _digests];
+    }
 
     /// <summary>Records a page; returns its slot.</summary>
     public int Add(long page, byte* copy)

@@ -47,6 +47,9 @@ internal sealed class ImageVerifier(PageMemory memory, PartitionTree tree, Check
         }
     }
 
+    /// <summary>The memory has more pages now. The image has a hole there, so a verified family stays so.</summary>
+    public void Grow() => _verified.Grow((memory.PageCount + Fanout - 1) / Fanout);
+
     public void Dispose() => _verified.Dispose();
 
     [MethodImpl(MethodImplOptions.NoInlining)]

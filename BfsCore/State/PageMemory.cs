@@ -6,22 +6,17 @@ internal sealed unsafe class PageMemory : IDisposable
     public const int PageBytes = 4096;
     public const int PageBits = 12;
 
-    private readonly SparseMemory? _anonymous;
+    private SparseMemory? _anonymous;
     private readonly SortedSet<long> _damaged = [];
 
     /// <param name="image">Null for anonymous memory.</param>
-    public PageMemory(long pages, IPageMemory? image)
-    {
-        _anonymous = image is null ? new SparseMemory(pages * PageBytes) : null;
-        Start = image is null ? _anonymous!.Start : image.Memory;
-        (PageCount, Image) = (pages, image);
-    }
+    public PageMemory(long pages, IPageMemory? image) => Attach(pages, image);
 
-    public byte* Start { get; }
+    public byte* Start { get; private set; }
 
-    public long PageCount { get; }
+    public long PageCount { get; private set; }
 
-    public IPageMemory? Image { get; }
+    public IPageMemory? Image { get; private set; }
 
     /// <summary>Pages that are known not to match their digests, ascending.</summary>
     public IReadOnlyCollection<long> Damaged => _damaged;
@@ -53,9 +48,47 @@ internal sealed unsafe class PageMemory : IDisposable
         return false;
     }
 
+    /// <summary>Continues in larger memory, with the same content.</summary>
+    /// <param name="image">A new mapping of the same image; null for anonymous memory.</param>
+    /// <param name="unsaved">The pages that may differ from the image.</param>
+    /// <param name="isCleared">Whether a page is cleared lazily, so that its memory has no meaning.</param>
+    public void MoveTo(long pages, IPageMemory? image, PageSet unsaved, Func<long, bool> isCleared)
+    {
+        using SparseMemory? oldMemory = _anonymous;
+        using IPageMemory? oldImage = Image;
+        byte* old = Start;
+        Attach(pages, image);
+        using var copied = new PageSet(pages);
+        Span<byte> probe = stackalloc byte[PageBytes];
+        for (long page = unsaved.Next(0); page >= 0; page = unsaved.Next(page + 1))
+        {
+            if (!isCleared(page))
+            {
+                image?.BeforeModifying(page, copied, copied);
+            }
+            if (image is not null && image.ShowsFile(page) && !oldImage!.ShowsFile(page))
+            {
+                // The old mapping may have covered a bad sector.
+                ReadOrZero(page, probe);
+            }
+            if (!isCleared(page))
+            {
+                new ReadOnlySpan<byte>(old + (page << PageBits), PageBytes).CopyTo(Page(page));
+                copied.Add(page);
+            }
+        }
+    }
+
     public void Dispose()
     {
         _anonymous?.Dispose();
         Image?.Dispose();
+    }
+
+    private void Attach(long pages, IPageMemory? image)
+    {
+        _anonymous = image is null ? new SparseMemory(pages * PageBytes) : null;
+        Start = image is null ? _anonymous!.Start : image.Memory;
+        (PageCount, Image) = (pages, image);
     }
 }

@@ -11,9 +11,9 @@ internal sealed unsafe class PageSet : IDisposable
     private const int WordBits = 6;
     private const int LastBit = (1 << WordBits) - 1;
 
-    private readonly SparseMemory _memory;
-    private readonly ulong*[] _levels;
-    private readonly long[] _words;
+    private SparseMemory _memory;
+    private ulong*[] _levels;
+    private long[] _words;
 
     public PageSet(long pages)
     {
@@ -82,6 +82,15 @@ internal sealed unsafe class PageSet : IDisposable
         {
             Add(page);
         }
+    }
+
+    /// <summary>Makes room for more pages, and keeps the members.</summary>
+    public void Grow(long pages)
+    {
+        using var other = new PageSet(pages);
+        other.AddAll(this);
+        (_levels, _words) = (other._levels, other._words);
+        (_memory, other._memory) = (other._memory, _memory);
     }
 
     public void Clear()

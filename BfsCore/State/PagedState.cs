@@ -16,7 +16,6 @@ public sealed unsafe class PagedState : IDisposable
 
     private const int PageBits = PageMemory.PageBits;
 
-    private readonly byte* _start;
     private readonly PageMemory _memory;
     private readonly PartitionTree _tree;
     private readonly WriteEpoch _epoch;
@@ -26,11 +25,12 @@ public sealed unsafe class PagedState : IDisposable
     private readonly ImageVerifier? _verifier;
     private readonly CheckpointReader _reader;
     private readonly StateRepair _repair;
+    private byte* _start;
     private bool _disposed;
 
     /// <summary>A state in anonymous memory, for tests and simulation. The size is rounded up to whole pages.</summary>
     public PagedState(long sizeBytes)
-        : this(new PageMemory(PagesFor(sizeBytes), image: null), default, digests: null)
+        : this(new TreeLayout(PagesFor(sizeBytes)), default, image: null, digests: null)
     {
     }
 
@@ -38,16 +38,11 @@ public sealed unsafe class PagedState : IDisposable
     /// A state in mapped files that hold checkpoint <paramref name="n"/>. Their content is verified before its first
     /// use, see <see cref="IsDamaged"/>.
     /// </summary>
-    internal PagedState(long pages, SeqNum n, IPageMemory memory, IDigestMemory digests)
-        : this(new PageMemory(pages, memory), n, digests)
+    internal PagedState(TreeLayout layout, SeqNum n, IPageMemory? image, IDigestMemory? digests)
     {
-    }
-
-    private PagedState(PageMemory memory, SeqNum n, IDigestMemory? digests)
-    {
-        _memory = memory;
+        PageMemory memory = _memory = new PageMemory(layout.Pages, image);
         _start = memory.Start;
-        _tree = new PartitionTree(memory.PageCount, digests);
+        _tree = new PartitionTree(layout, digests);
         _epoch = new WriteEpoch(memory.PageCount);
         _hasher = new TreeHasher(memory, _tree, _epoch);
         _checkpoints = new CheckpointChain(memory, _tree, _epoch, n);
@@ -57,6 +52,7 @@ public sealed unsafe class PagedState : IDisposable
         _repair = new StateRepair(memory, _tree, _hasher, _checkpoints, _unsaved, _verifier);
     }
 
+    /// <summary>The capacity. It is local to a replica: no digest depends on it.</summary>
     public long PageCount => _memory.PageCount;
 
     public long SizeBytes => PageCount * PageBytes;
@@ -93,6 +89,13 @@ public sealed unsafe class PagedState : IDisposable
     {
         BfsAssert.That(startBytes >= 0 && sizeBytes >= 0 && startBytes <= SizeBytes - sizeBytes);
         return new StateRegion(this, startBytes, sizeBytes);
+    }
+
+    /// <summary>A window for a service that may have been enlarged; see <see cref="Reserve"/>.</summary>
+    internal StateRegion ServiceWindow(long startBytes, long sizeBytes, long foundingBytes)
+    {
+        Reserve(PagesFor(startBytes + sizeBytes));
+        return new StateRegion(this, startBytes, sizeBytes) { FoundingBytes = foundingBytes };
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -173,6 +176,72 @@ public sealed unsafe class PagedState : IDisposable
             }
             _epoch.MarkWritable(page);
         }
+    }
+
+    // Growing.
+
+    /// <summary>Enlarges what a state with an image is mapped from, and then calls <see cref="MoveTo"/>.</summary>
+    internal Action<TreeLayout>? Grower { get; set; }
+
+    /// <inheritdoc cref="TreeLayout.AddedLevels"/>
+    internal int AddedLevels => _tree.Layout.AddedLevels;
+
+    /// <summary>Raises the capacity to at least so many pages. That invalidates all spans, but no window.</summary>
+    /// <exception cref="StateGrowthException">Nothing has changed.</exception>
+    /// <exception cref="IOException">Any other: this state must not be used any more.</exception>
+    internal void Reserve(long pages)
+    {
+        if (pages <= PageCount)
+        {
+            return;
+        }
+        TreeLayout layout = _tree.Layout.GrownTo(pages);
+        if (layout.Pages > TreeLayout.MaxPages)
+        {
+            throw new StateGrowthException($"no state has {pages} pages");
+        }
+        if (_memory.Image is null)
+        {
+            MoveTo(layout, image: null, mapDigests: null);
+        }
+        else
+        {
+            Grower!(layout);
+        }
+    }
+
+    /// <summary>Continues in new, larger mappings of the same saved state, and copies into them what differs.</summary>
+    /// <param name="mapDigests">Called when the old mapping of the digests is no longer needed.</param>
+    internal void MoveTo(TreeLayout layout, IPageMemory? image, Func<IDigestMemory>? mapDigests)
+    {
+        using var unsaved = new PageSet(PageCount);
+        unsaved.AddAll(Dirty);
+        unsaved.AddAll(Saving);
+        for (long page = image is null ? NextUsedPage(0) : -1; page >= 0; page = NextUsedPage(page + 1))
+        {
+            // Anonymous memory holds the only copy.
+            unsaved.Add(page);
+        }
+        for (int level = Levels; level < layout.Levels; level++)
+        {
+            _checkpoints.AddLevel();
+        }
+        _memory.MoveTo(layout.Pages, image, unsaved, IsCleared);
+        _start = _memory.Start;
+        _tree.MoveTo(layout, unsaved, mapDigests);
+        _epoch.Grow(layout.Pages, _checkpoints.Newest);
+        _unsaved.Grow();
+        _verifier?.Grow();
+    }
+
+    /// <summary>The level of the first node, from this level down, that is not transparent at a checkpoint.</summary>
+    internal int SkipTransparent(SeqNum n, int level)
+    {
+        while (level < AddedLevels && NodeDigestAt(n, level, 0) == NodeDigestAt(n, level + 1, 0))
+        {
+            level++;
+        }
+        return level;
     }
 
     // Checkpoints (§5.3.1).

@@ -8,7 +8,7 @@ namespace BfsCore.State;
 /// <summary>
 /// The digests of the hierarchical state partitions (§5.3.1): level 0 is the root, the last level the pages, and every
 /// node between has <see cref="TreeLayout.Fanout"/> children. A leaf is the SHA-256 of the page; an interior node is
-/// the SHA-256 of its level, its index and the digests of all its children: a Merkle tree instead of the thesis's
+/// the SHA-256 of its depth, its index and the digests of all its children: a Merkle tree instead of the thesis's
 /// AdHash, whose sums can be forged (pitfall 28). What is all zero has the all-zero digest, so that a blank region of
 /// any size costs nothing.
 /// </summary>
@@ -21,28 +21,22 @@ internal sealed unsafe class PartitionTree : IDisposable
 {
     private const int PrefixBytes = sizeof(uint) + sizeof(ulong);
 
-    private readonly TreeLayout _layout;
-    private readonly byte* _digests;
-    private readonly SparseMemory? _own;
+    private TreeLayout _layout;
+    private byte* _digests;
+    private SparseMemory? _own;
 
     // Digests on disk, and the families of them that have been verified against their parents.
-    private readonly IDigestMemory? _stored;
-    private readonly PageSet? _verified;
+    private IDigestMemory? _stored;
+    private PageSet? _verified;
 
     /// <param name="stored">Mapped digests; null for a blank tree.</param>
-    public PartitionTree(long pages, IDigestMemory? stored = null)
+    public PartitionTree(TreeLayout layout, IDigestMemory? stored)
     {
-        _layout = new TreeLayout(pages);
-        _own = stored == null ? new SparseMemory(_layout.SizeBytes) : null;
-        _digests = stored == null ? _own!.Start : stored.Memory;
-        if (stored != null)
-        {
-            _stored = stored;
-            _verified = new PageSet(_layout.SizeBytes / TreeLayout.FamilyBytes);
-            // The root has no parent; it was verified when the files were opened.
-            _verified.Add(FamilyOf(_layout.OffsetOf(0, 0)));
-        }
+        _layout = layout;
+        Attach(stored);
     }
+
+    public TreeLayout Layout => _layout;
 
     /// <summary>How many levels there are, root and pages included: at least two.</summary>
     public int Levels => _layout.Levels;
@@ -60,8 +54,7 @@ internal sealed unsafe class PartitionTree : IDisposable
     }
 
     /// <summary>The digest of an interior node, from the digests of its children as they are now.</summary>
-    public Digest Compute(int level, long index) => NodeDigest(level, index, new ReadOnlySpan<byte>(
-        _digests + Checked(level + 1, index << TreeLayout.FanoutBits), TreeLayout.FamilyBytes));
+    public Digest Compute(int level, long index) => _layout.NodeDigest(level, index, Family(level + 1, index));
 
     /// <summary>The next page from this one on whose digest is not zero, or -1. Skips blank partitions.</summary>
     public long NextNonZeroPage(long page)
@@ -99,8 +92,15 @@ internal sealed unsafe class PartitionTree : IDisposable
 
     /// <summary>
     /// The digest of an interior node from its 64 children, 32 bytes each; children that do not exist are zero.
+    /// Above the founding root, a first node that has only a first child is <em>transparent</em>: it takes that child's
+    /// digest. So the root's digest does not depend on how many levels a replica has added.
     /// </summary>
-    public static Digest NodeDigest(int level, long index, ReadOnlySpan<byte> children)
+    public static Digest NodeDigest(int depth, long index, ReadOnlySpan<byte> children) =>
+        depth < 0 && index == 0 && !children[Digest.SizeBytes..].ContainsAnyExcept((byte)0)
+            ? Digest.Read(children) : HashChildren(depth, index, children);
+
+    /// <summary>The digest of a node that is not transparent.</summary>
+    public static Digest HashChildren(int depth, long index, ReadOnlySpan<byte> children)
     {
         BfsAssert.That(children.Length == TreeLayout.FamilyBytes);
         if (children.IndexOfAnyExcept((byte)0) < 0)
@@ -108,10 +108,30 @@ internal sealed unsafe class PartitionTree : IDisposable
             return default;
         }
         Span<byte> buffer = stackalloc byte[PrefixBytes + TreeLayout.FamilyBytes];
-        BinaryPrimitives.WriteUInt32LittleEndian(buffer, (uint)level);
+        BinaryPrimitives.WriteInt32LittleEndian(buffer, depth);
         BinaryPrimitives.WriteUInt64LittleEndian(buffer[sizeof(uint)..], (ulong)index);
         children.CopyTo(buffer[PrefixBytes..]);
         return Hash(buffer);
+    }
+
+    /// <summary>Continues in a larger layout, with the same digests.</summary>
+    /// <param name="unsaved">The pages that may differ from the image.</param>
+    /// <param name="map">Maps the stored tree in that layout, and may destroy the old one; null without one.</param>
+    public void MoveTo(TreeLayout layout, PageSet unsaved, Func<IDigestMemory>? map)
+    {
+        (Digest root, int added) = (this[0, 0], layout.Levels - Levels);
+        List<(int Level, long Parent, byte[] Digests)> changed = FindChanged(unsaved);
+        Dispose();
+        _layout = layout;
+        Attach(map?.Invoke());
+        foreach ((int level, long parent, byte[] digests) in changed)
+        {
+            Restore(level + added, parent, digests);
+        }
+        for (int level = 0; level < added; level++)
+        {
+            Restore(level, 0, MemoryMarshal.AsBytes(new ReadOnlySpan<Digest>(in root)));
+        }
     }
 
     public void Dispose()
@@ -120,6 +140,66 @@ internal sealed unsafe class PartitionTree : IDisposable
         _verified?.Dispose();
         _stored?.Dispose();
     }
+
+    private void Attach(IDigestMemory? stored)
+    {
+        _stored = stored;
+        _own = stored == null ? new SparseMemory(_layout.SizeBytes) : null;
+        _digests = stored == null ? _own!.Start : stored.Memory;
+        _verified = stored == null ? null : new PageSet(_layout.SizeBytes / TreeLayout.FamilyBytes);
+        // The root has no parent; it was verified when the files were opened.
+        _verified?.Add(FamilyOf(_layout.OffsetOf(0, 0)));
+    }
+
+    /// <summary>Copies the families that may differ from the stored ones, by a walk from the root.</summary>
+    private List<(int Level, long Parent, byte[] Digests)> FindChanged(PageSet unsaved)
+    {
+        List<(int Level, long Parent, byte[] Digests)> changed = [(0, 0, Family(0, 0).ToArray())];
+        using var leaves = new PageSet(NodesAt(PageLevel - 1));
+        var stored = new Digest[TreeLayout.Fanout];
+        for (int next = 0; next < changed.Count; next++)
+        {
+            (int level, long parent, byte[] digests) = changed[next];
+            long first = parent << TreeLayout.FanoutBits;
+            _stored?.Read(_layout.OffsetOf(level, first), MemoryMarshal.AsBytes(stored.AsSpan()));
+            for (int i = 0; i < stored.Length; i++)
+            {
+                if (Digest.Read(digests.AsSpan(i * Digest.SizeBytes)) == stored[i])
+                {
+                    continue;
+                }
+                if (level + 1 == PageLevel)
+                {
+                    leaves.Add(first + i);
+                }
+                else
+                {
+                    changed.Add((level + 1, first + i, Family(level + 1, first + i).ToArray()));
+                }
+            }
+        }
+        // A failed save leaves digests of these pages that their stored parents do not cover.
+        for (long page = unsaved.Next(0); page >= 0; page = unsaved.Next((page | (TreeLayout.Fanout - 1)) + 1))
+        {
+            leaves.Add(ParentOf(page));
+        }
+        for (long parent = leaves.Next(0); parent >= 0; parent = leaves.Next(parent + 1))
+        {
+            changed.Add((PageLevel, parent, Family(PageLevel, parent).ToArray()));
+        }
+        return changed;
+    }
+
+    private void Restore(int level, long parent, ReadOnlySpan<byte> digests)
+    {
+        long offset = _layout.OffsetOf(level, parent << TreeLayout.FanoutBits);
+        digests.CopyTo(new Span<byte>(_digests + offset, TreeLayout.FamilyBytes));
+        _verified?.Add(FamilyOf(offset));
+    }
+
+    /// <summary>The digests at a level that have this parent.</summary>
+    private ReadOnlySpan<byte> Family(int level, long parent) =>
+        new(_digests + Checked(level, parent << TreeLayout.FanoutBits), TreeLayout.FamilyBytes);
 
     /// <summary>The offset of a digest. Digests from disk are first verified against their parent.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -140,7 +220,7 @@ internal sealed unsafe class PartitionTree : IDisposable
         Span<byte> family = stackalloc byte[TreeLayout.FamilyBytes];
         long offset = _layout.OffsetOf(level, parent << TreeLayout.FanoutBits);
         _stored!.Read(offset, family);
-        if (NodeDigest(level - 1, parent, family) != this[level - 1, parent])
+        if (_layout.NodeDigest(level - 1, parent, family) != this[level - 1, parent])
         {
             throw _stored.Reject();
         }

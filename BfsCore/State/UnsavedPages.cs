@@ -117,6 +117,14 @@ internal sealed class UnsavedPages(PageMemory memory, CheckpointChain checkpoint
         Saving.Clear();
     }
 
+    /// <summary>The memory has more pages now.</summary>
+    public void Grow()
+    {
+        Dirty.Grow(memory.PageCount);
+        Saving.Grow(memory.PageCount);
+        _cleared.Grow(memory.PageCount);
+    }
+
     public void Dispose()
     {
         Dirty.Dispose();

@@ -11,16 +11,16 @@ internal sealed unsafe class WriteEpoch : IDisposable
     /// <summary>After this many pages, the per-page memory is released; it has no meaning across epochs.</summary>
     private const int MaxRecorded = 16_384;
 
-    private readonly SparseMemory _memory;
+    private SparseMemory _memory;
 
     /// <summary>
     /// The epoch in which each page was last recorded. Negated while the page's digest is cached, so that the next
     /// modification takes the slow path and invalidates it.
     /// </summary>
-    private readonly long* _stamps;
+    private long* _stamps;
 
     /// <summary>Each page's slot in the newest checkpoint's copies; valid only if it was modified.</summary>
-    private readonly int* _slots;
+    private int* _slots;
 
     /// <summary>The cached digests, by slot.</summary>
     private Digest[] _digests = new Digest[64];
@@ -92,6 +92,20 @@ internal sealed unsafe class WriteEpoch : IDisposable
         }
         _epoch++;
         IsReadOnly = wasReadOnly;
+    }
+
+    /// <param name="newest">Lists the pages that were modified in this epoch.</param>
+    public void Grow(long pages, CheckpointCopies newest)
+    {
+        using var other = new WriteEpoch(pages);
+        for (int slot = 0; slot < newest.Count; slot++)
+        {
+            long page = newest.PageIndex(slot);
+            (other._stamps[page], other._slots[page]) = (_stamps[page], _slots[page]);
+        }
+        _stamps = other._stamps;
+        _slots = other._slots;
+        (_memory, other._memory) = (other._memory, _memory);
     }
 
     public void Dispose() => _memory.Dispose();

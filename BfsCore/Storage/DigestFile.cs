@@ -8,16 +8,14 @@ namespace BfsCore.Hosting.Storage;
 /// it. Its root identifies its checkpoint. Earlier builds do not update the file, so it is rebuilt after one of them
 /// has saved.
 /// </summary>
-internal sealed class DigestFile(IStateDisk disk, long pages)
+internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
 {
     private const int PageBytes = PagedState.PageBytes;
 
     /// <summary>The pages read at a time to compute digests: 16 MB.</summary>
     private const int PiecePages = 4096;
 
-    private readonly TreeLayout _layout = new(pages);
-
-    public bool Exists => disk.Length(StatePart.Digests) == _layout.SizeBytes;
+    public bool Exists => disk.Length(StatePart.Digests) == layout.SizeBytes;
 
     public Digest Root => Read(0, 0);
 
@@ -39,7 +37,7 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
     {
         try
         {
-            disk.Punch(StatePart.Digests, _layout.OffsetOf(0, 0), Digest.SizeBytes);
+            disk.Punch(StatePart.Digests, layout.OffsetOf(0, 0), Digest.SizeBytes);
         }
         catch (IOException)
         {
@@ -51,18 +49,18 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
 
     /// <summary>Replaces the digests of consecutive pages.</summary>
     public void Write(long firstPage, ReadOnlySpan<Digest> digests) => disk.Write(StatePart.Digests,
-        _layout.OffsetOf(_layout.PageLevel, firstPage), MemoryMarshal.AsBytes(digests));
+        layout.OffsetOf(layout.PageLevel, firstPage), MemoryMarshal.AsBytes(digests));
 
     /// <summary>Zeroes the digests of a run of zero pages.</summary>
     public void Clear(long firstPage, long count) => disk.Punch(StatePart.Digests,
-        _layout.OffsetOf(_layout.PageLevel, firstPage), count * Digest.SizeBytes);
+        layout.OffsetOf(layout.PageLevel, firstPage), count * Digest.SizeBytes);
 
     /// <summary>The families of sibling pages in a range that have any digest written.</summary>
     public PageSet FamiliesIn(long firstPage, long endPage)
     {
-        var families = new PageSet(_layout.NodesAt(_layout.PageLevel - 1));
-        long from = _layout.OffsetOf(_layout.PageLevel, firstPage);
-        long to = _layout.OffsetOf(_layout.PageLevel, endPage);
+        var families = new PageSet(layout.NodesAt(layout.PageLevel - 1));
+        long from = layout.OffsetOf(layout.PageLevel, firstPage);
+        long to = layout.OffsetOf(layout.PageLevel, endPage);
         while (from < to && disk.TryNextData(StatePart.Digests, from, out long start, out from) && start < to)
         {
             for (start -= start % TreeLayout.FamilyBytes; start < Math.Min(from, to); start += TreeLayout.FamilyBytes)
@@ -79,17 +77,17 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
     public void Update(PageSet families, bool isRootLast = false)
     {
         PageSet changed = families;
-        for (int level = _layout.PageLevel - 1; level >= 0; level--)
+        for (int level = layout.PageLevel - 1; level >= 0; level--)
         {
             if (level == 0 && isRootLast)
             {
                 disk.Sync(StatePart.Digests);
             }
-            var above = new PageSet(_layout.NodesAt(Math.Max(level - 1, 0)));
+            var above = new PageSet(layout.NodesAt(Math.Max(level - 1, 0)));
             for (long index = changed.Next(0); index >= 0; index = changed.Next(index + 1))
             {
                 Digest digest = Compute(level, index);
-                disk.Write(StatePart.Digests, _layout.OffsetOf(level, index),
+                disk.Write(StatePart.Digests, layout.OffsetOf(level, index),
                     MemoryMarshal.AsBytes(new ReadOnlySpan<Digest>(in digest)));
                 above.Add(TreeLayout.ParentOf(index));
             }
@@ -116,7 +114,7 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
             Invalidate();
         }
         disk.Resize(StatePart.Digests, 0);
-        disk.Resize(StatePart.Digests, _layout.SizeBytes);
+        disk.Resize(StatePart.Digests, layout.SizeBytes);
         long read = 0;
         long position = 0;
         byte[] content = [];
@@ -133,10 +131,49 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
                 onProgress?.Invoke(read);
             }
         }
-        using PageSet families = FamiliesIn(0, pages);
+        using PageSet families = FamiliesIn(0, layout.Pages);
         Update(families, isRootLast: true);
         disk.Sync(StatePart.Digests);
         return read;
+    }
+
+    /// <summary>
+    /// Extends the file durably by the interior nodes of a larger layout. It then holds the tree in both layouts, since
+    /// the pages' digests are in the same place.
+    /// </summary>
+    /// <param name="stored">Reads this file.</param>
+    public void Extend(TreeLayout grown, IDigestMemory stored)
+    {
+        int added = grown.Levels - layout.Levels;
+        var piece = new byte[1 << 20];
+        disk.Resize(StatePart.Digests, grown.SizeBytes);
+        for (int level = 0; level < layout.PageLevel; level++)
+        {
+            long from = layout.OffsetOf(level, 0), to = layout.OffsetOf(level, layout.NodesAt(level));
+            long shift = grown.OffsetOf(level + added, 0) - from;
+            while (from < to && disk.TryNextData(StatePart.Digests, from, out long start, out long end) && start < to)
+            {
+                Span<byte> digests = piece.AsSpan(0, (int)Math.Min(piece.Length, Math.Min(end, to) - start));
+                stored.Read(start, digests);
+                disk.Write(StatePart.Digests, start + shift, digests);
+                from = start + digests.Length;
+            }
+        }
+        // The new levels are transparent.
+        stored.Read(layout.OffsetOf(0, 0), piece.AsSpan(0, Digest.SizeBytes));
+        for (int level = 0; level < added; level++)
+        {
+            disk.Write(StatePart.Digests, grown.OffsetOf(level, 0), piece.AsSpan(0, Digest.SizeBytes));
+        }
+        disk.Sync(StatePart.Digests);
+    }
+
+    /// <summary>Durably removes the interior nodes, where a larger layout has the digests of its new pages.</summary>
+    public void RemoveInterior()
+    {
+        long start = layout.OffsetOf(layout.PageLevel - 1, 0);
+        disk.Punch(StatePart.Digests, start, layout.SizeBytes - start);
+        disk.Sync(StatePart.Digests);
     }
 
     /// <summary>Hashes in parallel.</summary>
@@ -180,14 +217,14 @@ internal sealed class DigestFile(IStateDisk disk, long pages)
     private Digest Compute(int level, long index)
     {
         Span<byte> family = stackalloc byte[TreeLayout.FamilyBytes];
-        disk.Read(StatePart.Digests, _layout.OffsetOf(level + 1, index << TreeLayout.FanoutBits), family);
-        return PartitionTree.NodeDigest(level, index, family);
+        disk.Read(StatePart.Digests, layout.OffsetOf(level + 1, index << TreeLayout.FanoutBits), family);
+        return layout.NodeDigest(level, index, family);
     }
 
     private Digest Read(int level, long index)
     {
         Span<byte> digest = stackalloc byte[Digest.SizeBytes];
-        disk.Read(StatePart.Digests, _layout.OffsetOf(level, index), digest);
+        disk.Read(StatePart.Digests, layout.OffsetOf(level, index), digest);
         return Digest.Read(digest);
     }
 }

@@ -85,8 +85,22 @@ internal sealed unsafe class LongFile : ISparseFile
             if (segment == _segments.Count)
             {
                 OpenSegment();
+                DurableFile.SyncDirectory(Path.GetDirectoryName(Path.GetFullPath(_path))!);
             }
-            RandomAccess.SetLength(_segments[segment], Math.Min(bytes - (segment * _segmentBytes), _segmentBytes));
+            SetLength(segment, Math.Min(bytes - (segment * _segmentBytes), _segmentBytes));
+        }
+    }
+
+    private void SetLength(int segment, long bytes)
+    {
+        try
+        {
+            RandomAccess.SetLength(_segments[segment], bytes);
+        }
+        catch (ArgumentOutOfRangeException e)
+        {
+            // This is how .NET reports EFBIG.
+            throw new IOException($"{PathOf(segment)} cannot be {bytes} bytes long on this file system", e);
         }
     }
 

@@ -68,13 +68,20 @@ internal sealed unsafe class MappedImage : IImageMemory
         // Whole chunks only.
         _chunks = bytes / ChunkBytes;
         _firstHole = _chunks;
-        (_modified, _anonymous) = (new PageSet(_chunks), new PageSet(_chunks));
-        _spares = new SpareChunks(ChunkBytes);
         void* reserved = LibC.MapAnonymousMemory(null, bytes + ChunkBytes, LibC.ProtNone);
         _reserved = reserved == LibC.MapFailed
             ? throw LibC.MappingError("reserving memory for state.image") : (byte*)reserved;
         byte* start = LibC.Align(_reserved, ChunkBytes);
-        Memory = file.TryMap(start, bytes, offset: 0) ? start : throw LibC.MappingError("mapping state.image");
+        if (!file.TryMap(start, bytes, offset: 0))
+        {
+            // A replica that cannot grow keeps running, and needs its addresses.
+            IOException error = LibC.MappingError("mapping state.image");
+            LibC.Unmap(_reserved, (nuint)(bytes + ChunkBytes));
+            throw error;
+        }
+        Memory = start;
+        (_modified, _anonymous) = (new PageSet(_chunks), new PageSet(_chunks));
+        _spares = new SpareChunks(ChunkBytes);
     }
 
     private int ChunkBytes => _chunkPages * PageBytes;

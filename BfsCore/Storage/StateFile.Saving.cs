@@ -47,8 +47,13 @@ public sealed unsafe partial class StateFile
         // Saving a damaged state would give it a valid digest.
         BfsAssert.That(State.IsTrusted && !IsSaving);
         BfsAssert.That(State.HasCheckpoint(stable) && stable >= SavedCheckpoint);
-        var target = new StateMeta(
-            State.PageCount, stable, State.CheckpointDigest(stable), cleanStop, State.EndOfUse(stable), _meta.Cluster);
+        StateMeta target = _meta with
+        {
+            Checkpoint = stable,
+            Root = State.CheckpointDigest(stable),
+            CleanStop = cleanStop,
+            Used = State.EndOfUse(stable),
+        };
         try
         {
             FinishPending();
@@ -193,7 +198,7 @@ public sealed unsafe partial class StateFile
     private IEnumerable<int> WriteNewPages(SeqNum stable)
     {
         const int MaxPages = 256;
-        var digests = new DigestFile(_disk, State.PageCount);
+        var digests = new DigestFile(_disk, _meta.Layout);
         long run = 0;
         for (long page = State.Saving.Next(_meta.Used); page >= 0; page = State.Saving.Next(page + run))
         {
@@ -243,7 +248,7 @@ public sealed unsafe partial class StateFile
     /// <summary>A save in progress.</summary>
     private sealed class ImageSave(StateMeta target)
     {
-        public StateMeta Target { get; } = target;
+        public StateMeta Target { get; private set; } = target;
 
         /// <summary>The progress of the first step; null once it is complete.</summary>
         public IEnumerator<int>? Writing { get; set; }
@@ -255,5 +260,8 @@ public sealed unsafe partial class StateFile
 
         /// <summary>The progress of the last step.</summary>
         public IEnumerator<int>? Remapping { get; set; }
+
+        /// <summary>The files have grown after the second step: the last starts again, in the new mappings.</summary>
+        public void MoveTo(TreeLayout grown) => (Target, Remapping) = (Target.In(grown), null);
     }
 }

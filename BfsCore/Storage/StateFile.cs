@@ -52,8 +52,8 @@ public sealed unsafe partial class StateFile : IDisposable
     public const long LargeBytes = 64L << 20;
 
     private readonly IStateDisk _disk;
-    private readonly IImageMemory _image;
-    private readonly StoredDigests _digests;
+    private IImageMemory _image;
+    private StoredDigests _digests;
     private StateMeta _meta;
 
     // The content of state.meta, which lags _meta after a journal was replayed at startup.
@@ -77,7 +77,7 @@ public sealed unsafe partial class StateFile : IDisposable
             _image.Dispose();
             throw;
         }
-        State = new PagedState(meta.Pages, meta.Checkpoint, _image, _digests);
+        State = new PagedState(meta.Layout, meta.Checkpoint, _image, _digests) { Grower = Grow };
     }
 
     public PagedState State { get; }
@@ -103,13 +103,16 @@ public sealed unsafe partial class StateFile : IDisposable
     /// </summary>
     public long ClearedBytes => State.ClearedPages * PagedState.PageBytes;
 
+    /// <summary>Called before the files grow during a save: must complete its first two steps.</summary>
+    internal Action? AwaitSyncStep { get; set; }
+
     /// <summary>
     /// Opens or creates the state in a directory, and completes an interrupted save. Pages are verified against their
     /// digests lazily, before their first use. The files are marked as in use until a save records a clean stop. A
     /// damaged state opens as untrusted (<see cref="PagedState.IsTrusted"/>), and its files stay unchanged until it has
     /// been repaired and saved.
     /// </summary>
-    /// <param name="sizeBytes">A multiple of the page size; must be the size that the files were created with.</param>
+    /// <param name="sizeBytes">A multiple of the page size; the size that the files were created with.</param>
     /// <param name="cluster">The cluster that the files must belong to; zero for any.</param>
     /// <exception cref="StateFileException">
     /// Another process has the files, they are of another size or cluster, or I/O fails.
@@ -144,19 +147,26 @@ public sealed unsafe partial class StateFile : IDisposable
     internal static StateFile Open(IStateDisk disk, long sizeBytes, in StateFileOptions options = default)
     {
         BfsAssert.That(sizeBytes > 0 && sizeBytes % PagedState.PageBytes == 0);
-        long pages = sizeBytes / PagedState.PageBytes;
         byte[] metaBytes = disk.ReadMeta();
         StateMeta? written = StateMeta.Decode(metaBytes);
         StateMeta? found = written;
         RefuseLaterVersion(metaBytes);
         RefuseForeignState(found, sizeBytes, options.Cluster);
+        TreeLayout layout = found?.Layout ?? GuessLayout(disk, sizeBytes);
+        long pages = layout.Pages;
+        sizeBytes = pages * PagedState.PageBytes;
         string? problem = FirstProblem(disk, metaBytes, found, sizeBytes);
-        var digests = new DigestFile(disk, pages);
+        var digests = new DigestFile(disk, layout);
+        if (found != null && disk.Length(StatePart.Digests) > layout.SizeBytes)
+        {
+            // Growing was interrupted before it replaced state.meta.
+            disk.Resize(StatePart.Digests, layout.SizeBytes);
+        }
         if (problem == null && found != null)
         {
             found = Replay(disk, found.Value);
         }
-        StateMeta meta = (found ?? UnknownContent(pages)) with { Cluster = options.Cluster };
+        StateMeta meta = (found ?? UnknownContent(layout)) with { Cluster = options.Cluster };
         // Even if the length is right: the first start may have been killed before it synced.
         if (found == null || disk.Length(StatePart.Image) != sizeBytes)
         {
@@ -201,7 +211,7 @@ public sealed unsafe partial class StateFile : IDisposable
     public void ForgetSaved()
     {
         BfsAssert.That(!State.IsTrusted && _save == null);
-        _meta = UnknownContent(_meta.Pages) with { Used = _meta.Used, Cluster = _meta.Cluster };
+        _meta = UnknownContent(_meta.Layout) with { Used = _meta.Used, Cluster = _meta.Cluster };
         _pending = null;
     }
 
@@ -225,11 +235,11 @@ public sealed unsafe partial class StateFile : IDisposable
     /// <summary>Refuses intact files of another size or cluster, without touching them.</summary>
     private static void RefuseForeignState(StateMeta? meta, long sizeBytes, Digest cluster)
     {
-        if (meta is { } m && m.Pages != sizeBytes / PagedState.PageBytes)
+        if (meta is { } m && m.FoundingPages != sizeBytes / PagedState.PageBytes)
         {
             throw new StateFileException(
-                $"the saved state has {m.Pages * PagedState.PageBytes} bytes, the cluster file "
-                + $"says {sizeBytes}: the size of a state cannot change");
+                $"the saved state was made with {m.FoundingPages * PagedState.PageBytes} bytes, the cluster file "
+                + $"says {sizeBytes}: the size of a state cannot change by an edit");
         }
         if (meta is { Cluster.IsZero: false } other && !cluster.IsZero && other.Cluster != cluster)
         {
@@ -239,12 +249,23 @@ public sealed unsafe partial class StateFile : IDisposable
         }
     }
 
+    /// <summary>Without metadata, an image that has content and is longer than at first must have grown.</summary>
+    private static TreeLayout GuessLayout(IStateDisk disk, long foundingBytes)
+    {
+        long founding = foundingBytes / PagedState.PageBytes;
+        long pages = disk.Length(StatePart.Image) / PagedState.PageBytes;
+        bool hasGrown = pages > founding && pages <= TreeLayout.MaxPages
+            && disk.TryNextData(StatePart.Image, 0, out _, out _);
+        return new TreeLayout(hasGrown ? pages : founding, founding);
+    }
+
     private static string? FirstProblem(IStateDisk disk, byte[] metaBytes, StateMeta? meta, long sizeBytes)
     {
         long imageBytes = disk.Length(StatePart.Image);
         bool blank = meta == null && metaBytes.Length == 0
             && !disk.TryNextData(StatePart.Image, 0, out _, out _);
-        if (imageBytes > sizeBytes && !blank)
+        // An interrupted growth leaves only a hole there.
+        if (imageBytes > sizeBytes && disk.TryNextData(StatePart.Image, sizeBytes, out _, out _))
         {
             throw new StateFileException($"state.image has {imageBytes} bytes instead of {sizeBytes}");
         }
@@ -266,15 +287,14 @@ public sealed unsafe partial class StateFile : IDisposable
     /// </summary>
     private static StateMeta Replay(IStateDisk disk, StateMeta meta)
     {
-        StateJournal? journal = StateJournal.Read(disk);
-        if (journal == null || journal.Target.Pages != meta.Pages || journal.Target.Checkpoint < meta.Checkpoint)
+        if (StateJournal.Read(disk)?.For(meta) is not { } journal)
         {
             return meta;
         }
         // The previous process may have crashed before it synced the journal.
         disk.Sync(StatePart.Journal);
         // Digests without a root were rejected or are half built: an update could give them the right one.
-        var digests = new DigestFile(disk, meta.Pages);
+        var digests = new DigestFile(disk, meta.Layout);
         try
         {
             journal.Apply(disk, meta.Used, skipsDigests: digests.Exists && digests.Root.IsZero);
@@ -290,7 +310,8 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <summary>Metadata for an image of unknown content.</summary>
-    private static StateMeta UnknownContent(long pages) => new(pages, default, default, CleanStop: false, Used: pages);
+    private static StateMeta UnknownContent(TreeLayout layout) =>
+        new StateMeta(layout.Pages, default, default, CleanStop: false, Used: layout.Pages).In(layout);
 
     /// <summary>
     /// Removes what an interrupted save left beyond the used range. A file system without holes has zeros there.
@@ -354,7 +375,7 @@ public sealed unsafe partial class StateFile : IDisposable
     /// <summary>The image's intended content is known only if it was blank.</summary>
     private void Distrust(bool wasBlank)
     {
-        _meta = UnknownContent(_meta.Pages) with { Cluster = _meta.Cluster };
+        _meta = UnknownContent(_meta.Layout) with { Cluster = _meta.Cluster };
         State.GiveUpDamaged();
         State.Distrust();
         if (wasBlank)
@@ -370,6 +391,68 @@ public sealed unsafe partial class StateFile : IDisposable
             : _meta.CleanStop ? (StateFileStatus.CleanStop, $"checkpoint {_meta.Checkpoint}, stopped cleanly")
             : (StateFileStatus.UncleanStop,
                 $"checkpoint {_meta.Checkpoint}, not stopped cleanly: later work is not saved here");
+    }
+
+    /// <summary>
+    /// Enlarges the files and maps them again (docs/state.md, "Growing"). Replacing state.meta commits that; until then
+    /// the files are only longer than it says.
+    /// </summary>
+    private void Grow(TreeLayout grown)
+    {
+        if (IsSaving)
+        {
+            AwaitSyncStep!();
+        }
+        var digests = new DigestFile(_disk, _meta.Layout);
+        _image = ExtendFiles(digests, grown);
+        long used = _save is { Failure: null } save ? save.Target.Used : _meta.Used;
+        // A failed save may have left pages beyond the used range.
+        _image.ExpectHoleFrom(
+            _disk.TryNextData(StatePart.Image, used * PagedState.PageBytes, out _, out _) ? _meta.Pages : used);
+        _image.ExpectRandomAccess();
+        _meta = _meta.In(grown);
+        _save?.MoveTo(grown);
+        State.MoveTo(grown, _image, () =>
+        {
+            digests.RemoveInterior();
+            return _digests = _disk.MapDigests();
+        });
+    }
+
+    /// <returns>The new mapping. It precedes the commit, because a start must be able to map the files.</returns>
+    private IImageMemory ExtendFiles(DigestFile digests, TreeLayout grown)
+    {
+        IImageMemory? image = null;
+        try
+        {
+            if (_save is { Failure: { } failure, JournalIsDurable: true })
+            {
+                throw new IOException($"a save is incomplete: {failure.Message}", failure.HResult);
+            }
+            FinishPending();
+            _disk.Resize(StatePart.Image, grown.Pages * PagedState.PageBytes);
+            _disk.Sync(StatePart.Image);
+            image = _disk.MapImage();
+            SpendReserve(_save?.Journal, () => digests.Extend(grown, _digests));
+            // While the state is being repaired, state.meta describes another content than _meta, or none.
+            if (StateMeta.Decode(_disk.ReadMeta()) is { } written)
+            {
+                SpendReserve(_save?.Journal, () => WriteMeta(written.In(grown)));
+            }
+            return image;
+        }
+        catch (IOException e)
+        {
+            image?.Dispose();
+            if (e is StateFileException || StateMeta.Decode(_disk.ReadMeta())?.Pages == grown.Pages)
+            {
+                throw;
+            }
+            _disk.Resize(StatePart.Image, _meta.Pages * PagedState.PageBytes);
+            _disk.Resize(StatePart.Digests, _meta.Layout.SizeBytes);
+            throw new StateGrowthException(
+                $"cannot enlarge the state to {grown.Pages * PagedState.PageBytes} bytes: {e.Message}", e);
+        }
     }
 
     private void WriteMeta(StateMeta meta)

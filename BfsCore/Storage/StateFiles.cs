@@ -46,11 +46,12 @@ internal sealed class StateFiles(string directory)
                 : $"the state in {directory} was made for another cluster: its replicas have other keys than in "
                     + "cluster.json. Put back the right file, or move the state away if it is not needed";
         }
-        long serviceBytes = (meta.Pages * PagedState.PageBytes) - ReplyTable.SizeFor(config);
+        long serviceBytes = (meta.FoundingPages * PagedState.PageBytes) - ReplyTable.SizeFor(config);
         return serviceBytes == config.ServiceStateBytes ? null
             : $"serviceStateBytes is {config.ServiceStateBytes} in cluster.json, but the state in {directory} has "
                 + "another size: it was made " + (serviceBytes > 0 ? $"with {serviceBytes}, or " : "") + "with other "
-                + "clients, spareClients or slotsPerClient; the size of a state cannot change, so undo the edit";
+                + "clients, spareClients or slotsPerClient; the size of a state cannot change by an edit, so undo it "
+                + "(a drive grows with bfs cluster resize)";
     }
 
     private byte[] ReadMeta() => Path.Combine(directory, "state.meta") is var path && File.Exists(path)

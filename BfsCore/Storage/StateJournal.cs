@@ -69,6 +69,11 @@ internal sealed class StateJournal
     public static StateJournal Of(PagedState state, StateMeta target, long end) =>
         new(target, TableOf(state, target.Checkpoint, end));
 
+    /// <summary>This journal, if it applies to an image; the image may have grown since it was written.</summary>
+    public StateJournal? For(StateMeta image) =>
+        Target.Pages >= image.FoundingPages && Target.Pages <= image.Pages && Target.Checkpoint >= image.Checkpoint
+            ? new StateJournal(Target.In(image.Layout), _table) : null;
+
     /// <summary>Commits the save: from here on, the next start replays the journal.</summary>
     public void Complete(IStateDisk disk)
     {
@@ -135,7 +140,7 @@ internal sealed class StateJournal
     /// <param name="skipsDigests">Leaves the digests alone, because they will be rebuilt.</param>
     public void Apply(IStateDisk disk, long usedBefore, bool skipsDigests = false)
     {
-        var digests = new DigestFile(disk, Target.Pages);
+        var digests = new DigestFile(disk, Target.Layout);
         bool hasDigests = digests.Exists && !skipsDigests;
         using PageSet? families = hasDigests ? digests.FamiliesIn(usedBefore, Target.Used) : null;
         var chunk = NewChunk();

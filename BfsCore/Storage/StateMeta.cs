@@ -1,10 +1,11 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
+using BfsCore.State;
 
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>The content of state.meta, which describes the image.</summary>
-/// <param name="Pages">Size in pages of 4 KB.</param>
+/// <param name="Pages">The capacity in pages of 4 KB.</param>
 /// <param name="Checkpoint">The checkpoint that the image holds.</param>
 /// <param name="Root">Its root digest.</param>
 /// <param name="CleanStop">The process stopped cleanly after this save and executed nothing in between.</param>
@@ -17,31 +18,54 @@ internal readonly record struct StateMeta(
 {
     public const int SizeBytes = 136;
 
+    /// <summary>The size once the state has grown.</summary>
+    public const int MaxBytes = 144;
+
     private const ulong Magic = 0x4554_4154_5353_4642; // "BFSSTATE"
     private const int ClusterOffset = 64;
     private const int UsedOffset = 96;
+    private const int GrownFromOffset = 104;
     private const int ChecksumBytes = 32;
     private const int FormatWithCluster = 2;
     private const int FormatWithUsed = 3;
+    private const int FormatWithGrowth = 4;
 
     /// <summary>The size of each format version, from 1. The version covers all files of a state.</summary>
-    private static readonly int[] SizesBytes = [96, 128, SizeBytes];
+    private static readonly int[] SizesBytes = [96, 128, SizeBytes, MaxBytes];
 
-    /// <summary>What this build writes, and the latest that it reads.</summary>
+    /// <summary>The latest version that this build reads.</summary>
     public static int Version => SizesBytes.Length;
 
+    /// <summary>The capacity that the cluster file gives. It fixes the depths in the partition tree.</summary>
+    public long FoundingPages => GrownFrom == 0 ? Pages : GrownFrom;
+
+    public TreeLayout Layout => new(Pages, FoundingPages);
+
+    /// <summary>Zero unless the state has grown.</summary>
+    private long GrownFrom { get; init; }
+
+    /// <summary>The same content in files of another capacity.</summary>
+    public StateMeta In(TreeLayout layout) =>
+        this with { Pages = layout.Pages, GrownFrom = layout.Pages == layout.FoundingPages ? 0 : layout.FoundingPages };
+
+    /// <summary>Earlier releases can read it until the state has grown.</summary>
     public byte[] Encode()
     {
-        var bytes = new byte[SizeBytes];
+        int format = GrownFrom == 0 ? FormatWithUsed : FormatWithGrowth;
+        var bytes = new byte[SizesBytes[format - 1]];
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, Magic);
-        BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(8), (uint)Version);
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(8), (uint)format);
         BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(12), CleanStop ? 1u : 0u);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(16), Pages);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(24), Checkpoint.Value);
         Root.Write(bytes.AsSpan(32));
         Cluster.Write(bytes.AsSpan(ClusterOffset));
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(UsedOffset), Used);
-        SHA256.HashData(bytes.AsSpan(0, SizeBytes - ChecksumBytes), bytes.AsSpan(SizeBytes - ChecksumBytes));
+        if (format == FormatWithGrowth)
+        {
+            BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(GrownFromOffset), GrownFrom);
+        }
+        SHA256.HashData(bytes.AsSpan(..^ChecksumBytes), bytes.AsSpan(^ChecksumBytes));
         return bytes;
     }
 
@@ -74,8 +98,10 @@ internal readonly record struct StateMeta(
         long checkpoint = BinaryPrimitives.ReadInt64LittleEndian(bytes[24..]);
         Digest cluster = format >= FormatWithCluster ? Digest.Read(bytes[ClusterOffset..]) : default;
         long used = format >= FormatWithUsed ? BinaryPrimitives.ReadInt64LittleEndian(bytes[UsedOffset..]) : pages;
-        bool valid = flags <= 1 && pages >= 1 && checkpoint >= 0 && used >= 0 && used <= pages;
-        return valid
-            ? new StateMeta(pages, new SeqNum(checkpoint), Digest.Read(bytes[32..]), flags == 1, used, cluster) : null;
+        long from = format >= FormatWithGrowth ? BinaryPrimitives.ReadInt64LittleEndian(bytes[GrownFromOffset..]) : 0;
+        bool valid = flags <= 1 && pages >= 1 && checkpoint >= 0 && used >= 0 && used <= pages
+            && (format < FormatWithGrowth || (from >= 1 && from < pages && pages <= TreeLayout.MaxPages));
+        var meta = new StateMeta(pages, new SeqNum(checkpoint), Digest.Read(bytes[32..]), flags == 1, used, cluster);
+        return valid ? meta with { GrownFrom = from } : null;
     }
 }

@@ -5,6 +5,8 @@ namespace BfsCore.Hosting.Storage;
 /// <summary>A copy-on-write mapping of state.digests.</summary>
 internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
 {
+    private readonly long _rootOffset = file.Length - TreeLayout.FamilyBytes;
+
     public byte* Memory { get; protected set; }
 
     public void Read(long offset, Span<byte> digests)
@@ -29,7 +31,7 @@ internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
     /// <summary>Clears the root, so that the next start recomputes the digests.</summary>
     private StateFileException Reject(string problem)
     {
-        file.Write(file.Length - TreeLayout.FamilyBytes, new byte[Digest.SizeBytes]);
+        file.Write(_rootOffset, new byte[Digest.SizeBytes]);
         return new StateFileException(
             $"state.digests is damaged: {problem}; start the replica again, and it recomputes them");
     }

@@ -11,7 +11,7 @@ internal static unsafe class PrivateState
 {
     public static PagedState Map(VerifiedImage image, SeqNum checkpoint)
     {
-        var state = new PagedState(image.Image.Meta.Pages, checkpoint, new Pages(image), new Digests(image));
+        var state = new PagedState(image.Image.Layout, checkpoint, new Pages(image), new Digests(image));
         // Turns the lazy verification off: the damage is known, and an access to it is to go on.
         state.ExpectZerosFrom(0);
         return state;

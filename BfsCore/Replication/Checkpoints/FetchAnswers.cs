@@ -33,14 +33,12 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
     private readonly SeqNum[] _pinned = new SeqNum[core.N];
     private readonly long[] _pinnedUntilMicros = new long[core.N];
     private readonly AnswerBudget _rateLimit = new(core.N, RatePages, RatePages, RateIntervalMicros);
-    private readonly AnswerBudget _totalLimit =
-        new(core.N, Math.Max(pages.PageCount, RatePages), SparePages, RateIntervalMicros);
+    private (long Pages, AnswerBudget Budget) _totalLimit = TotalLimitFor(core.N, pages.PageCount);
     private long _pagesModified;
 
     public void OnFetch(ReadOnlySpan<byte> message)
     {
-        if (!Fetch.TryParse(message, core.N, out Fetch fetch) || fetch.Level >= pages.Levels - 1
-            || fetch.Index >= pages.NodesAt(fetch.Level) || (fetch.Mask != 0 && fetch.Level != pages.Levels - 2))
+        if (!Fetch.TryParse(message, core.N, out Fetch fetch) || !MayExist(fetch))
         {
             core.Inbox.Drop(DropReason.Malformed);
             return;
@@ -54,16 +52,43 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
             core.Inbox.Drop(DropReason.OutsideWaterMarks, fetch.Replica);
             return;
         }
-        Answer(fetch, core.NowMicros);
+        // The message counts levels from the checkpoint's root, which may lie below the local one.
+        int level = pages.SkipTransparent(fetch.Checkpoint, 0) + fetch.Level;
+        if (!Exists(fetch, level))
+        {
+            core.Inbox.Drop(DropReason.Malformed, fetch.Replica);
+            return;
+        }
+        Answer(fetch, level, core.NowMicros);
     }
 
-    private void Answer(in Fetch fetch, long nowMicros)
+    private static (long, AnswerBudget) TotalLimitFor(int n, long pages) =>
+        (pages, new AnswerBudget(n, Math.Max(pages, RatePages), SparePages, RateIntervalMicros));
+
+    /// <summary>Whether the partition exists below any of the possible roots.</summary>
+    private bool MayExist(in Fetch fetch)
     {
-        _totalLimit.Give(pages.PagesModified - _pagesModified);
+        for (int root = 0; root <= pages.AddedLevels; root++)
+        {
+            if (Exists(fetch, root + fetch.Level))
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    private bool Exists(in Fetch fetch, int level) => level < pages.Levels - 1 && fetch.Index < pages.NodesAt(level)
+        && (fetch.Mask == 0 || level == pages.Levels - 2);
+
+    private void Answer(in Fetch fetch, int level, long nowMicros)
+    {
+        _totalLimit = _totalLimit.Pages == pages.PageCount ? _totalLimit : TotalLimitFor(core.N, pages.PageCount);
+        _totalLimit.Budget.Give(pages.PagesModified - _pagesModified);
         _pagesModified = pages.PagesModified;
         int cost = FetchSources.CostOf(fetch.Mask);
         if (!_rateLimit.TrySpend(fetch.Replica, cost, nowMicros)
-            || !_totalLimit.TrySpend(fetch.Replica, cost, nowMicros))
+            || !_totalLimit.Budget.TrySpend(fetch.Replica, cost, nowMicros))
         {
             core.Inbox.Drop(DropReason.OverBudget, fetch.Replica);
             return;
@@ -72,7 +97,7 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         _pinnedUntilMicros[fetch.Replica.Value] = nowMicros + PinMicros;
         if (fetch.Mask == 0)
         {
-            SendMetaData(fetch);
+            SendMetaData(fetch, fetch.Index == 0 ? pages.SkipTransparent(fetch.Checkpoint, level) : level);
         }
         else
         {
@@ -80,7 +105,7 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         }
     }
 
-    private void SendMetaData(in Fetch fetch)
+    private void SendMetaData(in Fetch fetch, int level)
     {
         int size = MetaData.WriteHeader(core.Outbox.Buffer, fetch.Checkpoint, fetch.Level, fetch.Index, core.Id);
         Span<byte> children = core.Outbox.Buffer.AsSpan(MetaData.HeaderBytes, MetaData.ChildrenBytes);
@@ -88,9 +113,9 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
         for (int i = 0; i < PagedState.Fanout; i++)
         {
             long child = (fetch.Index * PagedState.Fanout) + i;
-            if (child < pages.NodesAt(fetch.Level + 1))
+            if (child < pages.NodesAt(level + 1))
             {
-                pages.NodeDigestAt(fetch.Checkpoint, fetch.Level + 1, child).Write(children[(i * Digest.SizeBytes)..]);
+                pages.NodeDigestAt(fetch.Checkpoint, level + 1, child).Write(children[(i * Digest.SizeBytes)..]);
             }
         }
         core.Outbox.Forward(fetch.Replica, core.Outbox.Buffer.AsSpan(0, size));

@@ -8,8 +8,12 @@ namespace BfsCore.State;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FetchItem
 {
+    /// <summary>As in messages: counted from the checkpoint's root.</summary>
     public int Level { get; internal init; }
     public long Index { get; internal init; }
+
+    /// <summary>See <see cref="TreeLayout"/>. If the node is transparent, the answer is of one below it.</summary>
+    internal int Depth { get; init; }
 
     /// <summary>Digest of the partition: what META-DATA must hash to.</summary>
     internal Digest Digest { get; init; }
@@ -58,24 +62,30 @@ public readonly record struct FetchAnswer(FetchItem? Item, int Settled, bool Com
 /// </summary>
 /// <remarks>
 /// The state must be that of its newest checkpoint (rolled back to it) when a transfer starts, and nothing else may
-/// change it until <see cref="Done"/>.
+/// change it until <see cref="Done"/>. The checkpoint's tree may be higher or lower than the local one, which grows
+/// when it lacks a page; so nodes are named by their depth.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class StateTransfer
 {
     private readonly PagedState _pages;
     private readonly SeqNum _base;
+    private readonly int _pageDepth;
     private readonly Stack<FetchItem> _waiting = new();
     private readonly List<FetchItem> _asked = [];
 
     // Ancestors of the pages that this or an abandoned transfer installed: their digests in the tree are stale.
-    private readonly HashSet<(int Level, long Index)> _above;
+    private readonly HashSet<(int Depth, long Index)> _above;
+
+    /// <summary>The depth of the checkpoint's root, once its children have arrived.</summary>
+    private int _rootDepth;
 
     public StateTransfer(PagedState pages, SeqNum checkpoint, in Digest root, StateTransfer? abandoned = null)
     {
         BfsAssert.That(abandoned is not null || pages.ModifiedPagesInEpoch == 0);
         _pages = pages;
         _base = pages.LastCheckpoint;
+        _pageDepth = pages.Levels - 1 - pages.AddedLevels;
         _above = abandoned?._above ?? [];
         Checkpoint = checkpoint;
         Root = root;
@@ -83,11 +93,11 @@ public sealed class StateTransfer
         PagesCleared = abandoned?.PagesCleared ?? 0;
         if (root.IsZero)
         {
-            ClearBelow(0, 0);
+            ClearBelow(TopDepth, 0);
         }
-        else if (root != OwnDigest(0, 0))
+        else if (root != OwnDigest(TopDepth, 0))
         {
-            _waiting.Push(new FetchItem { Level = 0, Index = 0, Digest = root });
+            _waiting.Push(new FetchItem { Level = 0, Index = 0, Depth = TopDepth, Digest = root });
         }
     }
 
@@ -141,6 +151,9 @@ public sealed class StateTransfer
     /// <summary>The next item to request; null if all are in flight or done.</summary>
     public FetchItem? Next => _waiting.TryPeek(out FetchItem? item) ? item : null;
 
+    /// <summary>The depth of the highest root that a tree can have.</summary>
+    private int TopDepth => _pageDepth + 1 - TreeLayout.MaxLevels;
+
     /// <summary>Marks the next item as requested, for at most <paramref name="room"/> pages.</summary>
     public void Ask(ReplicaId source, int room, long nowMicros)
     {
@@ -163,7 +176,7 @@ public sealed class StateTransfer
         {
             return default;
         }
-        if (PartitionTree.NodeDigest(item.Level, item.Index, message.Children) != item.Digest)
+        if (DepthOf(item, message.Children) is not { } depth)
         {
             WrongAnswers++;
             item.Contradicted = true;
@@ -171,44 +184,74 @@ public sealed class StateTransfer
         }
         _asked.Remove(item);
         MetaDataReceived++;
-        Compare(item, message.Children);
+        _rootDepth = item.Level == 0 ? depth : _rootDepth;
+        ClearBeside(item.Depth, depth);
+        Compare(depth, item.Index, message.Children);
         return new FetchAnswer(item, 1, Complete: true, false);
     }
 
-    private void Compare(FetchItem parent, ReadOnlySpan<byte> children)
+    /// <summary>
+    /// The depth at which children have an item's digest; null if they are wrong. A transparent node's children are
+    /// never accepted: they would fit any digest, and a liar could lead the walk to a node that does not exist.
+    /// </summary>
+    private static int? DepthOf(FetchItem item, ReadOnlySpan<byte> children)
     {
-        int level = parent.Level + 1;
-        bool arePages = level == _pages.Levels - 1;
+        for (int depth = item.Depth; depth == item.Depth || (depth <= 0 && item.Index == 0); depth++)
+        {
+            if (PartitionTree.HashChildren(depth, item.Index, children) == item.Digest)
+            {
+                return depth;
+            }
+        }
+        return null;
+    }
+
+    /// <summary>The first nodes between two depths are transparent: their other children are zero.</summary>
+    private void ClearBeside(int from, int to)
+    {
+        for (int depth = from + 1; depth <= to; depth++)
+        {
+            for (int index = 1; index < PagedState.Fanout; index++)
+            {
+                ClearBelow(depth, index);
+            }
+        }
+    }
+
+    private void Compare(int parentDepth, long parent, ReadOnlySpan<byte> children)
+    {
+        int depth = parentDepth + 1;
         ulong wanted = 0;
         Digest[]? digests = null;
         for (int i = 0; i < PagedState.Fanout; i++)
         {
-            long index = (parent.Index * PagedState.Fanout) + i;
+            long index = (parent * PagedState.Fanout) + i;
             Digest theirs = Digest.Read(children[(i * Digest.SizeBytes)..]);
-            if (index >= _pages.NodesAt(level) || theirs == OwnDigest(level, index))
+            if (theirs == OwnDigest(depth, index))
             {
                 continue;
             }
             if (theirs.IsZero)
             {
-                ClearBelow(level, index);
+                ClearBelow(depth, index);
             }
-            else if (arePages)
+            else if (depth == _pageDepth)
             {
                 wanted |= 1UL << i;
                 (digests ??= new Digest[PagedState.Fanout])[i] = theirs;
             }
             else
             {
-                _waiting.Push(new FetchItem { Level = level, Index = index, Digest = theirs });
+                _waiting.Push(new FetchItem { Level = depth - _rootDepth, Index = index, Depth = depth, Digest = theirs });
             }
         }
         if (wanted != 0)
         {
+            _pages.Reserve((parent * PagedState.Fanout) + BitOperations.Log2(wanted) + 1);
             _waiting.Push(new FetchItem
             {
-                Level = parent.Level,
-                Index = parent.Index,
+                Level = parentDepth - _rootDepth,
+                Index = parent,
                 Mask = wanted,
                 PageDigests = digests
             });
@@ -217,7 +260,8 @@ public sealed class StateTransfer
 
     public FetchAnswer OnData(in Data message)
     {
-        if (message.Checkpoint != Checkpoint || Find(_pages.Levels - 2, message.Family, pages: true) is not { } item)
+        if (message.Checkpoint != Checkpoint
+            || Find(_pageDepth - 1 - _rootDepth, message.Family, pages: true) is not { } item)
         {
             return default;
         }
@@ -261,10 +305,10 @@ public sealed class StateTransfer
     {
         _pages.InstallPage(page, content, digest);
         long index = page;
-        for (int level = _pages.Levels - 2; level >= 0; level--)
+        for (int depth = _pageDepth - 1; depth >= TopDepth; depth--)
         {
             index /= PagedState.Fanout;
-            if (!_above.Add((level, index)))
+            if (!_above.Add((depth, index)))
             {
                 return;
             }
@@ -272,13 +316,13 @@ public sealed class StateTransfer
     }
 
     /// <summary>A whole partition is zero at the checkpoint: no page need be fetched.</summary>
-    private void ClearBelow(int level, long index)
+    private void ClearBelow(int depth, long index)
     {
-        if (OwnDigest(level, index).IsZero)
+        if (OwnDigest(depth, index).IsZero)
         {
             return;
         }
-        if (level == _pages.Levels - 1)
+        if (depth == _pageDepth)
         {
             Span<byte> zeros = stackalloc byte[PagedState.PageBytes];
             zeros.Clear();
@@ -288,11 +332,7 @@ public sealed class StateTransfer
         }
         for (int i = 0; i < PagedState.Fanout; i++)
         {
-            long child = (index * PagedState.Fanout) + i;
-            if (child < _pages.NodesAt(level + 1))
-            {
-                ClearBelow(level + 1, child);
-            }
+            ClearBelow(depth + 1, (index * PagedState.Fanout) + i);
         }
     }
 
@@ -300,13 +340,19 @@ public sealed class StateTransfer
     /// The local digest of a partition. One above pages that an abandoned transfer installed has none yet; it gets a
     /// value that matches no digest, so that the walk descends into it.
     /// </summary>
-    private Digest OwnDigest(int level, long index)
+    private Digest OwnDigest(int depth, long index)
     {
-        if (level == _pages.Levels - 1)
+        // Above the local root, the first node is transparent and the others are zero.
+        int level = Math.Max(depth + _pages.AddedLevels, 0);
+        if (index >= _pages.NodesAt(level))
+        {
+            return default;
+        }
+        if (depth == _pageDepth)
         {
             return _pages.CurrentPageDigest(index);
         }
-        return _above.Contains((level, index)) ? Unknown : _pages.NodeDigestAt(_base, level, index);
+        return _above.Contains((depth, index)) ? Unknown : _pages.NodeDigestAt(_base, level, index);
     }
 
     private static readonly Digest Unknown = Digest.Read("no digest of SHA-256 is this text"u8);

@@ -39,7 +39,7 @@ internal sealed class DurableContent(SimFileSystem disk)
             _parts = [new(0), new(0)];
         }
         _readAt = (disk.Syncs, disk.Losses);
-        Span<byte> meta = stackalloc byte[StateMeta.SizeBytes];
+        Span<byte> meta = stackalloc byte[StateMeta.MaxBytes];
         int read = disk.FindDurable("state.meta")?.ReadDurable(0, meta) ?? 0;
         _checkpoint = StateMeta.Decode(meta[..read])?.Checkpoint ?? default;
         _log = new Generation(0);

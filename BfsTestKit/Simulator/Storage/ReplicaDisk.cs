@@ -161,7 +161,7 @@ internal sealed class ReplicaDisk
         using var state = new StateDisk(StartProcess(), Directory);
         if (random.PerMille(500) && !IsFull && StateMeta.Decode(state.ReadMeta()) is { Checkpoint.Value: > 0 } meta)
         {
-            var digests = new DigestFile(state, meta.Pages);
+            var digests = new DigestFile(state, meta.Layout);
             digests.Build(meta.Pages, onProgress: null);
             state.ReplaceMeta((meta with { Root = digests.Root, Used = meta.Pages }).Encode());
         }

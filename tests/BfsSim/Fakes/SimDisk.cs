@@ -39,6 +39,7 @@ internal sealed class SimDisk
         {
             foreach ((long page, byte[] content) in _pages)
             {
+                state.Reserve(page + 1);
                 state.InstallPage(page, content, PartitionTree.PageDigest(content));
             }
             state.TakeCheckpoint(SavedCheckpoint);
