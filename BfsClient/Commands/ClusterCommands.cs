@@ -37,6 +37,7 @@ internal static class ClusterCommands
         Stop(),
         Fingerprint(),
         SetCommand.Create(),
+        ResizeCommand.Create(),
         Administrator(),
     };
 

@@ -42,7 +42,7 @@ internal static class ClusterFields
     {
         "mode" => "a state cannot be used in another mode",
         "firstVersion" => "the first batches were executed in it; the replicas raise the version by themselves",
-        "serviceStateBytes" => "the size of a state cannot change",
+        "serviceStateBytes" => "the size of a state cannot change by an edit; a drive grows with bfs cluster resize",
         "slotsPerClient" or "spareClients" => "it determines the layout of the state",
         "ownerUid" or "ownerGid" or "sharedRoot" => "it is part of the initial state; use chown and chmod on the drive",
         "checkpointPeriod" or "logSize" => "the vote log and the recovery points in the state depend on it",

@@ -36,7 +36,7 @@ internal sealed record Authority(Digest Cluster, Administrators Administrators, 
 
     public Authority After(MemberChange change) => change.Kind switch
     {
-        ChangeKind.Settings or ChangeKind.Command => this,
+        ChangeKind.Settings or ChangeKind.Command or ChangeKind.Size => this,
         // An invitation does not outlive those who signed it.
         ChangeKind.Administrators => this with
         {

@@ -128,7 +128,7 @@ internal static class ChangeEncoding
     {
         ReadOnlySpan<byte> content = ContentOf(bytes);
         if (bytes.Length > MemberChange.MaxExtendedBytes || content.Length < StubBytes + Digest.SizeBytes
-            || bytes[44] > (byte)ChangeKind.Command || Digest.Read(bytes[StubBytes..]).IsZero)
+            || bytes[44] > (byte)ChangeKind.Size || Digest.Read(bytes[StubBytes..]).IsZero)
         {
             return null;
         }
@@ -160,6 +160,8 @@ internal static class ChangeEncoding
                 return ChangeOf.Withdrawal(fields.Int32());
             case ChangeKind.Command:
                 return ChangeOf.Command(bytes.ToArray());
+            case ChangeKind.Size:
+                return ChangeOf.Size(fields.Int64());
             case ChangeKind.Settings:
                 var settings = new Setting[fields.Byte()];
                 for (int i = 0; i < settings.Length; i++)
@@ -224,6 +226,9 @@ internal static class ChangeEncoding
                 break;
             case ChangeKind.Command:
                 writer.Write(change.Command.Span);
+                break;
+            case ChangeKind.Size:
+                writer.Write(change.SizeBytes);
                 break;
             case ChangeKind.Settings:
                 WriteList(writer, change.Settings, setting =>

@@ -24,6 +24,9 @@ internal enum ChangeKind : byte
 
     /// <summary>An operation for the service that no client may send, such as deleting a snapshot.</summary>
     Command = 7,
+
+    /// <summary>The service's region grows.</summary>
+    Size = 8,
 }
 
 /// <summary>A tunable setting, named and written as in the cluster file.</summary>
@@ -51,6 +54,8 @@ internal static class ChangeOf
 
     public static MemberChange Command(ReadOnlyMemory<byte> operation) =>
         Draft(ChangeKind.Command, NoPrincipal) with { Command = operation };
+
+    public static MemberChange Size(long bytes) => Draft(ChangeKind.Size, NoPrincipal) with { SizeBytes = bytes };
 
     public static MemberChange Withdrawal(int principal) => Draft(ChangeKind.Withdrawal, principal);
 

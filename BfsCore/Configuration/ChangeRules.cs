@@ -18,6 +18,7 @@ internal static class ChangeRules
         ChangeKind.Administrators => change.Administrators.FirstProblem(),
         ChangeKind.Command => change.Command.Length is 0 or > MemberChange.MaxCommandBytes
             ? $"a command has 1 to {MemberChange.MaxCommandBytes} bytes" : null,
+        ChangeKind.Size => members.SizeProblem(change.SizeBytes),
         ChangeKind.Withdrawal => OfPlace(change, members),
         ChangeKind.Address => OfPlace(change, members) ?? OfSizes(change) ?? OfReplica(change, members),
         _ => OfPlace(change, members) ?? OfSizes(change) ?? OfKeys(change)

@@ -27,6 +27,9 @@ public sealed partial record ClusterConfig
     /// <summary>The members as the cluster file names them, without later changes.</summary>
     internal ClusterConfig Founding => Before ?? this;
 
+    /// <summary>The size of the service's region. <see cref="ServiceStateBytes"/> remains the founding one.</summary>
+    internal long SizeBytes => Math.Max(ServiceStateBytes, GrownBytes);
+
     internal long LastNumber => Changes is [.., var last] ? last.Number : 0;
 
     internal Digest LastDigest => Changes is [.., var last] ? last.Digest : default;
@@ -42,6 +45,8 @@ public sealed partial record ClusterConfig
     internal byte[] EnvelopeSecret => [.. Founding.Administrators.Keys.SelectMany(a => a.PublicKey.ToArray())];
 
     private ClusterConfig? Before { get; init; }
+
+    private long GrownBytes { get; init; }
 
     /// <summary>As in <see cref="Authority"/>.</summary>
     private Digest Term { get; init; }
@@ -59,6 +64,7 @@ public sealed partial record ClusterConfig
             Clients = Founding.Clients,
             Administrators = Founding.Administrators,
             Term = default,
+            GrownBytes = 0,
             Invitations = [],
             Changes = [],
             Before = Founding,
@@ -83,6 +89,10 @@ public sealed partial record ClusterConfig
             {
                 config = TunableSettings.Apply(config, change.Settings);
             }
+            else if (change.Kind == ChangeKind.Size)
+            {
+                config = config with { GrownBytes = change.SizeBytes };
+            }
             else if (change.IsOfReplica || change.Kind == ChangeKind.Address)
             {
                 replicas[change.Principal] = ReplicaAfter(replicas[change.Principal], change);
@@ -103,6 +113,11 @@ public sealed partial record ClusterConfig
             Changes = applied,
         };
     }
+
+    /// <summary>Why the service's region cannot grow to this size, or null.</summary>
+    internal string? SizeProblem(long bytes) =>
+        bytes % 4096 != 0 || bytes > MaxServiceStateBytes ? "a size is a multiple of 4096 bytes, and at most 64 TiB"
+        : bytes <= SizeBytes ? $"the size is {SizeBytes} bytes already, and can only grow" : null;
 
     /// <summary>The change with this number, or null. There may be gaps.</summary>
     internal MemberChange? FindChange(long number)

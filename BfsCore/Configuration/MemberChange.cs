@@ -5,8 +5,8 @@ namespace BfsCore;
 
 /// <summary>
 /// A change that the administrators have decided: a new machine and key for a replica, a new client, a revocation, or
-/// since version 8 an address, settings, other administrators, or an invitation and what becomes of it. Each names its
-/// predecessor's digest, so that the changes form one chain (docs/protocol.md, "Members").
+/// since version 8 an address, settings, a size, a command, other administrators, or an invitation and what becomes of
+/// it. Each names its predecessor's digest, so that the changes form one chain (docs/protocol.md, "Members").
 /// </summary>
 public sealed record MemberChange
 {
@@ -66,6 +66,9 @@ public sealed record MemberChange
 
     /// <summary>The service executes it as an operation of <see cref="ClientId"/> 0.</summary>
     internal ReadOnlyMemory<byte> Command { get; init; }
+
+    /// <summary>The new size of the service's region.</summary>
+    internal long SizeBytes { get; init; }
 
     /// <summary>Those who take over.</summary>
     internal Administrators Administrators { get; init; } = Administrators.None;

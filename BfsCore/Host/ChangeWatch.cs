@@ -92,6 +92,11 @@ internal sealed class ChangeWatch(ClusterDirectory directory, ReplicaId id, Clus
             logger.LogInformation("{Name} is {Value} from now on; it was {Before}", setting.Name, setting.Get(applied),
                 setting.Get(_logged));
         }
+        if (applied.SizeBytes != _logged.SizeBytes)
+        {
+            logger.LogInformation("the size is {Bytes} bytes from now on; it was {Before}", applied.SizeBytes,
+                _logged.SizeBytes);
+        }
         _logged = applied;
     }
 }

@@ -24,6 +24,7 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
         Transfer,
         Client,
         Conflict,
+        Size,
     }
 
     /// <summary>Replicas also follow each other in a planned change; only one that finds a fault warns.</summary>
@@ -56,6 +57,9 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
 
     public void StateDiverged(SeqNum checkpoint) =>
         logger.LogError("the state at checkpoint {Checkpoint} differs from the other replicas'", checkpoint);
+
+    public void GrowthRefused(string reason) =>
+        Write(Kind.Size, LogLevel.Error, $"this replica does not propose the new size: {reason}");
 
     public void ClientSuspected(ClientId client, bool asPrimary) =>
         Write(Kind.Client, asPrimary ? LogLevel.Warning : LogLevel.Information, asPrimary

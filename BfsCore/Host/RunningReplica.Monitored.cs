@@ -43,7 +43,7 @@ internal sealed partial class RunningReplica
     private IReadOnlyList<string?> Describe(IReadOnlyList<long> pages)
     {
         long regionStart = Replica.StateBytes(_config) - _config.ServiceStateBytes;
-        StateRegion region = _storage.Pages.Window(regionStart, _config.ServiceStateBytes);
+        StateRegion region = _replica?.Region ?? _storage.Pages.Window(regionStart, _config.ServiceStateBytes);
         return _service.DescribePages?.Invoke(region, regionStart, [.. pages.Take(PageEvidence.MaxPages)]) ?? [];
     }
 

@@ -137,6 +137,8 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                     DamagedPageFound = OnDamagedPage,
                     StateDistrusted = _storage.OnDistrusted,
                     MembersChanged = change => MemberFiles.Keep(directory, change),
+                    // Only the drive: another service may place its data by the size of its region.
+                    ServiceGrows = service.Name is null,
                 };
                 (_engine, _counters) = (_replica, _replica.Counters);
                 _queries.Add(new SessionAnswers(_config, _replica, instance, store, signer, _transport, _loop));

@@ -189,6 +189,16 @@ public sealed class Replica : IServerEngine
         set => _core.Host.HoldsCheckpointsBack = value;
     }
 
+    /// <summary>Whether the service can use a larger region; if not, no change of size is proposed.</summary>
+    internal bool ServiceGrows
+    {
+        get => _core.Host.ServiceGrows;
+        init => _core.Host.ServiceGrows = value;
+    }
+
+    /// <inheritdoc cref="StateMachine.Region"/>
+    internal StateRegion? Region => _parts.Machine.Region;
+
     /// <summary>For the simulator's faulty replicas, which lie under their own keys.</summary>
     internal ReplicaKeys Keys => _core.Keys;
 
@@ -207,7 +217,7 @@ public sealed class Replica : IServerEngine
     /// <summary>Agreed wall-clock time of the last batch; 0 while there is no whole state.</summary>
     internal long AgreedClockNanos => _parts.Machine.TryRead(static machine => machine.Replies.Time.Clock);
 
-    /// <summary>Bytes of replicated memory that a cluster needs: the library's pages and the service's.</summary>
+    /// <summary>Bytes of replicated memory that a new cluster needs: the library's pages and the service's.</summary>
     public static long StateBytes(ClusterConfig config) => ReplyTable.SizeFor(config) + config.ServiceStateBytes;
 
     /// <summary>Before <see cref="RestoreLog"/>: the recovery monitor has restarted this replica.</summary>

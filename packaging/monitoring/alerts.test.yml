@@ -217,7 +217,7 @@ tests:
           - exp_labels: {severity: warning, job: bfs, instance: a, check: space}
             exp_annotations:
               summary: The drive is nearly full.
-              remedy: Remove files, or copy them to a larger drive.
+              remedy: Remove files, or enlarge the drive with bfs cluster resize.
       - {alertname: BfsSpaceLow, eval_time: 16m}
 
   - name: BfsInodesLow

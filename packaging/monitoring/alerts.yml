@@ -81,7 +81,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The drive is nearly full.
-          remedy: Remove files, or copy them to a larger drive.
+          remedy: Remove files, or enlarge the drive with bfs cluster resize.
 
       - alert: BfsInodesLow
         expr: bfs_health_check{check="inodes"} == 1

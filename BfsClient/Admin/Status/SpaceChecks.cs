@@ -18,7 +18,7 @@ internal static class SpaceChecks
 
     public static HealthCheck Space(ClusterStatus status)
     {
-        const string remedy = "remove files, or copy them to a larger drive (bfs cluster init --size)";
+        const string remedy = "remove files, or enlarge the drive (bfs cluster resize)";
         var found = new Findings(CheckNames.Space);
         if (status.Usage is not { } usage)
         {
@@ -38,7 +38,7 @@ internal static class SpaceChecks
 
     public static HealthCheck Inodes(ClusterStatus status)
     {
-        const string remedy = "remove files, or pack small ones into archives";
+        const string remedy = "remove files, pack small ones into archives, or run bfs cluster resize";
         var found = new Findings(CheckNames.Inodes);
         if (status.Usage is not { Inodes: > 0 } usage)
         {

@@ -39,6 +39,9 @@ internal interface IReplicaEvents
     /// <summary>The others agree on another digest of this checkpoint.</summary>
     void StateDiverged(SeqNum checkpoint) { }
 
+    /// <summary>This replica does not propose a signed change of the size.</summary>
+    void GrowthRefused(string reason) { }
+
     /// <summary>Some replicas cannot authenticate the client's requests: it must sign them.</summary>
     /// <param name="asPrimary">A backup goes by its own keys alone, and errs whenever it has restarted.</param>
     void ClientSuspected(ClientId client, bool asPrimary) { }

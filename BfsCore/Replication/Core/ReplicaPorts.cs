@@ -14,4 +14,5 @@ internal sealed class HostCallbacks
     public Action? StateDistrusted { get; set; }
     public Action<MemberChange>? MembersChanged { get; set; }
     public Func<bool> HoldsCheckpointsBack { get; set; } = () => false;
+    public bool ServiceGrows { get; set; } = true;
 }

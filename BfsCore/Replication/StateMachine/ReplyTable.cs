@@ -10,8 +10,8 @@ namespace BfsCore.Replication;
 /// result (§2.3.3, §5.5). They are under the Merkle root, so exactly-once execution survives state transfer and
 /// rollback (pitfalls 6 and 26).
 ///
-/// Page 0 holds agreed time, the version, each replica's last recovery and space limit, and the last member change.
-/// Then comes a 512-byte record per slot, with short results inline; then a sparse 64 KB area per slot for long
+/// Page 0 holds agreed time, the version, the size, each replica's last recovery and space limit, and the last member
+/// change. Then comes a 512-byte record per slot, with short results inline; then a sparse 64 KB area per slot for long
 /// results. No result fills an area: the ends of a client's first two areas hold its verifiers.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
@@ -41,6 +41,7 @@ public sealed class ReplyTable
         // Zero before version 8.
         public long ClockNanos;
         public long ElapsedNanos;
+        public long GrownBytes;
     }
 
     /// <summary>
@@ -150,6 +151,13 @@ public sealed class ReplyTable
     {
         get => Math.Max(_region.Get<Header>(0).Version, _firstVersion);
         set => _region.Modify<Header>(0).Version = value;
+    }
+
+    /// <summary>The size of the service's region; zero while it is the cluster file's.</summary>
+    internal long GrownBytes
+    {
+        get => _region.Get<Header>(0).GrownBytes;
+        set => _region.Modify<Header>(0).GrownBytes = value;
     }
 
     public Recovery LastRecovery(ReplicaId replica) =>

@@ -67,6 +67,9 @@ internal sealed class StateMachine
     /// <summary>The last reply of each slot, and agreed time: part of the state.</summary>
     public ReplyTable Replies { get; }
 
+    /// <summary>The region that the service has open; null while it has none.</summary>
+    public StateRegion? Region { get; private set; }
+
     /// <summary>The tunable settings according to the state: the only ones that execution may use.</summary>
     public ClusterConfig Settings => _members.InForce;
 
@@ -163,12 +166,14 @@ internal sealed class StateMachine
         {
             RequireKnownVersion();
             _members.Follow(Replies.Members.Digest);
+            // Until the signed changes are known, the state's own record of the size has to do.
+            OpenRegion(!_members.Missing.IsZero && _config.Founding.SizeProblem(Replies.GrownBytes) is null
+                ? Replies.GrownBytes : _members.InForce.SizeBytes);
             if (_isOpen)
             {
                 _service.StateReplaced();
                 return;
             }
-            _service.Open(_pages.Window(ReplyTable.SizeFor(_config), _config.ServiceStateBytes));
         }
         catch (DamagedStateException)
         {
@@ -180,6 +185,33 @@ internal sealed class StateMachine
         {
             _pages.AmendFirstCheckpoint();
         }
+    }
+
+    /// <summary>Passes the service a region of this size, unless it has one.</summary>
+    private void OpenRegion(long size)
+    {
+        if (size != Region?.SizeBytes)
+        {
+            Region = null;
+            StateRegion region = _pages.ServiceWindow(ReplyTable.SizeFor(_config), size, _config.ServiceStateBytes);
+            _service.Open(region);
+            Region = region;
+        }
+    }
+
+    /// <summary>Makes room for a larger region, without any effect on the state.</summary>
+    /// <exception cref="StateGrowthException">This replica cannot.</exception>
+    public void Reserve(long sizeBytes) =>
+        _pages.Reserve((ReplyTable.SizeFor(_config) + sizeBytes) / PagedState.PageBytes);
+
+    /// <summary>Executes a change of the size: the service gets its new region, and a step to take it over.</summary>
+    /// <exception cref="DamagedStateException">As for <see cref="Execute"/>.</exception>
+    /// <exception cref="StateGrowthException">This replica cannot continue.</exception>
+    public void Grow(long sizeBytes)
+    {
+        Replies.GrownBytes = sizeBytes;
+        OpenRegion(sizeBytes);
+        ExecuteOrdered(default, null, default);
     }
 
     /// <summary>

@@ -1,4 +1,5 @@
 using BfsCore.Messages;
+using BfsCore.State;
 
 namespace BfsCore.Replication;
 
@@ -15,13 +16,20 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
     private const int ChecksPerPeriod = 16;
     private const long CheckPeriodMicros = 100_000;
 
+    /// <summary>Anybody can repeat a signed change, and an attempt to grow syncs files.</summary>
+    private const long GrowthRetryMicros = 5_000_000;
+
     private readonly AnswerBudget _checks = new(1, ChecksPerPeriod, ChecksPerPeriod, CheckPeriodMicros);
 
     /// <summary>What a command has sent, until it is executed.</summary>
     private MemberChange? _proposed;
     private (ulong Counter, byte[] Message) _request;
+    private (Digest Change, long UntilMicros) _refusedGrowth;
 
     public long DeadlineMicros { get; private set; } = long.MaxValue;
+
+    /// <summary>For a rescue without the cluster file, which has no keys: decides which changes execute.</summary>
+    public Predicate<MemberChange>? AcceptsInstead { get; set; }
 
     /// <summary>Execution waits while the state names a change that is unknown here; others are asked for it.</summary>
     public void ScheduleFetch()
@@ -146,6 +154,11 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
             machine.ExecuteCommand(change.Command.Span);
             leases.Executed(LeaseTable.NoClient);
         }
+        if (change.Kind == ChangeKind.Size)
+        {
+            machine.Grow(change.SizeBytes);
+            leases.Executed(LeaseTable.NoClient);
+        }
         if (change.Kind is ChangeKind.Member or ChangeKind.Acceptance)
         {
             // A revoked client may have cached results.
@@ -160,12 +173,39 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         {
             return;
         }
-        if (IsAuthorized(change))
+        if (!IsAuthorized(change))
+        {
+            core.Inbox.Drop(DropReason.BadSignature);
+        }
+        else if (change.Kind != ChangeKind.Size || TryReserve(change))
         {
             Propose(change, core.NowMicros);
-            return;
         }
-        core.Inbox.Drop(DropReason.BadSignature);
+    }
+
+    /// <summary>A size that no replica can hold would stop them for good, so each grows before it proposes.</summary>
+    private bool TryReserve(MemberChange change)
+    {
+        if (_refusedGrowth.Change == change.Digest && core.NowMicros < _refusedGrowth.UntilMicros)
+        {
+            return false;
+        }
+        string problem = "this service's state keeps its size";
+        try
+        {
+            if (core.Host.ServiceGrows)
+            {
+                machine.Reserve(change.SizeBytes);
+                return true;
+            }
+        }
+        catch (StateGrowthException e)
+        {
+            problem = e.Message;
+        }
+        _refusedGrowth = (change.Digest, core.NowMicros + GrowthRetryMicros);
+        core.Events.GrowthRefused(problem);
+        return false;
     }
 
     private void Propose(MemberChange change, long dueMicros) =>
@@ -227,8 +267,8 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
 
     private MemberChange? ReadNext(in Request request) =>
         MemberRequest.TryParse(request.Operation, out ReadOnlySpan<byte> bytes)
-        && MemberChange.TryParse(bytes, out MemberChange change) && IsNext(change) && IsAuthorized(change)
-            ? change : null;
+        && MemberChange.TryParse(bytes, out MemberChange change)
+        && (AcceptsInstead?.Invoke(change) ?? (IsNext(change) && IsAuthorized(change))) ? change : null;
 
     /// <summary>Other replicas requested the same change; a correct primary will not order those requests.</summary>
     private void RemoveWaitingRequests()

@@ -66,7 +66,7 @@ internal sealed class KeyValueService : IService
     /// <summary>The page of a key, or the free one where it belongs; negative when the map is full.</summary>
     private long Find(ReadOnlySpan<byte> key)
     {
-        long pages = _state.SizeBytes / PagedState.PageBytes;
+        long pages = _state.FoundingBytes / PagedState.PageBytes;
         ulong hash = Hash(key);
         for (long i = 0; i < pages; i++)
         {

@@ -60,7 +60,8 @@ public sealed class ChangeEncodingTests
     public void Damage_to_any_byte_or_to_the_length_is_noticed()
     {
         ClusterConfig members = s_founding;
-        foreach (MemberChange change in OneOfEachKind().Changes)
+        foreach (MemberChange change in OneOfEachKind().Make(ChangeOf.Command("abc"u8.ToArray()), Bob)
+            .Make(ChangeOf.Size(1L << 41), Bob).Changes)
         {
             Authority authority = members.Authority;
             bool Passes(byte[] bytes) =>
@@ -102,6 +103,34 @@ public sealed class ChangeEncodingTests
         Administrator longer = successors.Keys[0] with { Name = successors.Keys[0].Name + "x" };
         Assert.Contains("113 bytes together",
             (successors with { Keys = [longer, .. successors.Keys.Skip(1)] }).FirstProblem());
+    }
+
+    [Fact]
+    public void The_largest_command_fits_with_all_signatures()
+    {
+        int[] keys = [.. Enumerable.Range(40, Administrators.MaxCount)];
+        ClusterConfig members = Found(Board(keys.Length, keys));
+        byte[] command = [.. Enumerable.Range(0, MemberChange.MaxCommandBytes).Select(i => (byte)i)];
+        MemberChange change = members.Make(ChangeOf.Command(command), keys).Changes[0];
+        Assert.True(MemberChange.TryParse(change.Bytes.Span, out MemberChange read));
+        Assert.Equal(command, read.Command.ToArray());
+        Assert.Equal(7, read.Signatures.Count);
+
+        Assert.Equal(RefusalReason.Invalid, members.Refuses(members.Sign(ChangeOf.Command(new byte[577]), keys)));
+        Assert.Equal(RefusalReason.Invalid, members.Refuses(members.Sign(ChangeOf.Command(default), keys)));
+    }
+
+    [Fact]
+    public void A_command_and_a_size_are_frozen_and_leave_invitations_open()
+    {
+        ClusterConfig members = s_founding.Make(Invitation(), Ann, Bob)
+            .Make(ChangeOf.Command("abc"u8.ToArray()), Ann, Bob).Make(ChangeOf.Size(1L << 41), Ann, Eve);
+        Assert.Equal(["07005300" + "616263", "08005800" + "0000000000020000"], members.Changes.Skip(1)
+            .Select(ChangeEncoding.Content).Select(bytes => Convert.ToHexString([.. bytes[44..48], .. bytes[80..]])));
+        Assert.Single(members.Invitations);
+        Assert.Equal((1L << 41, 16L << 30), (members.SizeBytes, members.After([]).SizeBytes));
+        Assert.Equal(ClusterFile.Serialize(s_founding), ClusterFile.Serialize(members.Founding));
+        Assert.Equal(RefusalReason.Invalid, members.Refuses(members.Sign(ChangeOf.Size(1L << 40), Ann, Bob)));
     }
 
     [Fact]
