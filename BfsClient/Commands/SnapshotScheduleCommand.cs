@@ -15,7 +15,7 @@ internal sealed class SnapshotScheduleCommand
     [
         .. DriveCommandText.Periods.Select(DriveCommandText.Of).Select(period => new Option<uint?>("--" + period)
         {
-            Description = $"Keep so many {period} snapshots; with 0, take none",
+            Description = $"Keep so many {period} snapshots; with 0, none is taken and none expires",
             HelpName = "N",
         }),
     ];
@@ -31,7 +31,7 @@ internal sealed class SnapshotScheduleCommand
 
     private readonly Option<bool> _off = new("--off")
     {
-        Description = "Set the counts that are not named to 0, so that their snapshots expire; the minimum age stays",
+        Description = "Take no more snapshots for the periods that are not named; the minimum age stays",
     };
 
     private readonly Option<bool> _json = new("--json") { Description = "Show the schedule as JSON" };

@@ -70,12 +70,15 @@ internal static partial class ScheduleRules
         _ => 7 * TimeSpan.SecondsPerDay,
     };
 
-    /// <summary>The scheduled snapshots that are not among the newest of any of their periods.</summary>
+    /// <summary>
+    /// The scheduled snapshots that are not among the newest of any of their periods. One that is off keeps them all.
+    /// </summary>
     private static IEnumerable<SnapshotInfo> Surplus(SnapshotList list, SnapshotSchedule schedule)
     {
         SnapshotInfo[] scheduled = [.. list.Snapshots.Where(s => s.Periods != SnapshotPeriods.None && !s.IsDeleted)];
         return scheduled.Except(DriveCommandText.Periods.SelectMany(period =>
-            scheduled.Where(s => (s.Periods & period) != 0).TakeLast(schedule.KeptOf(period))));
+            scheduled.Where(s => (s.Periods & period) != 0)
+                .TakeLast(schedule.KeptOf(period) is > 0 and var kept ? kept : scheduled.Length)));
     }
 
     // No "m", which is minutes to some and months to others, and no "1.000", which is one or a thousand.

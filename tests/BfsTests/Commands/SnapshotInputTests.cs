@@ -88,7 +88,7 @@ public sealed class SnapshotInputTests
         string Risks(SnapshotSchedule next) => string.Join('\n', ScheduleRules.Risks(list, next));
 
         Assert.Equal("", Risks(now with { Hourly = 24, KeepNanos = 30 * Day }));
-        Assert.Equal("", Risks(now with { KeepNanos = 0 }));
+        Assert.Equal("", Risks(default));
         Assert.Contains("for 700 days", Risks(now with { KeepNanos = 700 * Day }), StringComparison.Ordinal);
         Assert.StartsWith("10080 scheduled", Risks(now with { Minutely = 5 }), StringComparison.Ordinal);
         Assert.Contains("2 of the present snapshots expire, from auto-2 on", Risks(now with { Hourly = 1 }),
