@@ -7,13 +7,14 @@ namespace BfsReplica.Commands;
 /// <summary>What "bfs fsck" or "bfs rescue" has found in a replica's directory.</summary>
 internal sealed record Report
 {
-    public Report(string directory, OfflineDrive drive, DriveWalk walk)
+    public Report(string directory, OfflineDrive drive, DriveWalk walk, SavedSnapshots snapshots)
     {
         (Directory, IsRunning, Saved, Seq) = (directory, drive.IsRunning, drive.Saved, drive.Seq);
         (Uncommitted, Digest, Checkpoint) = (drive.Uncommitted, drive.Digest, drive.Checkpoint);
         (PagesChecked, DamagedPageCount) = (drive.PagesChecked, drive.Damaged.Count);
-        (Totals, DamagedFiles, Findings) = (walk.Totals, walk.Damaged, drive.Findings);
-        TimeNanos = drive.TimeNanos;
+        (Totals, DamagedFiles, Snapshots, TimeNanos) = (walk.Totals, walk.Damaged, snapshots.All, drive.TimeNanos);
+        Findings = !snapshots.AreTablesDamaged ? drive.Findings : [.. drive.Findings, new Finding(Severity.Damage,
+            "the snapshots' tables are damaged: snapshots may be missing, and any file in one may be wrong")];
     }
 
     public string Directory { get; }
@@ -30,6 +31,15 @@ internal sealed record Report
     public IReadOnlyList<DamagedFile> DamagedFiles { get; }
     public IReadOnlyList<Finding> Findings { get; init; }
 
+    /// <summary>Oldest first.</summary>
+    public IReadOnlyList<SavedSnapshot> Snapshots { get; }
+
+    /// <summary>The one that the archive and <see cref="Totals"/> are of; null for the live files.</summary>
+    public SavedSnapshot? Rescued { get; init; }
+
+    /// <summary>With paths in /.snapshots. Only a check looks for them.</summary>
+    public IReadOnlyList<DamagedFile> DamagedInSnapshots { get; init; } = [];
+
     /// <summary>The first damaged pages, with what each belongs to.</summary>
     public IReadOnlyList<(long Page, string Owner)> DamagedPages { get; init; } = [];
 
@@ -45,7 +55,8 @@ internal sealed record Report
     /// <summary>The files are not what the replica wrote.</summary>
     public bool HasDamagedStorage => DamagedPageCount > 0 || Findings.Any(f => f.Severity == Severity.Damage);
 
-    public bool IsDamaged => HasDamagedStorage || DamagedFiles.Count > 0 || InconsistencyCount > 0;
+    public bool IsDamaged =>
+        HasDamagedStorage || DamagedFiles.Count > 0 || DamagedInSnapshots.Count > 0 || InconsistencyCount > 0;
 
     public bool IsIncomplete => Findings.Any(f => f.Severity == Severity.Incomplete);
 }

@@ -8,7 +8,10 @@ internal sealed record ReportJson(string Directory, bool Running, bool Damaged, 
     DateTime? Time, string Digest, long? ImageBatch, long UncommittedBatches, long? Checkpoint,
     string? CheckpointDigest, long Files, long Directories, long Bytes, long PagesVerified, long DamagedPageCount,
     IReadOnlyList<PageJson> DamagedPages, IReadOnlyList<DamagedFile> DamagedFiles, long? InconsistencyCount,
-    IReadOnlyList<string> Inconsistencies, IReadOnlyList<FindingJson> Findings, string Verdict);
+    IReadOnlyList<string> Inconsistencies, IReadOnlyList<FindingJson> Findings, string? Snapshot,
+    IReadOnlyList<SnapshotJson> Snapshots, string Verdict);
+
+internal sealed record SnapshotJson(string Name, DateTime Time);
 
 internal sealed record PageJson(long Page, string Owner);
 

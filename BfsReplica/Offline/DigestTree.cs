@@ -23,7 +23,7 @@ internal sealed class DigestTree
             foreach (long parent in _levels[level + 1].Select(node => TreeLayout.ParentOf(node.Index)).Distinct())
             {
                 Read(level + 1, parent * TreeLayout.Fanout, children);
-                _levels[level].Add((parent, NodeDigest(level, parent, children)));
+                _levels[level].Add((parent, NodeDigest(layout, level, parent, children)));
             }
         }
     }
@@ -40,8 +40,8 @@ internal sealed class DigestTree
         }
     }
 
-    public static Digest NodeDigest(int level, long index, ReadOnlySpan<Digest> children) =>
-        PartitionTree.NodeDigest(level, index, MemoryMarshal.AsBytes(children));
+    public static Digest NodeDigest(TreeLayout layout, int level, long index, ReadOnlySpan<Digest> children) =>
+        layout.NodeDigest(level, index, MemoryMarshal.AsBytes(children));
 
     /// <summary>The digests of consecutive nodes.</summary>
     public void Read(int level, long first, Span<Digest> digests)

@@ -11,7 +11,9 @@ internal static unsafe class PrivateState
 {
     public static PagedState Map(VerifiedImage image, SeqNum checkpoint)
     {
-        var state = new PagedState(image.Image.Layout, checkpoint, new Pages(image), new Digests(image));
+        TreeLayout saved = image.Image.Layout;
+        var state = new PagedState(saved, checkpoint, new Pages(image, saved), new Digests(image, saved));
+        state.Grower = grown => state.MoveTo(grown, new Pages(image, grown), () => new Digests(image, grown));
         // Turns the lazy verification off: the damage is known, and an access to it is to go on.
         state.ExpectZerosFrom(0);
         return state;
@@ -21,10 +23,10 @@ internal static unsafe class PrivateState
     {
         private readonly SparseMemory _memory;
 
-        public Pages(VerifiedImage verified)
+        public Pages(VerifiedImage verified, TreeLayout layout)
         {
             SavedImage image = verified.Image;
-            _memory = new SparseMemory(image.Meta.Pages * PageBytes);
+            _memory = new SparseMemory(layout.Pages * PageBytes);
             long mapped = Math.Min(image.Meta.Used, (image.File.Length + PageBytes - 1) / PageBytes);
             if (!image.File.TryMap(Memory, mapped * PageBytes, 0))
             {
@@ -74,9 +76,10 @@ internal static unsafe class PrivateState
         private readonly TreeLayout _layout;
         private readonly SparseMemory _memory;
 
-        public Digests(VerifiedImage image)
+        /// <param name="layout">The image's, or a larger one, whose further levels only pass the root on.</param>
+        public Digests(VerifiedImage image, TreeLayout layout)
         {
-            (_image, _layout) = (image, image.Image.Layout);
+            (_image, _layout) = (image, layout);
             _memory = new SparseMemory(_layout.SizeBytes);
             *(Digest*)(Memory + _layout.OffsetOf(0, 0)) = image.Tree.Root;
         }
@@ -97,7 +100,8 @@ internal static unsafe class PrivateState
             }
             else
             {
-                _image.Tree.Read(level, first, MemoryMarshal.Cast<byte, Digest>(digests));
+                int savedLevel = Math.Max(0, level - (_layout.Levels - _image.Image.Layout.Levels));
+                _image.Tree.Read(savedLevel, first, MemoryMarshal.Cast<byte, Digest>(digests));
             }
             digests.CopyTo(new Span<byte>(Memory + offset, digests.Length));
         }

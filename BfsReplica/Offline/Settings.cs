@@ -26,11 +26,15 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
             cluster is null || image.Meta.Cluster.IsZero ? null : Path.Combine(cluster, "cluster.json"),
         ];
         ClusterConfig[] found = [.. paths.Select(TryRead).OfType<ClusterConfig>().Where(config =>
-            Replica.StateBytes(config) == image.Meta.Pages * PageBytes
-            && (image.Meta.Cluster.IsZero || image.Meta.Cluster == config.Identity()))];
+            Fits(config, image) && (image.Meta.Cluster.IsZero || image.Meta.Cluster == config.Identity()))];
         return found.Length == 0 ? new Settings(Guess(image, log), [], IsGuessed: true)
             : new Settings(found[0].Founding, [.. found.SelectMany(config => config.Changes)], IsGuessed: false);
     }
+
+    /// <summary>Without state.meta, only the superblock tells whether a longer image has grown from this size.</summary>
+    private static bool Fits(ClusterConfig config, SavedImage image) =>
+        FoundingBytesAt(image, ReplyTable.SizeFor(config)) is { } bytes && !image.KnowsFoundingSize
+            ? bytes == config.ServiceStateBytes : Replica.StateBytes(config) == image.Meta.FoundingPages * PageBytes;
 
     private static ClusterConfig? TryRead(string? path)
     {
@@ -46,20 +50,20 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
 
     private static ClusterConfig Guess(SavedImage image, SavedLog log)
     {
-        long stateBytes = image.Meta.Pages * PageBytes;
+        long stateBytes = image.Meta.FoundingPages * PageBytes;
         int[] possible = [.. Enumerable.Range(1, MaxSlots).TakeWhile(n => TableBytes(n) <= stateBytes - (1 << 20))];
         if (possible.Length == 0)
         {
             throw new OfflineException("state.image is too short for a drive");
         }
-        var page = new byte[PageBytes];
-        int slots = possible.FirstOrDefault(n => HasSuperblockAt(image, TableBytes(n), page));
+        int slots = possible.FirstOrDefault(n => FoundingBytesAt(image, TableBytes(n)) is not null);
         if (slots == 0)
         {
             // The drive was never saved, or its superblock is damaged. People choose round sizes.
             slots = possible.MaxBy(n => n % UsualSlots == 0 ? long.TrailingZeroCount(stateBytes - TableBytes(n)) : 0);
         }
         int perClient = Enumerable.Range(1, UsualSlots).Last(n => slots % n == 0);
+        var page = new byte[PageBytes];
         image.ReadPages(0, page);
         var config = new ClusterConfig
         {
@@ -67,8 +71,10 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
             Clients = [.. Enumerable.Range(Limits.FirstClientId, slots / perClient)
                 .Select(id => new ClientInfo(new ClientId(id), "", new byte[65], RootSquash: false, []))],
             SlotsPerClient = perClient,
-            ServiceStateBytes = stateBytes - TableBytes(slots),
+            ServiceStateBytes = FoundingBytesAt(image, TableBytes(slots)) ?? stateBytes - TableBytes(slots),
             MaxBatchRequests = 1024,
+            // Without one, the service would refuse the snapshots in the log.
+            Administrator = new byte[65],
             // These matter only if the root directory was never saved. Its owner is unknown, and must be able to write.
             SharedRoot = true,
             FirstVersion = ReplyTable.BeganWithSeparateClocks(page) ? ProtocolFeatures.SeparateClocks : 0,
@@ -78,14 +84,20 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
 
     private static long TableBytes(int slots) => ReplyTable.SizeFor(clients: 1, slots);
 
-    private static bool HasSuperblockAt(SavedImage image, long offset, byte[] page)
+    /// <returns>The founding size of the drive that begins at an offset; null if no superblock is there.</returns>
+    private static long? FoundingBytesAt(SavedImage image, long offset)
     {
+        Span<byte> page = stackalloc byte[PageBytes];
         image.ReadPages(offset / PageBytes, page);
-        ref readonly Superblock super = ref MemoryMarshal.AsRef<Superblock>(page.AsSpan());
-        var layout = VolumeLayout.For((image.Meta.Pages * PageBytes) - offset);
-        return super.Magic == Superblock.ExpectedMagic && super.DataPage == layout.DataPage
-            && super.BlockCount == layout.NarrowBlockCount;
+        ref readonly Superblock super = ref MemoryMarshal.AsRef<Superblock>(page);
+        long rest = (image.Meta.FoundingPages * PageBytes) - offset;
+        long stated = ((long)super.DataPage + super.BlockCount) * PageBytes;
+        return super.Magic != Superblock.ExpectedMagic ? null : IsOfSize(super, rest) ? rest
+            : !image.KnowsFoundingSize && stated < rest && IsOfSize(super, stated) ? stated : null;
     }
+
+    private static bool IsOfSize(in Superblock super, long bytes) => VolumeLayout.For(bytes) is { Fits: true } layout
+        && super.DataPage == layout.DataPage && super.BlockCount == layout.NarrowBlockCount;
 
     /// <summary>The layout of a logged batch gives the number of replicas, and the mode.</summary>
     private static ClusterConfig WithReplicas(ClusterConfig config, SavedLog log)

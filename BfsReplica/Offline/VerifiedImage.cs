@@ -109,7 +109,8 @@ internal sealed class VerifiedImage : IDisposable
 
     private void Add(List<(long, Digest)> nodes, long family, Digest[] pages)
     {
-        if (DigestTree.NodeDigest(Image.Layout.PageLevel - 1, family, pages) is { IsZero: false } digest)
+        if (DigestTree.NodeDigest(Image.Layout, Image.Layout.PageLevel - 1, family, pages)
+            is { IsZero: false } digest)
         {
             nodes.Add((family, digest));
         }

@@ -6,8 +6,8 @@ using BfsReplica.Snfsd;
 namespace BfsReplica.Rescue;
 
 /// <summary>
-/// Lists a drive that may be damaged, each directory before its entries. Every path occurs once, and only directories
-/// have entries below them. Files that no path reaches follow in lost+found, named by their inodes.
+/// Lists a drive or a snapshot that may be damaged, each directory before its entries. Every path occurs once, and only
+/// directories have entries below them. Files that no path reaches follow in lost+found, named by their inodes.
 /// </summary>
 /// <param name="isDamagedAt">Whether the page at an offset of the region fails its digest.</param>
 internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> isDamagedAt) : IDisposable
@@ -76,14 +76,14 @@ internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> 
         if (_linked.TryGetValue(number, out (byte[] Path, string? Problems) first))
         {
             Report(path, first.Problems);
-            return new DriveEntry(path, volume.GetInode(number)) { LinkTo = first.Path };
+            return new DriveEntry(path, _reader.Peek(number)) { LinkTo = first.Path };
         }
         if (_visited.Contains(number))
         {
             Report(path, $"left out: inode {number} has another name already, or is invalid");
             return null;
         }
-        bool isDirectory = number >= 1 && number <= volume.Layout.InodeCount && volume.GetInode(number).IsDirectory;
+        bool isDirectory = _reader.Peek(number).IsDirectory;
         if (number == Root && !isDirectory)
         {
             Report(path, "the root directory is lost");
@@ -129,16 +129,26 @@ internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> 
         }
     }
 
-    private IEnumerable<DriveEntry> Lost(Func<Inode, bool> isWanted) => used.Inodes()
-        .Where(number => IsLost(number) && isWanted(volume.GetInode(number)))
+    private IEnumerable<DriveEntry> Lost(Func<Inode, bool> isWanted) => MayBeLost()
+        .Where(number => IsLost(number) && isWanted(_reader.Peek(number)))
         .SelectMany(number => Adopt(number, path => Report(path, "its name is lost")).Concat(TooDeep()));
 
+    /// <summary>A snapshot is searched only after damage, and by number, as any page may be impossible to find.</summary>
+    private IEnumerable<uint> MayBeLost()
+    {
+        IEnumerable<uint> numbers = volume.SnapshotId == 0 ? used.Inodes()
+            : Enumerable.Range(1, _damaged.Count > 0 ? (int)volume.LastInode : 0).Select(number => (uint)number);
+        foreach (uint number in numbers)
+        {
+            yield return number;
+        }
+    }
+
     private bool IsLost(uint number) =>
-        !_visited.Contains(number) && volume.GetInode(number) is { IsPlausible: true, Nlink: > 0 } inode
+        !_visited.Contains(number) && _reader.Peek(number) is { IsPlausible: true, Nlink: > 0 } inode
         && (number != Root || inode.IsDirectory);
 
-    private bool IsLostDirectory(uint number) => number >= 1 && number <= volume.Layout.InodeCount && IsLost(number)
-        && volume.GetInode(number).IsDirectory;
+    private bool IsLostDirectory(uint number) => IsLost(number) && _reader.Peek(number).IsDirectory;
 
     /// <summary>Lists an inode, and what is below it, in lost+found.</summary>
     private IEnumerable<DriveEntry> Adopt(uint number, Action<byte[]> onPath)

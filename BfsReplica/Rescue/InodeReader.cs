@@ -1,3 +1,4 @@
+using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.State;
 using BfsReplica.Snfsd;
@@ -24,6 +25,23 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
     private readonly List<string> _problems = [];
     private int _shared;
 
+    /// <summary>What the service's own code throws if a snapshot's tables lead nowhere.</summary>
+    public static bool IsOfInvalidStructure(Exception e) =>
+        e is BfsAssertException or ArgumentException or IndexOutOfRangeException or OverflowException;
+
+    /// <returns>A free inode if the number is invalid, or a snapshot's page cannot be found.</returns>
+    public Inode Peek(uint number)
+    {
+        try
+        {
+            return number >= 1 && number <= volume.Layout.InodeCount ? volume.GetInode(number) : default;
+        }
+        catch (Exception e) when (IsOfInvalidStructure(e))
+        {
+            return default;
+        }
+    }
+
     /// <summary>The problems since the last call; null if there were none.</summary>
     public string? TakeProblems()
     {
@@ -35,8 +53,7 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
     /// <returns>Null if nothing can be made of it.</returns>
     public DriveEntry? Read(byte[] path, uint number)
     {
-        if (number < 1 || number > volume.Layout.InodeCount
-            || volume.GetInode(number) is not { IsPlausible: true } inode
+        if (Peek(number) is not { IsPlausible: true } inode
             || (!inode.IsDirectory && inode.Size > BlockMap.MaxBlocks * Volume.BlockBytes))
         {
             Note($"left out: inode {number} is free or invalid");
@@ -171,6 +188,11 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
             Note("parts are missing: it has invalid block numbers");
             return false;
         }
+        if (!CanFind(block))
+        {
+            Note("parts are missing: the snapshots' table does not lead to them");
+            return false;
+        }
         if (isDamagedAt(volume.OffsetOf(block)))
         {
             Note($"{role} is damaged");
@@ -183,6 +205,18 @@ internal sealed class InodeReader(Volume volume, Func<long, bool> isDamagedAt) :
         }
         _read.Add(block);
         return true;
+    }
+
+    private bool CanFind(long block)
+    {
+        try
+        {
+            return !volume.Block(block).IsEmpty;
+        }
+        catch (Exception e) when (IsOfInvalidStructure(e))
+        {
+            return false;
+        }
     }
 
     private void Note(string problem)

@@ -20,9 +20,9 @@ public sealed class LastReplicaTests : IDisposable
     public void Dispose() => _cluster.Dispose();
 
     [Fact]
-    public void Every_synced_file_comes_back_with_its_attributes()
+    public void Every_synced_file_comes_back_with_its_attributes_and_so_does_a_snapshot()
     {
-        string drive = _cluster.Start("--size", "64M").Mount();
+        string drive = _cluster.Start("--size", "64M").Mount("drive", "-o", "xattr");
         string expected = _cluster.Work(drive, $"""
             mkdir folder; seq 300000 > folder/numbers; ln folder/numbers hard; ln -s folder/numbers soft
             setfattr -n user.note -v text folder/numbers; setfacl -m u:1234:rw folder/numbers
@@ -31,9 +31,16 @@ public sealed class LastReplicaTests : IDisposable
             sync . folder hard sparse
             {Describe}
             """);
+        _cluster.Bfs("snapshot", "create", "before").Succeeded();
+        _cluster.Bfs("cluster", "resize", "128M").Succeeded();
+        string later = _cluster.Work(drive, $"""
+            rm hard folder/1*; seq 7 > folder/numbers; sync . folder folder/numbers
+            {Describe}
+            """);
         DestroyAllButTheLastReplica();
 
-        Assert.Equal(expected, Extract());
+        Assert.Equal(later, Extract(options: ""));
+        Assert.Equal(expected, Extract("--snapshot before"));
     }
 
     private void DestroyAllButTheLastReplica()
@@ -51,7 +58,7 @@ public sealed class LastReplicaTests : IDisposable
         .Select(replica => replica.GetProperty("lastCommitted"))
         .Select(seq => seq.ValueKind == JsonValueKind.Number ? seq.GetInt64() : -1)];
 
-    private string Extract(string options = "") => _cluster.Work(_cluster.PathOf(""), $"""
+    private string Extract(string options) => _cluster.Work(_cluster.PathOf(""), $"""
         rm -rf restored drive.tar; mkdir restored
         dotnet '{ClusterFixture.Program}' rescue survivor --output drive.tar {options} >report 2>&1 || cat report
         tar -xpf drive.tar --numeric-owner --xattrs --xattrs-include='*' --warning=no-timestamp -C restored

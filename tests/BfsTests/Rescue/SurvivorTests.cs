@@ -1,15 +1,11 @@
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Recovery;
-using BfsCore.Hosting.Replicas;
 using BfsCore.Replication;
 using BfsReplica.Offline;
-using BfsReplica.Snfsd;
 using BfsTests.Hosting.Files;
 using BfsTests.Mounted;
 using BfsTests.Snfsd;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Rescue;
 
@@ -99,7 +95,7 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
     /// <summary>In both files of the log, of which one counts.</summary>
     private static void Overwrite(string directory, long offset, byte[] bytes)
     {
-        foreach (string path in System.IO.Directory.GetFiles(directory, "votes.?"))
+        foreach (string path in Directory.GetFiles(directory, "votes.?"))
         {
             using var file = File.OpenHandle(path, FileMode.Open, FileAccess.Write);
             RandomAccess.Write(file, bytes, offset);
@@ -116,8 +112,6 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
     public sealed class Cluster : IAsyncLifetime
     {
         private readonly TempDirectory _directory = new();
-        private readonly List<(RunningReplica Replica, Task Running)> _replicas = [];
-        private readonly Control[] _controls = new Control[4];
 
         public string Survivor => _directory.File("survivor");
 
@@ -129,30 +123,16 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
 
         public async ValueTask InitializeAsync()
         {
-            using var ports = new PortRange();
-            var home = new ClusterDirectory(_directory.File("home"));
-            ClusterConfig config = ClusterFounder.Create(home,
-                new ClusterPlan { BasePort = ports.First, Clients = 1, ServiceStateBytes = 4 << 20 });
-            ClusterFile.Write(home.ClusterFile, config with { CheckpointPeriod = 8, LogSize = 128 });
-            try
-            {
-                // The stop saves an image. What follows is in the log alone.
-                await WriteAsync(home, 0, Count - 3);
-                await StopAsync();
-                await WriteAsync(home, Count - 3, Count);
-                // A sync needs only three replicas, so the survivor may still be behind.
-                ClusterFixture.WaitFor(() => new Rescued(home.Replica(new(3))).Entries.ContainsKey("end"));
-                Shell.Run(home.Path, $"cp -r --sparse=always replica-3 '{Survivor}'");
-                SeqNum last = Rescued.Check(Survivor).Seq!.Value;
-                ClusterFixture.WaitFor(() => (Running = Rescued.Check(home.Replica(new(0)))).Seq >= last);
-                Running = Running.Seq == last ? Running : Rescued.Check(home.Replica(new(0)), last.Value);
-                await RunOnAloneAsync(home);
-            }
-            finally
-            {
-                await StopAsync();
-            }
-            System.IO.Directory.Delete(home.Path, recursive: true);
+            await using var replicas = new ReplicaThreads(_directory.File("home"));
+            // The stop saves an image. What follows is in the log alone.
+            await WriteAsync(replicas, 0, Count - 3);
+            await replicas.StopAsync();
+            await WriteAsync(replicas, Count - 3, Count);
+            replicas.CopySurvivor("end", Survivor);
+            (SeqNum last, string other) = (Rescued.Check(Survivor).Seq!.Value, replicas.Home.Replica(new(0)));
+            ClusterFixture.WaitFor(() => (Running = Rescued.Check(other)).Seq >= last);
+            Running = Running.Seq == last ? Running : Rescued.Check(other, last.Value);
+            await RunOnAloneAsync(replicas);
         }
 
         public ValueTask DisposeAsync()
@@ -161,27 +141,11 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
             return default;
         }
 
-        private void Start(ClusterDirectory home, int id)
+        private static async Task WriteAsync(ReplicaThreads replicas, int first, int end)
         {
-            var replica = new RunningReplica(home, new(id), new ServiceDefinition(null, c => new FileService(c)),
-                NullLogger.Instance, _controls[id] = new Control(), new ReplicaStart { HoldsKey = true });
-            _replicas.Add((replica, Task.Factory.StartNew(replica.Run, CancellationToken.None,
-                TaskCreationOptions.LongRunning, TaskScheduler.Default)));
-        }
-
-        private async Task WriteAsync(ClusterDirectory home, int first, int end)
-        {
-            for (int id = 0; id < 4; id++)
-            {
-                Start(home, id);
-            }
-            await using ServiceClient client = await ServiceClient.ConnectAsync(home.Path);
-            using var files = new TestVolume(1 << 20);
-            files.Instead = operation =>
-            {
-                byte[] result = client.InvokeDurableAsync(operation).WaitAsync(TimeSpan.FromMinutes(2)).Result;
-                return new Reply((Errno)BitConverter.ToInt32(result), result[sizeof(int)..]);
-            };
+            replicas.Start(0, 1, 2, 3);
+            await using ServiceClient client = await ServiceClient.ConnectAsync(replicas.Home.Path);
+            using TestVolume files = ReplicaThreads.FilesOf(client);
             for (int i = first; i < end; i++)
             {
                 FileHandle file = files.NewFile(FileHandle.Root, $"{i}");
@@ -191,28 +155,27 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
         }
 
         /// <summary>The survivor and the primary are too few for a batch to prepare.</summary>
-        private async Task RunOnAloneAsync(ClusterDirectory home)
+        private async Task RunOnAloneAsync(ReplicaThreads replicas)
         {
-            string survivor = home.Replica(new(3));
-            await using (ServiceClient client = await ServiceClient.ConnectAsync(home.Path))
+            string survivor = replicas.Home.Replica(new(3));
+            await using (ServiceClient client = await ServiceClient.ConnectAsync(replicas.Home.Path))
             {
-                using var files = new TestVolume(1 << 20);
+                using TestVolume files = ReplicaThreads.FilesOf(client);
                 // Makes the client's keys known.
-                await client.InvokeDurableAsync(files.Encode(() => files.Mkdir(FileHandle.Root, "decided")))
-                    .WaitAsync(TimeSpan.FromMinutes(2));
+                files.Mkdir(FileHandle.Root, "decided");
                 ClusterFixture.WaitFor(() => new Rescued(survivor).Entries.ContainsKey("decided/"));
                 long view = Headers(survivor).Max(record => record.View.Value), primary = view % 4;
-                await StopAsync(id => id != 3 && id != primary % 3);
+                await replicas.StopAsync(id => id != 3 && id != primary % 3);
                 _ = client.InvokeDurableAsync(files.Encode(() => files.Mkdir(FileHandle.Root, "undecided")));
                 ClusterFixture.WaitFor(() => new Rescued(survivor).Entries.ContainsKey("undecided/"));
-                _controls[primary].HandOverAndStop();
+                replicas.HandOver((int)primary);
                 ClusterFixture.WaitFor(() => Headers(survivor).Any(record =>
                     record.Kind == VoteRecordKind.Left && record.View.Value > view));
             }
-            await StopAsync();
-            Start(home, 3);
-            await StopAsync();
-            System.IO.Directory.Move(survivor, Restarted);
+            await replicas.StopAsync();
+            replicas.Start(3);
+            await replicas.StopAsync();
+            Directory.Move(survivor, Restarted);
         }
 
         private static List<(VoteRecordKind Kind, View View)> Headers(string directory)
@@ -221,25 +184,5 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
             return [.. new SavedLog(files, isCopy: true, []).Current.Select(place =>
                 VoteRecord.TryParse(place.Read(), out VoteRecord record) ? (record.Kind, record.View) : default)];
         }
-
-        private async Task StopAsync(Predicate<int>? isStopped = null)
-        {
-            var stopped = _replicas.Where((_, id) => isStopped?.Invoke(id) != false).ToList();
-            stopped.ForEach(running => running.Replica.Stop());
-            await Task.WhenAll(stopped.Select(running => running.Running));
-            stopped.ForEach(running => running.Replica.Dispose());
-            _replicas.RemoveAll(stopped.Contains);
-        }
-    }
-
-    /// <summary>In place of a replica's recovery monitor.</summary>
-    private sealed class Control : IControlChannel
-    {
-        public Action HandOverAndStop { get; private set; } = null!;
-
-        public void Attach(EventLoop loop, Action<ControlLine> onLine) =>
-            HandOverAndStop = () => loop.Post(() => onLine(new ControlLine { Kind = ControlLine.Save }));
-
-        public void Send(ControlLine line) { }
     }
 }

@@ -1,0 +1,167 @@
+using System.Runtime.InteropServices;
+using BfsClient.Commands;
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsCore.Hosting;
+using BfsReplica.Commands;
+using BfsReplica.Offline;
+using BfsReplica.Snfsd;
+using BfsTests.Hosting.Files;
+using BfsTests.Snfsd;
+
+namespace BfsTests.Rescue;
+
+/// <summary>A survivor that has grown and taken snapshots, both in its image and in its log.</summary>
+public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
+    : IClassFixture<SignedChangeTests.Cluster>, IDisposable
+{
+    /// <summary>More than the founding size holds.</summary>
+    private const int Parts = 75, PartBytes = 60 << 10;
+
+    private readonly TempDirectory _directory = new();
+
+    public void Dispose() => _directory.Dispose();
+
+    [Theory]
+    [InlineData("true", false)]
+    [InlineData("rm state.cluster.json", false)]
+    [InlineData("rm state.digests", false)]
+    [InlineData("rm state.meta", true)]
+    [InlineData("rm state.meta state.cluster.json", true)]
+    public void Resizes_and_snapshots_are_replayed_without_any_key(string script, bool isDamaged)
+    {
+        string survivor = Survivor(script);
+        Report check = Rescued.Check(survivor);
+        Assert.Equal((isDamaged, false, 0), (check.IsDamaged, check.IsIncomplete, check.InconsistencyCount));
+        Assert.Equal(cluster.Digest, check.Digest);
+
+        var rescued = new Rescued(survivor);
+        Assert.Equal(["old", "new"], rescued.Report.Snapshots.Select(snapshot => snapshot.Name));
+        AssertLive(rescued);
+        Assert.Equal("old", new Rescued(survivor, snapshot: "old").Text("small"));
+    }
+
+    [Fact]
+    public void A_log_that_fails_on_the_snapshots_tables_still_yields_the_live_files()
+    {
+        string survivor = Survivor("true");
+        // Every page's copies form a cycle.
+        var versions = new PageVersion[Volume.BlockBytes / 32];
+        versions.AsSpan().Fill(new PageVersion { CopyBirth = 1, Copies = 1, Newer = 1 });
+        Overwrite(survivor, MemoryMarshal.AsBytes(versions.AsSpan()),
+            volume => volume.OffsetOf(volume.SystemMap(Reach.Wide).Find(volume.Super.Snapshots.Versions.Map, 0)));
+
+        var rescued = new Rescued(survivor);
+        AssertLive(rescued);
+        Assert.Contains(rescued.Report.Findings, finding => finding.Text.Contains("executed without snapshots"));
+    }
+
+    [Fact]
+    public void Without_the_record_of_the_size_files_beyond_the_founding_size_are_found()
+    {
+        string survivor = Survivor("rm votes.?; dd if=/dev/zero of=state.image bs=4096 count=1 conv=notrunc");
+        var rescued = new Rescued(survivor);
+        Assert.Equal((Large(), null), (rescued.Text("large"), rescued.Report.TimeNanos));
+    }
+
+    private static string Large() =>
+        string.Concat(Enumerable.Range(0, Parts).Select(part => new string((char)('!' + part), PartBytes)));
+
+    private static void AssertLive(Rescued rescued)
+    {
+        Assert.Equal(["", "end", "large", "middle", "small"], rescued.Entries.Keys);
+        Assert.Equal(("new", Large()), (rescued.Text("small"), rescued.Text("large")));
+    }
+
+    /// <param name="offsetIn">Finds the place in the image's volume.</param>
+    private static void Overwrite(string survivor, ReadOnlySpan<byte> bytes, Func<Volume, long> offsetIn)
+    {
+        var options = new OfflineOptions(survivor, Path.GetTempPath()) { Through = Rescued.Check(survivor).Saved };
+        long offset;
+        using (var drive = new OfflineDrive(options, new Progress()))
+        {
+            offset = drive.RegionStart + offsetIn(drive.Volume);
+        }
+        using var image = File.OpenHandle(Path.Combine(survivor, "state.image"), FileMode.Open, FileAccess.Write);
+        RandomAccess.Write(image, bytes, offset);
+    }
+
+    private string Survivor(string script)
+    {
+        Shell.Run(_directory.Path, $"cp -r --sparse=always '{cluster.Survivor}' copy; cd copy; {script}");
+        return _directory.File("copy");
+    }
+
+    public sealed class Cluster : IAsyncLifetime
+    {
+        private readonly TempDirectory _directory = new();
+
+        public string Survivor => _directory.File("survivor");
+
+        /// <summary>Of another replica, with all of its cluster's files, at the survivor's last batch.</summary>
+        internal Digest Digest { get; private set; }
+
+        public async ValueTask InitializeAsync()
+        {
+            await using var replicas = new ReplicaThreads(_directory.File("home"));
+            FileHandle small = default;
+            await RunAsync(replicas, files =>
+            {
+                small = files.NewFile(FileHandle.Root, "small");
+                files.Write(small, 0, "old"u8.ToArray());
+                // Each resize adds a level to the partition tree.
+                Bfs(replicas, "cluster resize 2G");
+                Assert.Equal(Errno.Ok, files.CreateSnapshot("old").Status);
+                FileHandle large = files.NewFile(FileHandle.Root, "large");
+                foreach ((int part, byte[] bytes) in TestVolume.Bytes(Large()).Chunk(PartBytes).Index())
+                {
+                    Assert.Equal(Errno.Ok, files.Write(large, (ulong)(part * PartBytes), bytes).Status);
+                }
+                Assert.Equal(Errno.Ok, files.CreateSnapshot("deleted").Status);
+                FileHandle middle = files.NewFile(FileHandle.Root, "middle");
+                Assert.Equal(Errno.Ok, files.CreateSnapshot("deleted too").Status);
+                // So that a stable checkpoint has all of the above.
+                for (int i = 0; i < 16; i++)
+                {
+                    files.Write(middle, 0, [1]);
+                }
+            });
+            await replicas.StopAsync();
+            await RunAsync(replicas, files =>
+            {
+                Bfs(replicas, "client add --name spare");
+                Bfs(replicas, "cluster resize 70G");
+                Bfs(replicas, "snapshot delete deleted", "deleted too");
+                Assert.Equal(Errno.Ok, files.CreateSnapshot("new").Status);
+                files.Write(small, 0, "new"u8.ToArray());
+                files.NewFile(FileHandle.Root, "end");
+            });
+            replicas.CopySurvivor("end", Survivor);
+            long last = Rescued.Check(Survivor).Seq!.Value.Value;
+            Mounted.ClusterFixture.WaitFor(() => Rescued.Check(replicas.Home.Replica(new(0))).Seq?.Value >= last);
+            Digest = Rescued.Check(replicas.Home.Replica(new(0)), last).Digest;
+        }
+
+        public ValueTask DisposeAsync()
+        {
+            _directory.Dispose();
+            return default;
+        }
+
+        private static async Task RunAsync(ReplicaThreads replicas, Action<TestVolume> work)
+        {
+            replicas.Start(0, 1, 2, 3);
+            await using ServiceClient client = await ServiceClient.ConnectAsync(replicas.Home.Path);
+            using TestVolume files = ReplicaThreads.FilesOf(client);
+            work(files);
+        }
+
+        private static void Bfs(ReplicaThreads replicas, string command, params string[] more)
+        {
+            using var error = new StringWriter();
+            int status = CommandTree.Run([.. command.Split(' '), .. more, "--cluster", replicas.Home.Path],
+                TextWriter.Null, error);
+            Assert.True(status == 0, error.ToString());
+        }
+    }
+}
