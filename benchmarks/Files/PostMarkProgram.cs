@@ -34,7 +34,9 @@ internal sealed class PostMarkProgram(PostMarkSize size) : IFileWorkload
     }
 
     /// <summary>Seconds.</summary>
-    public static (double Transactions, double Total) Time(string directory, PostMarkSize size)
+    /// <param name="onTransactions">Called when they begin.</param>
+    public static (double Transactions, double Total) Time(string directory, PostMarkSize size,
+        Action? onTransactions = null)
     {
         string commands = string.Create(CultureInfo.InvariantCulture, $"""
             set location {directory}
@@ -56,7 +58,11 @@ internal sealed class PostMarkProgram(PostMarkSize size) : IFileWorkload
             string all = output.ToString();
             double now = Stopwatch.GetElapsedTime(start).TotalSeconds;
             int at = all.IndexOf(Begin, StringComparison.Ordinal);
-            begun ??= at >= 0 ? now : null;
+            if (at >= 0 && begun is null)
+            {
+                begun = now;
+                onTransactions?.Invoke();
+            }
             ended ??= at >= 0 && all.IndexOf(End, at, StringComparison.Ordinal) >= 0 ? now : null;
         });
         double total = Stopwatch.GetElapsedTime(start).TotalSeconds;

@@ -73,6 +73,8 @@ internal static class BenchmarkCatalog
             BenchmarkOptions.None,
             [(settings, results) => OnFileSystems("removal", [new RemovedFile(settings.Quick ? 200_000 : 1_000_000)],
                 settings with { Systems = [SystemNames.Bfs, SystemNames.Local] }, results)]),
+        new("snapshots", "What taking, reading, deleting and restoring snapshots costs; takes about five minutes",
+            BenchmarkOptions.None, SnapshotBenchmark.Parts),
         new("protocols", "What fault tolerance costs: BFT beside a replicated register, Paxos, CASD and Zyzzyva",
             BenchmarkOptions.None, [ProtocolBenchmark.Count, ProtocolBenchmark.Time]) { Print = ProtocolReport.Print },
     ];

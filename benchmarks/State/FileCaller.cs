@@ -40,6 +40,14 @@ internal abstract class FileCaller
         Execute(writer.Length, false);
     }
 
+    /// <summary>Requests a snapshot. It is pending while a mount holds a delegation.</summary>
+    public void CreateSnapshot(string name)
+    {
+        WireWriter writer = Begin(FileOp.CreateSnapshot);
+        writer.Name(Encoding.ASCII.GetBytes(name));
+        Execute(writer.Length, false);
+    }
+
     public FileHandle Lookup(FileHandle parent, string name)
     {
         WireWriter writer = Begin(FileOp.Lookup, parent, name);

@@ -13,13 +13,21 @@ namespace BfsBench;
 internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterConfig, ClusterConfig>? change,
     string mountOptions = "async", string? program = null) : IFileSystemUnderTest
 {
-    private const string Size = "8G";
+    public const long UsualBytes = 8L << 30;
 
     private Scratch? _scratch;
     private ClusterConfig? _config;
     private bool _started;
 
     public string Name => name;
+
+    public long SizeBytes { get; init; } = UsualBytes;
+
+    /// <summary>What the drive has from the start; null for nothing.</summary>
+    public Growth? Content { get; init; }
+
+    /// <summary>The cluster's directory.</summary>
+    public string Home => _scratch!.In("home");
 
     public Action<string> Kill => Scratch.KillMount;
 
@@ -34,8 +42,12 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
     public string Start()
     {
         _scratch = new Scratch("drive");
-        Bfs(["cluster", "init", "--size", Size, .. initOptions]);
-        _config = Configure(_scratch.In("home"), change ?? (config => config with { WatchdogSeconds = 0 }));
+        Bfs(["cluster", "init", "--size", $"{SizeBytes >> 20}M", .. initOptions]);
+        _config = Configure(Home, change ?? (config => config with { WatchdogSeconds = 0 }));
+        if (Content is { } content)
+        {
+            GrownState.Make(new ClusterDirectory(Home), _config, content);
+        }
         Bfs("cluster", "start");
         _started = true;
         string mountPoint = _scratch.Make("drive");
@@ -53,11 +65,14 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
         return config;
     }
 
-    public Action Remount => () =>
+    public Action Remount => () => WhileUnmounted(() => { });
+
+    public void WhileUnmounted(Action work)
     {
         Bfs("unmount", _scratch!.In("drive"));
+        work();
         Mount();
-    };
+    }
 
     public Func<int, string> AddMount => index =>
     {
@@ -103,10 +118,11 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
         }
     }
 
-    private string Bfs(params string[] arguments)
+    /// <summary>Runs a bfs command for this drive, and returns its output.</summary>
+    public string Bfs(params string[] arguments)
     {
         ProcessStartInfo start = ChildProgram.Detached("dotnet", [program ?? Project.BfsProgram, .. arguments]);
-        start.Environment["BFS_HOME"] = _scratch!.In("home");
+        start.Environment["BFS_HOME"] = Home;
         return ChildProgram.Run(start);
     }
 }

@@ -96,6 +96,20 @@ internal static class GoalCatalog
             r.Value("synced-files-20") / r.Value("synced-files-1")),
         AtLeast("reading a large file over NO-REP", "", 0.6, r => r.OverNoRep("sequential-read")),
         AtLeast("writing a large file over NO-REP", "", 0.4, r => r.OverNoRep("sequential-write")),
+        AtMost("a snapshot holds up a writer on the same mount, many files, ms", "", 50, r =>
+            r.Value("snapshots-hold-same-mount-many")),
+        AtMost("a snapshot holds up a writer on another mount, many files, ms", "", 50, r =>
+            r.Value("snapshots-hold-other-mount-many")),
+        AtLeast("PostMark with snapshots through its mount, over without", "", 0.8, r =>
+            r.Value("snapshots-postmark-same-mount-ratio")),
+        AtLeast("PostMark with snapshots from outside, over without", "", 0.8, r =>
+            r.Value("snapshots-postmark-outside-ratio")),
+        AtMost("time to read small files, oldest snapshot over the live drive", "", 2, r =>
+            r.Value("snapshots-read-small-oldest-ratio")),
+        AtMost("time to read a large file, oldest snapshot over the live drive", "", 2, r =>
+            r.Value("snapshots-read-large-oldest-ratio")),
+        AtMost("longest wait of a writer while snapshots are deleted, ms", "", 100, r =>
+            r.Value("snapshots-delete-wait")),
     ];
 
     private static Goal AtMost(string what, string thesis, double asked, Func<RunFigures, double?> measure,
