@@ -67,7 +67,8 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
 
     private int Execute()
     {
-        var nemesis = new Nemesis(run, cluster, _clients);
+        Snapshots? snapshots = faults.Any(f => f.UsesSnapshots()) ? new(run, cluster, _clients) : null;
+        var nemesis = new Nemesis(run, cluster, _clients, snapshots);
         var programs = new RealPrograms(run, _clients);
         run.Guard(() =>
         {
@@ -87,21 +88,26 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             }
             _finishing = true;
             run.Await("the programs", () => background.Any(t => t.IsAlive) ? "a round is still running" : null);
-            Verify(programs);
+            Verify(programs, snapshots);
             if (run.Holders.Problem is { } problem)
             {
                 run.Fail(problem);
             }
         });
-        return new Report(run, cluster).Write([.. nemesis.Coverage.Table(faults), .. Figures(nemesis, programs.Rounds)],
+        return new Report(run, cluster).Write(
+            [.. nemesis.Coverage.Table(faults), .. Figures(nemesis, programs.Rounds, snapshots)],
             faults, nemesis.Episodes.Count);
     }
 
-    private IEnumerable<string> Figures(Nemesis nemesis, int rounds)
+    private IEnumerable<string> Figures(Nemesis nemesis, int rounds, Snapshots? snapshots)
     {
         (double End, int Millis)[] syncs = run.Observer.Syncs;
         yield return $"{nemesis.StallsMillis.Count} primaries killed in {run.History.Seconds:F0} s; {rounds} rounds of "
             + $"work; {syncs.Length} writes synced; {run.Observer.Reads} files read";
+        if (snapshots is not null)
+        {
+            yield return snapshots.Summary;
+        }
         if (nemesis.StallsMillis.Order().ToArray() is [_, ..] stalls)
         {
             yield return $"longest write after a kill, ms: minimum {stalls[0]}, median {stalls[stalls.Length / 2]}, "
@@ -161,7 +167,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         }
     }
 
-    private void Verify(RealPrograms programs)
+    private void Verify(RealPrograms programs, Snapshots? snapshots)
     {
         _clients.DropRevoked();
         Mount[] mounts = _clients.Working;
@@ -171,14 +177,20 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
         run.History.Add("soak", Step.Quiet);
         run.Say($"reading {run.Observer.Files.Length} files on every mount");
         ReadEverything(mounts);
+        snapshots?.ReadBeforeRestart();
         Run.InParallel(mounts, m => m.Unmount());
 
         run.Say("restarting the replicas, and reading everything on a fresh mount");
         Run.InParallel(cluster.Replicas, r => r.Stop());
+        if (faults.Contains(Fault.Fsck))
+        {
+            Run.InParallel(cluster.Replicas, new Inspections(run, cluster).Check);
+        }
         cluster.StartReplicas();
         Mount fresh = _clients.MountFresh();
         ReadEverything([fresh]);
         programs.Check(fresh);
+        snapshots?.ReadAfterRestart(fresh);
         fresh.Unmount();
         _clients.CheckRevoked();
         Func<string?> caughtUp = cluster.CaughtUp();
@@ -192,7 +204,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
     {
         foreach (string[] files in run.Observer.Files.Chunk(200))
         {
-            Array.ForEach(mounts, mount => Array.ForEach(files, mount.Read));
+            Array.ForEach(mounts, mount => Array.ForEach(files, file => mount.Read(file)));
             run.Await("the readers", () =>
                 mounts.FirstOrDefault(m => m.IsReading) is { } busy ? $"mount {busy.Name} still reads" : null);
         }

@@ -22,7 +22,8 @@ internal sealed record SoakOptions
           --faults LIST   only these, as in kill,power; or all but these, as in no-clock,no-full:
                           primary kill stop pause cut power full relay recover watchdog
                           replace add revoke config names restore wipe clock intruder lie
-                          slow mtu address nat rotate set move invite join
+                          slow mtu address nat rotate set move invite join resize
+                          snapshot delete schedule revert fsck rescue
                           typo invalid second keys used mismatch timeout dry force
           --concurrency   no nemesis: only random programs that share files and locks, four on each of three mounts;
                           an episode is a round of theirs
@@ -31,7 +32,7 @@ internal sealed record SoakOptions
           --activities LIST
                           likewise: flock pages records fresh peek share append replace swap links remove home
           --signals LIST  likewise: none restart interrupt
-          --size SIZE     size of the drive; default 1G
+          --size SIZE     size of the drive at the start; default 1G, or 768M if it is resized
           --report FILE   also write the summary to this file
           --keep DIR      keep the history and the logs in this directory
           --bfs PATH      test another build: its bfs.dll or its bfs program
@@ -65,7 +66,11 @@ internal sealed record SoakOptions
 
     public Signals[] Signals { get; init; } = Enum.GetValues<Signals>();
 
-    public string Size { get; init; } = "1G";
+    /// <summary>Null: the default.</summary>
+    public string? Size { get; init; }
+
+    /// <summary>A drive that is resized starts below the size at which its digest tree gets deeper.</summary>
+    public string FirstSize => Size ?? (!Concurrency && Faults.Contains(Fault.Resize) ? "768M" : "1G");
 
     public bool DryRun { get; init; }
 
@@ -137,7 +142,7 @@ internal sealed record SoakOptions
     /// <param name="faults">Those that were possible.</param>
     public string Repeat(Fault[] faults, int episodes) => $"scripts/soak.sh --seed {Seed} --episodes {episodes}"
         + (Concurrency ? " --concurrency" + ProgramSelection : Selection("--faults", Enum.GetValues<Fault>(), faults))
-        + (Size == "1G" ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
+        + (Size is null ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
 
     private static string NameOf<T>(T value) where T : struct, Enum => value.ToString().ToLowerInvariant();
 

@@ -2,7 +2,8 @@ namespace BfsSoak.Checking;
 
 /// <summary>
 /// Checks a history line by line against the manual: acknowledged data, whose data a file holds, errors, revocations,
-/// owners, dates and checkpoint digests. Locks and files with several writers are left to <see cref="ProgramChecker"/>.
+/// owners, dates, snapshots and checkpoint digests. Locks and files with several writers are left to
+/// <see cref="ProgramChecker"/>.
 /// </summary>
 internal sealed class Checker
 {
@@ -10,6 +11,7 @@ internal sealed class Checker
     private const int DateToleranceSeconds = 60;
 
     private readonly Dictionary<string, FileModel> _files = [];
+    private readonly Dictionary<string, CopyModel> _copies = [];
     private readonly Dictionary<string, string> _owners = [];
     private readonly HashSet<string> _doomed = [];
     private readonly Dictionary<string, int> _revokedAt = [];
@@ -78,6 +80,15 @@ internal sealed class Checker
                 _exposedSince[entry.Actor] = _line;
                 _acknowledgedAtOpen[entry.Actor] = _files.GetValueOrDefault(entry.Subject)?.Acknowledged ?? [];
                 break;
+            case Step.Copying:
+                _copies[entry.Subject] = new CopyModel(Files.ToDictionary(f => f, f => _files[f].Acknowledged));
+                break;
+            case Step.Copied:
+                _copies[entry.Subject].Complete(_line, Files);
+                break;
+            case Step.Discarding:
+                _copies.Remove(entry.Subject);
+                break;
             case Step.Mounted:
                 _owners[entry.Subject] = entry.Detail;
                 break;
@@ -111,6 +122,7 @@ internal sealed class Checker
         {
             // ENOENT: the file or directory itself was not synced yet.
             "EIO" or "ESTALE" or "ENOENT" when Held(Step.Rollback, since) => true,
+            "ESTALE" when CopyModel.Split(entry.Subject).Copy is { } copy => !_copies.ContainsKey(copy),
             "ESTALE" => _files.GetValueOrDefault(entry.Subject) is { Removed: true },
             "ENOSPC" => Held(Step.Full, since),
             "FAILED" => WasDisturbed(entry.Actor),
@@ -121,18 +133,29 @@ internal sealed class Checker
 
     private string? CheckRead(Entry entry)
     {
-        FileModel file = _files[entry.Subject];
+        (string? name, string path) = CopyModel.Split(entry.Subject);
+        FileModel file = _files[path];
         _acknowledgedAtOpen.Remove(entry.Actor, out int[]? atOpen);
-        int[] acknowledged = file.Removed || _revokedAt.ContainsKey(entry.Mount) ? [] : atOpen!;
-        if (entry.Detail == "missing")
-        {
-            return acknowledged.Length > 0 ? "it is missing, but fsync acknowledged it" : CheckAgreement(entry);
-        }
         string[] words = entry.Detail.Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        return _owners.TryGetValue(entry.Subject.Split('/')[0], out string? owner) && owner != words[0]
+        if (name is null)
+        {
+            return CheckContent(entry.Mount, path, words,
+                file.Removed || _revokedAt.ContainsKey(entry.Mount) ? [] : atOpen!) ?? CheckAgreement(entry);
+        }
+        return _copies.TryGetValue(name, out CopyModel? copy) && !_doomed.Contains(entry.Mount)
+            ? CheckContent(entry.Mount, path, words, copy.PromisedOf(path)) ?? copy.Judge(entry, file, words[1..])
+            : CheckContent(entry.Mount, path, words, []);
+    }
+
+    private string? CheckContent(string mount, string path, string[] words, int[] acknowledged)
+    {
+        if (words is ["missing"])
+        {
+            return acknowledged.Length > 0 ? "it is missing, but fsync acknowledged it" : null;
+        }
+        return _owners.TryGetValue(path.Split('/')[0], out string? owner) && owner != words[0]
             ? $"it belongs to user {words[0]}, not {owner}"
-            : file.Judge(words[1..], acknowledged, _revokedAt.GetValueOrDefault(entry.Mount, int.MaxValue))
-                ?? CheckAgreement(entry);
+            : _files[path].Judge(words[1..], acknowledged, _revokedAt.GetValueOrDefault(mount, int.MaxValue));
     }
 
     private string? CheckAgreement(Entry entry)

@@ -63,6 +63,15 @@ internal enum Step
     /// <summary>Subject: a replica that found its state to differ from the others'. Detail: what says so.</summary>
     Diverged,
 
+    /// <summary>Subject: the name of a snapshot or rescue that is about to be made (<see cref="CopyModel"/>).</summary>
+    Copying,
+
+    /// <summary>It was made.</summary>
+    Copied,
+
+    /// <summary>It is about to be deleted.</summary>
+    Discarding,
+
     /// <summary>Subject: the directory of a new round of the random programs. The last round is over.</summary>
     Round,
 

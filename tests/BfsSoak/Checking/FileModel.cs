@@ -79,6 +79,10 @@ internal sealed class FileModel(string path, int createdAt)
             ? "it was synced before its rename, but is not one whole version" : null;
     }
 
+    /// <summary>A version among the blocks that was written after this place in the history, or null.</summary>
+    public int? FirstWrittenAfter(int line, string[] blocks) => _writes.Values
+        .FirstOrDefault(w => w.Line > line && blocks.Any(b => b.TrimEnd(Blocks.Misplaced) == $"{w.Version}"))?.Version;
+
     private string? Judge(int index, string block, int acknowledged, int hiddenFrom)
     {
         if (block == Blocks.Hole)

@@ -40,6 +40,15 @@ internal enum Fault
     Move,
     Invite,
     Join,
+    Resize,
+
+    // Snapshots, and commands that read a replica's directory.
+    Snapshot,
+    Delete,
+    Schedule,
+    Revert,
+    Fsck,
+    Rescue,
 
     // Mistakes, which must be refused or explained.
     Typo,
@@ -61,7 +70,10 @@ internal static class FaultRules
     public static bool IsInjected(this Fault fault) => fault is not (Fault.Watchdog or Fault.Nat);
 
     /// <summary>Its targets may stop taking part. The others must not keep any replica from working.</summary>
-    public static bool Impairs(this Fault fault) => fault is not (Fault.Mtu or Fault.Address);
+    public static bool Impairs(this Fault fault) => fault is not (Fault.Mtu or Fault.Address or Fault.Fsck);
+
+    public static bool UsesSnapshots(this Fault fault) =>
+        fault is Fault.Snapshot or Fault.Delete or Fault.Schedule or Fault.Revert;
 
     /// <summary>It leaves a replica without its votes, or with old ones, which makes that one faulty.</summary>
     public static bool ErasesVotes(this Fault fault) =>
@@ -77,12 +89,12 @@ internal static class FaultRules
 
     /// <summary>It cannot be injected after a fault that impairs a replica.</summary>
     public static bool NeedsAll(this Fault fault) => fault is Fault.Primary or Fault.Restore or Fault.Lie or Fault.Move
-        or Fault.Second or Fault.Timeout or Fault.Dry or Fault.Force;
+        or Fault.Second or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Rescue;
 
     /// <summary>It has no targets: it leaves all replicas as it found them.</summary>
     public static bool HitsNoReplica(this Fault fault) => fault is Fault.Primary or Fault.Relay or Fault.Add
         or Fault.Revoke or Fault.Rotate or Fault.Set or Fault.Invite or Fault.Typo or Fault.Invalid or Fault.Keys
-        or Fault.Used or Fault.Timeout or Fault.Dry or Fault.Force;
+        or Fault.Used or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Resize || fault.UsesSnapshots();
 
     /// <summary>Whether the two may be in one episode. BFS promises nothing with more than f faulty replicas.</summary>
     public static bool CombinesWith(this Fault one, Fault other) =>

@@ -14,16 +14,22 @@ internal sealed record ActiveFault(string Description, Action? Repair = null, Ac
     Action? Check = null);
 
 /// <summary>How each fault is made, and how an operator repairs it.</summary>
-internal sealed class Injector(Run run, Cluster cluster, Clients clients)
+internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapshots? snapshots)
 {
     /// <summary>After checking cluster.json a monitor asks the other replicas, for up to a second.</summary>
     private const int CheckToStopSeconds = 2;
 
     private readonly NetworkFaults _network = new(run, cluster, clients);
-    private readonly Operations _operations = new(run, cluster);
+    private readonly Operations _operations = new(run, cluster, clients);
     private readonly Liar _liar = new(run, cluster, clients);
     private readonly Mistakes _mistakes = new(run, cluster, clients);
     private readonly InvitationMistakes _invitations = new(run, cluster, clients);
+    private readonly Inspections _inspections = new(run, cluster);
+    private readonly SnapshotFaults? _snapshots = snapshots is null ? null : new(run, cluster, clients, snapshots);
+    private readonly Reversion? _reversion = snapshots is null ? null : new(run, clients, snapshots);
+
+    /// <summary>Checks what outlasts episodes, while the cluster is healthy.</summary>
+    public void Audit() => _snapshots?.Audit();
 
     /// <param name="impaired">The replicas that earlier faults of the episode have hit.</param>
     /// <returns>Null if it is not possible any more.</returns>
@@ -62,6 +68,13 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients)
             Fault.Move => _operations.Move(targets[0], variant),
             Fault.Invite => clients.InviteGuest(withRival: variant % 2 == 0) is { } invited
                 ? new ActiveFault(invited) : null,
+            Fault.Resize => _operations.Resize(variant),
+            Fault.Snapshot => _snapshots!.Take(variant),
+            Fault.Delete => _snapshots!.Delete(variant),
+            Fault.Schedule => _snapshots!.SetSchedule(variant),
+            Fault.Revert => _reversion!.Revert(variant),
+            Fault.Fsck => _inspections.Check(targets[0]),
+            Fault.Rescue => Blocking(targets, _inspections.Rescue(targets[0], kills: variant % 2 == 0)),
             Fault.Typo => _mistakes.MistypeHost(variant),
             Fault.Invalid => _mistakes.SetInvalidValue(variant),
             Fault.Second => Blocking(targets, _mistakes.TakeOutSecond(targets[0], variant)),

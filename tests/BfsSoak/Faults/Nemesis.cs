@@ -5,14 +5,15 @@ using BfsSoak.Workload;
 namespace BfsSoak.Faults;
 
 /// <summary>Plays episodes, and demands after each that the cluster returns to health.</summary>
-internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
+/// <param name="snapshots">Null if no fault of the run uses them.</param>
+internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapshots? snapshots)
 {
     /// <summary>The manual has the operator use --vote after this time.</summary>
     private const int VoteAfterSeconds = 60;
 
     private const int CalmMillis = 500;
 
-    private readonly Injector _injector = new(run, cluster, clients);
+    private readonly Injector _injector = new(run, cluster, clients, snapshots);
     private readonly List<(double From, double To)> _episodes = [];
     private readonly List<int> _stallsMillis = [];
 
@@ -52,6 +53,7 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
         active.ForEach(a => a.Fault.Finish?.Invoke());
         Settle(episode);
         active.ForEach(a => a.Fault.Check?.Invoke());
+        _injector.Audit();
         // A fault without targets concerns the mounts or all replicas, and so those behind NAT too.
         bool metNat = active.Any(a => cluster.Replicas.Any(r => r.Machine.IsBehindNat
             && (a.Injection.Targets.Length == 0 || a.Injection.Targets.Contains(r.Id))));
@@ -122,7 +124,8 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients)
         int[] unpowered = episode.Injections.FirstOrDefault(i => i.Fault == Fault.Power)?.Targets ?? [];
         // A replica that is still blank cannot take part in a cold restart, nor one that had saved all its votes.
         IEnumerable<int> apart = episode.Injections
-            .Where(i => i.Fault.ErasesVotes() || i.Fault is Fault.Stop or Fault.Second).SelectMany(i => i.Targets);
+            .Where(i => i.Fault.ErasesVotes() || i.Fault is Fault.Stop or Fault.Second or Fault.Rescue)
+            .SelectMany(i => i.Targets);
         if (episode.Forgetful.Length > Cluster.F && unpowered.Except(apart).Count() < (2 * Cluster.F) + 1)
         {
             VoteIfStuck(unpowered, repaired);

@@ -1,11 +1,18 @@
+using System.Globalization;
 using System.Text.Json.Nodes;
 using BfsSoak.Machines;
+using BfsSoak.Workload;
 
 namespace BfsSoak.Faults;
 
 /// <summary>Agreed changes that an administrator makes correctly. None may be lost or disturb the programs.</summary>
-internal sealed class Operations(Run run, Cluster cluster)
+internal sealed class Operations(Run run, Cluster cluster, Clients clients)
 {
+    private const long Mebibyte = 1 << 20;
+
+    /// <summary>Beyond each, the digest tree has another level.</summary>
+    private static readonly long[] s_depthLimits = [1L << 30, 64L << 30];
+
     private static readonly (string Name, int[] Values)[] s_settings =
     [
         ("keyRefreshMillis", [5_000, 15_000, 30_000]),
@@ -14,6 +21,9 @@ internal sealed class Operations(Run run, Cluster cluster)
         ("digestReplyThresholdBytes", [0, 32, 4_096]),
         ("viewRotationCheckpoints", [0, 16, 64]),
     ];
+
+    private long? _sizeBytes;
+    private int _resizes;
 
     /// <param name="operators">The replicas whose operators can sign.</param>
     public ActiveFault Rotate(int variant, Replica[] operators) => new(variant % 3 < 2
@@ -34,6 +44,21 @@ internal sealed class Operations(Run run, Cluster cluster)
         }));
     }
 
+    /// <summary>Every second time the drive grows past the next limit of its digest tree's depth.</summary>
+    public ActiveFault Resize(int variant)
+    {
+        long size = _sizeBytes
+            ?? (long)JsonNode.Parse(File.ReadAllText(cluster.Admin.PathOf("cluster.json")))!["serviceStateBytes"]!;
+        long from = _resizes++ % 2 == 1 ? s_depthLimits.FirstOrDefault(limit => limit >= size, size) : size;
+        long inodes = InodesOf(clients.Founder(variant));
+        _sizeBytes = from + ((64 + (variant % 128)) * Mebibyte);
+        cluster.Administration.Decide("cluster resize", $"{_sizeBytes / Mebibyte}M");
+        // The blocks that df shows are bounded by the replicas' disks.
+        return new ActiveFault($"resized the drive to {_sizeBytes / Mebibyte} MiB", Check: () =>
+            run.Retry("more inodes", () => clients.Working.FirstOrDefault(m => InodesOf(m) <= inodes) is { } mount
+                ? $"mount {mount.Name} has no more than {inodes}" : null));
+    }
+
     public ActiveFault Move(Replica replica, int variant)
     {
         // A listen address is for one public address, so behind NAT the replica would not come back by itself.
@@ -44,4 +69,7 @@ internal sealed class Operations(Run run, Cluster cluster)
         Replica moved = cluster.MoveToNewMachine(replica.Id);
         return new ActiveFault($"moved replica {replica.Id} with its state to machine {moved.Machine.Name}");
     }
+
+    private static long InodesOf(Mount mount) => long.Parse(
+        Command.Must("stat", "--file-system", "--format=%c", mount.Client.MountPoint), CultureInfo.InvariantCulture);
 }

@@ -90,7 +90,10 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
                 && !(fault == Fault.Wipe && before.Any(b => b.Fault == Fault.Names))
                 && !(fault.ErasesVotes() && before.Any(b => b.Fault == Fault.Clock))
                 // The intruder has the port that a new start needs.
-                && !(fault == Fault.Wipe && before.Any(b => b.Fault == Fault.Intruder));
+                && !(fault == Fault.Wipe && before.Any(b => b.Fault == Fault.Intruder))
+                // A replica with a new disk has no state to check yet.
+                && !(fault == Fault.Fsck
+                    && before.Any(b => b.Fault.ErasesVotes() && b.Targets.Intersect(step.Item.Targets).Any()));
     });
 
     private int[] TargetsOf(Fault fault, int? victim)
@@ -99,7 +102,8 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
         {
             _ when fault.HitsNoReplica() => 0,
             Fault.Recover or Fault.Names or Fault.Replace or Fault.Restore or Fault.Wipe or Fault.Intruder
-                or Fault.Lie or Fault.Move or Fault.Join or Fault.Second or Fault.Mismatch => 1,
+                or Fault.Lie or Fault.Move or Fault.Join or Fault.Second or Fault.Mismatch or Fault.Fsck
+                or Fault.Rescue => 1,
             _ when victim is not null && fault.Impairs() => 1,
             Fault.Clock => Cluster.N,
             _ => Math.Min(_random.Next(1, Cluster.N + 3), Cluster.N),

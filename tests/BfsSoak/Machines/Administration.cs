@@ -25,6 +25,8 @@ internal sealed partial class Administration(Run run, Cluster cluster)
 
     public Machine Deputy => _deputy!;
 
+    public bool IsShared => _deputy is not null;
+
     public static string? ProposalIn(string output) => Proposal().Matches(output) is [.., var last] ? last.Value : null;
 
     public static string InvitationIn(string output) => Invitation().Match(output).Value;

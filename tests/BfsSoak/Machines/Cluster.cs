@@ -50,7 +50,7 @@ internal sealed partial class Cluster : IDisposable
 
     public Network? Network { get; }
 
-    /// <summary>It keeps all keys, as a backup for lost disks.</summary>
+    /// <summary>It keeps the replicas' keys, as a backup for lost disks.</summary>
     public Machine Admin { get; }
 
     public Administration Administration { get; }
@@ -78,7 +78,7 @@ internal sealed partial class Cluster : IDisposable
     {
         string[] hosts = Network is null
             ? [] : ["--port", "7000", "--host", string.Join(',', Replicas.Select(r => HostNames.Of(r.Machine)))];
-        if (Admin.Bfs("cluster init", ["--size", _run.Options.Size, .. hosts]) is { Failed: true } failed)
+        if (Admin.Bfs("cluster init", ["--size", _run.Options.FirstSize, .. hosts]) is { Failed: true } failed)
         {
             throw new SoakFailure(failed.Output);
         }

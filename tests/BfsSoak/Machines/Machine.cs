@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json.Nodes;
 
 namespace BfsSoak.Machines;
 
@@ -7,6 +8,9 @@ namespace BfsSoak.Machines;
 /// </summary>
 internal sealed class Machine
 {
+    /// <summary>What a relay logs when it stalled so long that others went on without its last changes.</summary>
+    public const string LostDelegation = "lost the delegation";
+
     private readonly Run _run;
     private readonly bool _isolated;
     private readonly string[] _variables;
@@ -42,6 +46,8 @@ internal sealed class Machine
     public string RelayLog => System.IO.Directory.Exists(PathOf("client"))
         ? string.Concat(System.IO.Directory.GetFiles(PathOf("client"), "*.log").Select(File.ReadAllText)) : "";
 
+    public int LostDelegations => RelayLog.AsSpan().Count(LostDelegation);
+
     /// <summary>The words before a command that is to use its addresses.</summary>
     public string[] InNetwork => _isolated ? ["nsenter", $"--net={Network.NamespaceOf(this)}"] : [];
 
@@ -64,13 +70,29 @@ internal sealed class Machine
             .. arguments, "--cluster", Home];
     }
 
-    public Outcome Bfs(string command, params string[] arguments)
+    public Outcome Bfs(string command, params string[] arguments) => Bfs([], command, arguments);
+
+    /// <summary>Runs a command with --json.</summary>
+    /// <returns>Its messages, and what it has printed, if anything.</returns>
+    public (Outcome Outcome, JsonNode? Json) Json(string command, params string[] arguments)
     {
-        Func<bool> deadline = Command.Deadline();
-        Outcome outcome = Command.Run(CommandLine(command, arguments), () => deadline() || _run.IsOver);
-        _run.History.Add(Name, Checking.Step.Note, "bfs",
-            $"{command} {string.Join(' ', arguments)}{(outcome.Failed ? " failed" : "")}: {outcome.Output}");
-        return outcome;
+        string file = Path.Combine(Directory, $"{Guid.NewGuid()}.json");
+        Outcome outcome = Bfs(["sh", "-c", "exec \"$@\" >\"$0\"", file], command, [.. arguments, "--json"]);
+        string text = File.Exists(file) ? File.ReadAllText(file) : "";
+        File.Delete(file);
+        return (outcome, text.TrimEnd().EndsWith('}') ? JsonNode.Parse(text) : null);
+    }
+
+    /// <inheritdoc cref="Insist"/>
+    public JsonNode InsistOnJson(string command, params string[] arguments)
+    {
+        JsonNode? json = null;
+        _run.Retry($"bfs {command} on {Name}", () =>
+        {
+            (Outcome outcome, json) = Json(command, arguments);
+            return outcome.Failed ? outcome.Output : null;
+        });
+        return json ?? throw new SoakFailure($"bfs {command} --json has printed no object");
     }
 
     /// <summary>Repeats a command until it succeeds, as an operator would whose command timed out.</summary>
@@ -118,4 +140,14 @@ internal sealed class Machine
     public void NewBoot() => File.WriteAllText(BootFile, $"{Guid.NewGuid()}\n");
 
     public void SetClock(TimeSpan offset) => FakeClock.Set(ClockFile, offset);
+
+    private Outcome Bfs(string[] wrapper, string command, string[] arguments)
+    {
+        Func<bool> deadline = Command.Deadline();
+        Outcome outcome = Command.Run([.. wrapper, .. CommandLine(command, arguments)],
+            () => deadline() || _run.IsOver);
+        _run.History.Add(Name, Checking.Step.Note, "bfs",
+            $"{command} {string.Join(' ', arguments)}{(outcome.Failed ? " failed" : "")}: {outcome.Output}");
+        return outcome;
+    }
 }

@@ -7,9 +7,6 @@ namespace BfsSoak.Programs;
 /// <summary>Plays rounds: gives the programs their orders, and waits for them. It never touches a mount.</summary>
 internal sealed class Conductor(Run run, Cluster cluster)
 {
-    /// <summary>What a relay logs when it stalled so long that others went on without its last changes.</summary>
-    private const string LostDelegation = "lost the delegation";
-
     private const int LogDelayMillis = 3000;
     private const int MaxExtensions = 4;
     private const int HolderPollMillis = 3000;
@@ -28,7 +25,7 @@ internal sealed class Conductor(Run run, Cluster cluster)
     /// <summary>Plays a round, and fails the run if its history is wrong.</summary>
     public void Play(Round round, Mount[] mounts)
     {
-        int Losses() => mounts.Sum(m => m.Client.Machine.RelayLog.AsSpan().Count(LostDelegation));
+        int Losses() => mounts.Sum(m => m.Client.Machine.LostDelegations);
         int before = Losses();
         bool excused = false;
         try
@@ -43,7 +40,7 @@ internal sealed class Conductor(Run run, Cluster cluster)
                 if (excused)
                 {
                     run.Say($"  {Directory} does not count: a mount "
-                        + (isLogged ? $"stalled, and {LostDelegation}" : "was cut off, and has ended"));
+                        + (isLogged ? $"stalled, and {Machine.LostDelegation}" : "was cut off, and has ended"));
                 }
             }
         }

@@ -9,6 +9,7 @@ namespace BfsSoak.Workload;
 internal sealed partial class Clients(Run run, Cluster cluster)
 {
     private const int FirstClient = 1024;
+    private const int FreshClient = FirstClient + 2;
     private const int MaxGuests = 2;
 
     private readonly Lock _lock = new();
@@ -17,6 +18,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     private readonly List<Client> _revoked = [];
     private int _lives;
     private int _guests;
+    private int _spares;
 
     /// <summary>Including the last one that was revoked, which keeps trying.</summary>
     public Mount[] All
@@ -32,6 +34,12 @@ internal sealed partial class Clients(Run run, Cluster cluster)
 
     public Mount[] Working => [.. All.Where(m => !m.IsDoomed)];
 
+    /// <summary>The working mounts that may act as root. An episode kills at most one of the two.</summary>
+    public Mount[] Founders => [.. Working.Where(m => !m.Client.IsGuest)];
+
+    /// <summary>Files of snapshots, which the readers are to read too.</summary>
+    public string[] SnapshotFiles { get; set; } = [];
+
     public bool HasPlace => _guests < cluster.SpareClients;
 
     /// <summary>The invitation that was used last.</summary>
@@ -46,6 +54,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
 
     public void Start()
     {
+        HandOver(FreshClient, cluster.Absent);
         Mount[] mounts = MountFounders("a", "b");
         Command.Must("chmod", "777", mounts[0].Client.MountPoint);
         Command.Must("sync", mounts[0].Client.MountPoint);
@@ -61,11 +70,12 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     public Mount MountAgain(Mount killed) => Attach(killed.Client);
 
     /// <summary>Mounts with a key that was never used.</summary>
-    public Mount MountFresh()
-    {
-        cluster.Admin.Give(cluster.Absent, $"keys/client-{FirstClient + 2}.key");
-        return Attach(new Client(cluster.Absent, FirstClient + 2, IsGuest: false));
-    }
+    public Mount MountFresh() => Attach(new Client(cluster.Absent, FreshClient, IsGuest: false));
+
+    /// <summary>Gives a new machine a founding client's key, for commands.</summary>
+    public Client EnrollSpare(string name) => Enroll(name, FreshClient + ++_spares, guest: false);
+
+    public Mount Founder(int variant) => Founders[variant % Founders.Length];
 
     /// <returns>What was done; null if the cluster has no place left.</returns>
     public string? AddGuest() => AddGuest(terms => cluster.Administration.Decide("client add", terms));
@@ -163,8 +173,12 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     {
         foreach (Mount mount in All.Where(m => !m.IsReading))
         {
-            string[] files = [.. (random.Next(4) == 0 ? run.Observer.Files : run.Observer.RecentlyWritten)
-                .Where(path => Path.GetDirectoryName(path) != mount.Name)];
+            string[] files = [.. (random.Next(8) switch
+            {
+                0 when SnapshotFiles is [_, ..] frozen => frozen,
+                1 or 2 => run.Observer.Files,
+                _ => run.Observer.RecentlyWritten,
+            }).Where(path => Path.GetDirectoryName(path) != mount.Name)];
             if (files.Length > 0)
             {
                 mount.Read(files[random.Next(files.Length)]);
@@ -227,8 +241,16 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     private Client Enroll(string name, int id, bool guest)
     {
         Machine machine = cluster.AddMachine(name, withDisk: false);
-        cluster.Admin.Give(machine, "cluster.json", "members", $"keys/client-{id}.key");
+        cluster.Admin.Give(machine, "cluster.json", "members");
+        HandOver(id, machine);
         return new Client(machine, id, guest);
+    }
+
+    /// <summary>The administrator's commands would use a copy, and so shut the key's machine out.</summary>
+    private void HandOver(int id, Machine machine)
+    {
+        cluster.Admin.Give(machine, $"keys/client-{id}.key");
+        File.Delete(cluster.Admin.PathOf($"keys/client-{id}.key"));
     }
 
     private Mount Attach(Client client)

@@ -44,7 +44,7 @@ internal sealed class Mount
 
     public bool HasFinished => _finished;
 
-    public bool IsReading => _run.Observer.ReadsOf($"{Name}/read") < _readsAsked;
+    public bool IsReading => !HasRead(_readsAsked);
 
     public IEnumerable<string> Writers => Enum.GetValues<FileKind>().Select(kind => Writer.ActorOf(Name, kind));
 
@@ -57,11 +57,30 @@ internal sealed class Mount
         _run.History.Add("soak", Step.Doomed, Name);
     }
 
-    public void Read(string path)
+    /// <returns>A ticket for <see cref="HasRead"/>.</returns>
+    public int Read(string path)
     {
-        Interlocked.Increment(ref _readsAsked);
-        Tell(path);
+        lock (_lock)
+        {
+            Tell(path);
+            return ++_readsAsked;
+        }
     }
+
+    public bool HasRead(int ticket) => _run.Observer.ReadsOf($"{Name}/read") >= ticket;
+
+    /// <summary>Runs a script in the drive's root until it succeeds. Only a fault may make it fail.</summary>
+    /// <param name="path">What it works on: its $0.</param>
+    public void Insist(string role, string script, string path, params string[] arguments) =>
+        _run.Retry($"{path} on mount {Name}", () =>
+        {
+            _run.History.Add($"{Name}/{role}", Step.Open, path);
+            Outcome outcome = Command.Run(
+                ["env", "-C", Client.MountPoint, "bash", "-eo", "pipefail", "-c", script, path, .. arguments]);
+            _run.History.Add($"{Name}/{role}", outcome.Failed ? Step.Error : Step.Note, path,
+                outcome.Failed ? $"FAILED {outcome.Output}" : "done");
+            return outcome.Failed ? outcome.Output : null;
+        });
 
     public void Tell(string command)
     {

@@ -48,13 +48,13 @@ internal sealed class RealPrograms
             if (!_run.Observer.WasDisturbed(ActorOf(mount)))
             {
                 (obsolete, _kept) = (_kept, round);
-                if (Founders().FirstOrDefault(m => m != mount) is { } other)
+                if (_clients.Founders.FirstOrDefault(m => m != mount) is { } other)
                 {
                     Check(other);
                 }
             }
         }
-        if (obsolete is not null && Founders().FirstOrDefault() is { } remover)
+        if (obsolete is not null && _clients.Founders.FirstOrDefault() is { } remover)
         {
             _ = Command.Run(["rm", "-rf", Path.Combine(remover.Client.MountPoint, obsolete)], () => remover.IsDoomed);
         }
@@ -63,8 +63,6 @@ internal sealed class RealPrograms
     public void Check(Mount mount) => Execute(mount, "check", _kept!);
 
     private static string ActorOf(Mount mount) => $"{mount.Name}/programs";
-
-    private IEnumerable<Mount> Founders() => _clients.Working.Where(m => !m.Client.IsGuest);
 
     private bool Execute(Mount mount, string verb, string round)
     {

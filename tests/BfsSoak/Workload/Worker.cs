@@ -27,6 +27,24 @@ internal sealed class Worker(History history, string name, string mountPoint)
         return 0;
     }
 
+    /// <summary>Reads a writer's file, or a copy of it, and records what it holds.</summary>
+    public static void Read(History history, string actor, string subject, string fullPath)
+    {
+        history.Add(actor, Step.Open, subject);
+        try
+        {
+            history.Add(actor, Step.Read, subject, Describe(CopyModel.Split(subject).Path, fullPath));
+        }
+        catch (PosixException e) when (e.Errno == PosixException.NoEntry)
+        {
+            history.Add(actor, Step.Read, subject, "missing");
+        }
+        catch (PosixException e)
+        {
+            history.Add(actor, Step.Error, subject, e.Message);
+        }
+    }
+
     private void Serve(int seed)
     {
         var random = new Random(seed);
@@ -36,9 +54,11 @@ internal sealed class Worker(History history, string name, string mountPoint)
         var toRead = new BlockingCollection<string>();
         new Thread(() =>
         {
-            foreach (string path in toRead.GetConsumingEnumerable())
+            foreach (string subject in toRead.GetConsumingEnumerable())
             {
-                Read(path);
+                (string? snapshot, string path) = CopyModel.Split(subject);
+                string root = snapshot is null ? mountPoint : SnapshotReader.PathOf(mountPoint, snapshot);
+                Read(history, $"{name}/read", subject, Path.Combine(root, path));
             }
         })
         { IsBackground = true }.Start();
@@ -64,27 +84,9 @@ internal sealed class Worker(History history, string name, string mountPoint)
         }
     }
 
-    private void Read(string path)
+    private static string Describe(string path, string fullPath)
     {
-        string actor = $"{name}/read";
-        history.Add(actor, Step.Open, path);
-        try
-        {
-            history.Add(actor, Step.Read, path, Describe(path));
-        }
-        catch (PosixException e) when (e.Errno == PosixException.NoEntry)
-        {
-            history.Add(actor, Step.Read, path, "missing");
-        }
-        catch (PosixException e)
-        {
-            history.Add(actor, Step.Error, path, e.Message);
-        }
-    }
-
-    private string Describe(string path)
-    {
-        int file = Posix.Open(Path.Combine(mountPoint, path), Posix.ReadOnly);
+        int file = Posix.Open(fullPath, Posix.ReadOnly);
         try
         {
             return $"{Posix.Stat(file).Owner} {Blocks.Describe(path, Posix.ReadToEnd(file))}";

@@ -17,7 +17,17 @@ public sealed class CheckerTests
 
     private const string Revoked = "soak Doomed a; soak Revoked a; a/w Write a/append-1 2 1 2; ";
 
+    private const string Copied = "soak Copying s; soak Copied s; ";
+    private const string OpenCopy = "b/read Open s:a/append-1; ";
+    private const string ReadCopy = OpenCopy + "b/read Read s:a/append-1 ";
+    private const string Appended = "a/w Write a/append-1 2 1 2; ";
+
     [Theory]
+    [InlineData(Synced + Copied + "a/w Remove a/append-1; " + ReadCopy + "missing", "is missing")]
+    [InlineData(Synced + Copied + "soak Rollback; " + ReadCopy + "0 1", "it has 1 blocks")]
+    [InlineData(Synced + Copied + Appended + ReadCopy + "0 1 1 2", "written after the copy")]
+    [InlineData(Synced + Appended + Copied + ReadCopy + "0 1 1; " + ReadCopy + "0 1 1 2", "has changed since")]
+    [InlineData(Synced + Copied + OpenCopy + "b/read Error s:a/append-1 ESTALE read", "no fault allows")]
     [InlineData(Synced + Read + "missing", "is missing")]
     [InlineData(Synced + Read + "0 1", "it has 1 blocks")]
     [InlineData(Synced + Read + "0 0 1", "block 0 is a hole")]
@@ -56,6 +66,11 @@ public sealed class CheckerTests
     }
 
     [Theory]
+    [InlineData(Synced + Copied + Appended + "a/w Synced a/append-1 5; " + ReadCopy + "0 1 1")]
+    [InlineData(Synced + "soak Copying s; " + Appended + "soak Copied s; " + ReadCopy + "0 1 1 2")]
+    [InlineData(Synced + "soak Copying s; a/w Remove a/append-1; soak Copied s; " + ReadCopy + "missing")]
+    [InlineData(Synced + Copied + ReadCopy + "0 1 1; soak Discarding s; " + ReadCopy + "missing")]
+    [InlineData(Synced + Copied + OpenCopy + "soak Discarding s; b/read Error s:a/append-1 ESTALE read")]
     [InlineData(Synced + Read + "0 1 1")]
     [InlineData("a/w Write a/append-1 0 2 1; " + Read + "missing; " + Read + "0; " + Read + "0 0 1")]
     [InlineData("a/w Write a/append-1 0 2 1; " + Open + "a/w Synced a/append-1 5; b/read Read a/append-1 missing")]

@@ -20,10 +20,10 @@ public sealed class ScheduleTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void Five_hundred_episodes_have_every_possible_pair(int seed)
+    public void Eight_hundred_episodes_have_every_possible_pair(int seed)
     {
         var coverage = new Coverage();
-        Array.ForEach(Episodes(seed, 500), e => coverage.Add([.. e.Injections.Select(i => i.Fault)]));
+        Array.ForEach(Episodes(seed, 800), e => coverage.Add([.. e.Injections.Select(i => i.Fault)]));
         Assert.Empty(coverage.Missing(s_injected));
     }
 
@@ -37,6 +37,19 @@ public sealed class ScheduleTests
             Assert.All(episode.Injections.Index().Where(i => i.Item.Fault.NeedsQuorum()), i =>
                 Assert.InRange(episode.Injections[..i.Index].SelectMany(b => b.Impaired).Distinct().Count(), 0, 1));
         });
+
+    [Fact]
+    public void Only_a_replica_that_has_a_state_is_inspected() => Assert.All(Episodes(5, 2000), episode =>
+        Assert.All(episode.Injections.Index().Where(i => i.Item.Fault is Fault.Fsck or Fault.Rescue), i =>
+            Assert.DoesNotContain(episode.Injections[..i.Index],
+                before => before.Fault.ErasesVotes() && before.Targets.SequenceEqual(i.Item.Targets))));
+
+    [Theory]
+    [InlineData("--minutes 1", "768M")]
+    [InlineData("--faults no-resize", "1G")]
+    [InlineData("--size 2G", "2G")]
+    public void A_drive_that_is_resized_starts_below_a_gibibyte(string arguments, string size) =>
+        Assert.Equal(size, SoakOptions.Parse(arguments.Split(' ')).FirstSize);
 
     [Theory]
     [InlineData("--faults power,kill", "kill power")]
