@@ -21,8 +21,10 @@ internal sealed class DriveOptions
         + "with the working directory, ~/.bfs, or that of the only mounted drive)";
 
     /// <summary>Those of all drives; on Windows they are known only by cluster.</summary>
-    public static string[] MountPoints => !OperatingSystem.IsLinux() ? []
-        : [.. MountTable.All().Where(e => e.FileSystemType == FuseMount.TypeName).Select(e => e.MountPoint).Distinct()];
+    public static string[] MountPoints => [.. Mounts.Select(mount => mount.MountPoint).Distinct()];
+
+    private static IEnumerable<MountEntry> Mounts => !OperatingSystem.IsLinux() ? []
+        : MountTable.All().Where(entry => entry.FileSystemType == FuseMount.TypeName);
 
     /// <summary>The absolute path. It makes no call on a drive.</summary>
     public static string Resolve(string path) =>
@@ -57,6 +59,9 @@ internal sealed class DriveOptions
         }
         return (path is null ? null : MountFinder.Containing(Resolve(path), mounted))
             ?? MountFinder.Containing(Resolve("."), mounted)
-            ?? (mounted is [var only] && !File.Exists(usual.ClusterFile) ? only : null);
+            ?? (File.Exists(usual.ClusterFile) ? null
+                : Mounts.DistinctBy(mount => mount.Source).Count() == 1 ? mounted[0]
+                : throw new CommandException(
+                    $"several drives are mounted; name one with --mount: {string.Join(", ", mounted)}"));
     }
 }

@@ -31,6 +31,8 @@ internal static class ChangeText
         {
             (ChangeKind.Settings, _) => "set "
                 + string.Join(", ", change.Settings.Select(s => UserText.Of($"{s.Name} to {s.Value}"))),
+            (ChangeKind.Size, _) =>
+                $"enlarge the drive from {ByteSize.Text(members.SizeBytes)} to {ByteSize.Text(change.SizeBytes)}",
             (ChangeKind.Command, _) => DriveCommandText.Summary(change.Command.Span),
             (ChangeKind.Administrators, _) => $"make the administrators {Describe(change.Administrators)}"
                 + (change.ByOperators ? ", by the operators' decision and without the present administrators" : ""),
@@ -90,6 +92,7 @@ internal static class ChangeText
             change.IsOfReplica ? "the old key becomes invalid; the new replica counts as failed until it has fetched "
                 + "the whole state" : null,
             change.Kind == ChangeKind.Address ? "the replica counts as failed until it runs there" : null,
+            change.Kind == ChangeKind.Size ? "a drive never shrinks again" : null,
             change.Kind == ChangeKind.Invitation
                 ? $"whoever has the invitation's text can use it once, until {Expiry(change)}" : null,
             change.Revokes ? "its programs get \"Permission denied\" at once, it loses its locks and unsent changes, "

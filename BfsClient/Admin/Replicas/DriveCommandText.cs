@@ -50,14 +50,16 @@ internal static class DriveCommandText
     /// <summary>Rounded up.</summary>
     public static long Seconds(long nanos) => (nanos + NanosPerSecond - 1) / NanosPerSecond;
 
-    /// <summary>In the largest unit in which it is exact.</summary>
-    public static string Age(long nanos) => Seconds(nanos) switch
+    /// <summary>Exact, and in days too where a smaller unit would hide how long it is.</summary>
+    public static string Age(long nanos)
     {
-        TimeSpan.SecondsPerDay => "1 day",
-        var seconds when seconds % TimeSpan.SecondsPerDay == 0 => $"{seconds / TimeSpan.SecondsPerDay} days",
-        var seconds when seconds % TimeSpan.SecondsPerHour == 0 => $"{seconds / TimeSpan.SecondsPerHour} h",
-        var seconds when seconds % TimeSpan.SecondsPerMinute == 0 => $"{seconds / TimeSpan.SecondsPerMinute} min",
-        > TimeSpan.SecondsPerDay and var seconds => $"{seconds} s (over {seconds / TimeSpan.SecondsPerDay} days)",
-        var seconds => $"{seconds} s",
-    };
+        long seconds = Seconds(nanos), days = seconds / TimeSpan.SecondsPerDay;
+        if (seconds % TimeSpan.SecondsPerDay == 0)
+        {
+            return days == 1 ? "1 day" : $"{days} days";
+        }
+        string exact = seconds % TimeSpan.SecondsPerHour == 0 ? $"{seconds / TimeSpan.SecondsPerHour} h"
+            : seconds % TimeSpan.SecondsPerMinute == 0 ? $"{seconds / TimeSpan.SecondsPerMinute} min" : $"{seconds} s";
+        return days < 2 ? exact : $"{exact} (over {days} days)";
+    }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using BfsClient.Admin.Mounts;
 using BfsClient.Async;
 using BfsClient.Rpc;
@@ -18,9 +19,12 @@ internal sealed class OwnClient : IDisposable
     /// <summary>What "bfs status" shows in place of a mount point.</summary>
     private const string Label = "(bfs snapshot)";
 
-    private const int SessionsTries = 5;
+    private const int PauseMillis = 200;
 
     private static readonly TimeSpan s_sessionsTimeout = TimeSpan.FromSeconds(1);
+
+    /// <summary>How long replicas that have just been started may take to answer.</summary>
+    private static readonly TimeSpan s_startTime = TimeSpan.FromSeconds(5);
 
     private readonly Stack<IDisposable> _owned = new();
     private readonly EventLoop _loop;
@@ -82,10 +86,17 @@ internal sealed class OwnClient : IDisposable
         }
     }
 
-    private static DriveSessions AskForSessions(ClusterConfig config) => Enumerable.Range(0, SessionsTries)
-        .Select(_ => SessionQuery.AskAsync(config, s_sessionsTimeout).GetAwaiter().GetResult())
-        .FirstOrDefault(sessions => sessions is not null) ?? throw new CommandException(
-            "the replicas do not answer, or are of an earlier release; see \"bfs status\"");
+    private static DriveSessions AskForSessions(ClusterConfig config)
+    {
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < s_startTime; Thread.Sleep(PauseMillis))
+        {
+            if (SessionQuery.AskAsync(config, s_sessionsTimeout).GetAwaiter().GetResult() is { } sessions)
+            {
+                return sessions;
+            }
+        }
+        throw new CommandException("the replicas do not answer, or are of an earlier release; see \"bfs status\"");
+    }
 
     private T Own<T>(T resource)
         where T : IDisposable

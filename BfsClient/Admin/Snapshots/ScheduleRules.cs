@@ -23,16 +23,8 @@ internal static partial class ScheduleRules
             return 0;
         }
         Match match = Duration().Match(word);
-        decimal seconds = !match.Success ? -1
-            : decimal.Parse(match.Groups["number"].Value, CultureInfo.InvariantCulture) * match.Groups["unit"].Value[0] switch
-            {
-                's' => 1,
-                'm' => TimeSpan.SecondsPerMinute,
-                'h' => TimeSpan.SecondsPerHour,
-                'd' => TimeSpan.SecondsPerDay,
-                'w' => 7 * TimeSpan.SecondsPerDay,
-                _ => 365 * TimeSpan.SecondsPerDay,
-            };
+        decimal seconds = !match.Success ? -1 : SecondsPer(match.Groups["unit"].Value[0])
+            * decimal.Parse(match.Groups["number"].Value, CultureInfo.InvariantCulture);
         return seconds is >= 0 and <= SnapshotSchedule.MaxKeepNanos / NanosPerSecond
             ? (long)Math.Ceiling(seconds) * NanosPerSecond
             : throw new CommandException($"--keep-at-least '{text}' is no duration of at most ten years; write for "
@@ -60,6 +52,16 @@ internal static partial class ScheduleRules
                 + $"{oldest.Name} on. To keep them, keep the counts";
         }
     }
+
+    private static long SecondsPer(char unit) => unit switch
+    {
+        's' => 1,
+        'm' => TimeSpan.SecondsPerMinute,
+        'h' => TimeSpan.SecondsPerHour,
+        'd' => TimeSpan.SecondsPerDay,
+        'w' => 7 * TimeSpan.SecondsPerDay,
+        _ => 365 * TimeSpan.SecondsPerDay,
+    };
 
     /// <summary>How many snapshots the shortest period takes within the minimum age.</summary>
     private static long Protected(SnapshotSchedule schedule) => schedule.KeepNanos / NanosPerSecond / schedule switch

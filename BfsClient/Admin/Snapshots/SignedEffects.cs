@@ -22,7 +22,7 @@ internal static class SignedEffects
         if (TryList(directory, out string problem) is not { } list)
         {
             return [$"the drive cannot be asked from here: {problem}",
-                "before you sign, compare with \"bfs snapshot list\" on a client that you trust"];
+                "before you sign, compare with \"bfs snapshot list --json\" on a client that you trust"];
         }
         return [.. Before(list, change),
             .. command.Schedule is { } next ? ScheduleRules.Risks(list, next).Select(risk => $"warning: {risk}") : []];

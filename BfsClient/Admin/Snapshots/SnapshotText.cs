@@ -50,10 +50,10 @@ internal static class SnapshotText
         }
     }
 
-    public static string NameOf(SnapshotList list, uint id) => list.Find(id)?.Name ?? $"snapshot {id}";
+    public static string NameOf(SnapshotList list, uint id) => list.Find(id)?.Name ?? "(deleted)";
 
     public static string Progress(RestoreStatus restore) =>
-        $"{restore.Files} files compared, {ByteSize.Text(restore.Bytes)} written";
+        $"{restore.Files} {(restore.Files == 1 ? "file" : "files")} compared, {ByteSize.Text(restore.Bytes)} written";
 
     public static string Space(long blocks) => ByteSize.Text(blocks * SnapshotQueries.BlockBytes);
 
@@ -69,13 +69,13 @@ internal static class SnapshotText
     private static Table TableOf(SnapshotList list)
     {
         Table table = new Table().Border(TableBorder.Rounded)
-            .AddColumns("id", "name", "taken (UTC)", "origin", "protected for", "deleting frees");
-        Array.ForEach([0, 4, 5], column => table.Columns[column].RightAligned());
+            .AddColumns("name", "taken (UTC)", "origin", "protected", "would free");
+        Array.ForEach([3, 4], column => table.Columns[column].RightAligned());
         // People copy names.
-        table.Columns[1].NoWrap();
+        table.Columns[0].NoWrap();
         foreach (SnapshotInfo one in list.Snapshots)
         {
-            table.AddRow(one.Id.ToString(CultureInfo.InvariantCulture), UserText.Markup(one.Name),
+            table.AddRow(UserText.Markup(one.Name),
                 one.IsPending ? "being taken" : Time(one.Time) + (one.MissesMount ? " (misses a mount)" : ""),
                 one.Periods == SnapshotPeriods.None ? "manual" : string.Join(", ", Periods(one)),
                 one.ProtectedNanos > 0 ? Protection(one) : "",

@@ -54,7 +54,7 @@ public sealed class SnapshotInputTests
     [InlineData("90min", "90 min")]
     [InlineData("4w", "28 days")]
     [InlineData("10y", "3650 days")]
-    [InlineData("86401s", "86401 s (over 1 days)")]
+    [InlineData("80001h", "80001 h (over 3333 days)")]
     public void A_minimum_age_is_shown_exactly(string typed, string shown) =>
         Assert.Equal(shown, DriveCommandText.Age(ScheduleRules.ParseAge(typed)));
 

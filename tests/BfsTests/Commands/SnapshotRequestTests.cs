@@ -127,6 +127,23 @@ public sealed class SnapshotRequestTests : IDisposable
     }
 
     [Fact]
+    public void A_snapshot_is_awaited_until_a_silent_holder_is_left_out()
+    {
+        _volume.Client = 1;
+        _volume.ReclaimOrphans();
+        Assert.Equal(Errno.Ok, _volume.Delegate().Status);
+        _volume.Client = 0;
+
+        SnapshotInfo taken = new DriveSnapshots(call =>
+        {
+            _volume.NextTime += 1_000_000_000;
+            return Invoke(call);
+        }).Create("a").Snapshot;
+
+        Assert.Equal(SnapshotFlags.MissesMount, taken.Flags);
+    }
+
+    [Fact]
     public void A_running_restore_excludes_another_and_can_be_cancelled()
     {
         FileHandle file = File(s_root, "file", 4 << 20);

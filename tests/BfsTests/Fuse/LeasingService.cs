@@ -44,7 +44,12 @@ internal sealed class LeasingService : IInvoker, ICacheLease, IDisposable
     {
         IEnumerable<ClientInfo> clients = Enumerable.Range(0, 2).Select(i =>
             new ClientInfo(new ClientId(Limits.FirstClientId + i), $"client {i}", default, rootSquash && i == 0, []));
-        _service = new FileService(new ClusterConfig { Replicas = [], Clients = [.. clients] });
+        _service = new FileService(new ClusterConfig
+        {
+            Replicas = [],
+            Clients = [.. clients],
+            Administrators = Administrators.Single(new byte[65]),
+        });
         _service.Open(_state.Window(0, SizeBytes));
         // As a mount does that begins.
         Execute(TestVolume.Operation(FileOp.ReclaimOrphans, (ref WireWriter w) => w.U16(FileLimits.Rules)), own: true);

@@ -1,5 +1,7 @@
 using BfsClient.Async;
+using BfsClient.FileSystem;
 using BfsClient.Rpc;
+using BfsClient.Vfs;
 using BfsClient.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
@@ -111,6 +113,31 @@ public sealed class QueuedMutationTests : IDisposable
             _service.Pass(TimeSpan.FromMilliseconds(1));
             _timers.Run();
         }
+    }
+
+    [Fact]
+    public async Task A_snapshot_follows_the_queue_and_the_write_buffers_and_leaves_the_delegation()
+    {
+        GetDelegation();
+        FileHandle file = Make("a");
+        FileOperations files = _invoker.Stack.Files;
+        OpenFile open = (await files.OpenAsync(new Caller(0, 0), file, OpenMode.Write)).Value;
+        _service.Holds = true;
+        Invoke(Write(file));
+        Assert.Equal(Errno.Ok, await files.WriteAsync(open, 4, "buffered"u8, keepSetId: false));
+
+        Task<RawReply> taking = _invoker.Stack.Snapshots.InvokeAsync(
+            TestVolume.Operation(FileOp.CreateSnapshot, (ref WireWriter w) => w.Name("s"u8)), new CallToken());
+        while (!taking.IsCompleted)
+        {
+            _service.CompleteLast();
+        }
+
+        FileHandle kept = SnapshotWire.HandleOf((await taking).Reader.U32(), file.Inode);
+        byte[] result =
+            _service.Execute(TestVolume.Operation(FileOp.GetAttr, (ref WireWriter w) => w.Handle(kept)), own: true);
+        Assert.Equal(12UL, new WireReader(result.AsSpan(sizeof(int))).Attributes().SizeBytes);
+        Assert.True(_invoker.Stack.Mutator.HoldsDrive);
     }
 
     /// <summary>
