@@ -1,6 +1,6 @@
 namespace BfsReplica.Offline;
 
-/// <summary>Tells a writer whether a disk keeps a margin of free space. Other programs may use it up meanwhile.</summary>
+/// <summary>Tells a writer whether a disk keeps a margin of free space, which other programs use too.</summary>
 /// <param name="path">Anything on that disk.</param>
 internal sealed class DiskMargin(string path, long marginBytes)
 {

@@ -43,8 +43,8 @@ internal sealed class LoggedProposals
     }
 
     /// <summary>
-    /// A generation that begins during a view change has its votes only in P and Q. The last replica of a cluster cannot
-    /// end one.
+    /// A generation that begins during a view change has its votes only in P and Q. The last replica of a cluster
+    /// cannot end one.
     /// </summary>
     public void AddFrom(in ViewChange own)
     {

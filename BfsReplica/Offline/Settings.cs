@@ -31,7 +31,7 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
             : new Settings(found[0].Founding, [.. found.SelectMany(config => config.Changes)], IsGuessed: false);
     }
 
-    /// <summary>Without state.meta, only the superblock tells whether a longer image has grown from this size.</summary>
+    /// <summary>Without state.meta, only the superblock tells whether an image has grown from this size.</summary>
     private static bool Fits(ClusterConfig config, SavedImage image) =>
         FoundingBytesAt(image, ReplyTable.SizeFor(config)) is { } bytes && !image.KnowsFoundingSize
             ? bytes == config.ServiceStateBytes : Replica.StateBytes(config) == image.Meta.FoundingPages * PageBytes;

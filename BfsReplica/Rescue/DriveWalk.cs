@@ -133,7 +133,7 @@ internal sealed class DriveWalk(Volume volume, UsedPages used, Func<long, bool> 
         .Where(number => IsLost(number) && isWanted(_reader.Peek(number)))
         .SelectMany(number => Adopt(number, path => Report(path, "its name is lost")).Concat(TooDeep()));
 
-    /// <summary>A snapshot is searched only after damage, and by number, as any page may be impossible to find.</summary>
+    /// <summary>A snapshot is searched only after damage, and by number: its tables may fail for any page.</summary>
     private IEnumerable<uint> MayBeLost()
     {
         IEnumerable<uint> numbers = volume.SnapshotId == 0 ? used.Inodes()

@@ -10,18 +10,18 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Rescue;
 
-/// <summary>A cluster of four replicas in this process, with a drive of 4 MB and frequent checkpoints.</summary>
+/// <summary>A cluster of four replicas in this process, with a drive of 4 MB.</summary>
 internal sealed class ReplicaThreads : IAsyncDisposable
 {
     private readonly PortRange _ports = new();
     private readonly Dictionary<int, Running> _replicas = [];
 
-    public ReplicaThreads(string home)
+    public ReplicaThreads(string home, int checkpointPeriod)
     {
         Home = new ClusterDirectory(home);
         ClusterConfig config = ClusterFounder.Create(Home,
             new ClusterPlan { BasePort = _ports.First, Clients = 1, SpareClients = 1, ServiceStateBytes = 4 << 20 });
-        ClusterFile.Write(Home.ClusterFile, config with { CheckpointPeriod = 8, LogSize = 128 });
+        ClusterFile.Write(Home.ClusterFile, config with { CheckpointPeriod = checkpointPeriod });
     }
 
     public ClusterDirectory Home { get; }

@@ -3,10 +3,13 @@ using BfsClient.Commands;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Storage;
+using BfsCore.Replication;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsReplica.Snfsd;
 using BfsTests.Hosting.Files;
+using BfsTests.Mounted;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;
@@ -41,6 +44,28 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
         Assert.Equal("old", new Rescued(survivor, snapshot: "old").Text("small"));
     }
 
+    /// <summary>A faulty primary can order any change, and correct replicas then skip it.</summary>
+    [Fact]
+    public void Without_keys_a_change_that_is_only_in_a_batch_is_skipped_and_reported()
+    {
+        string survivor = Survivor("rm state.cluster.json votes.?");
+        using (var files = ReplicaFiles.Open(cluster.Survivor))
+        using (var log = VoteLogFile.Open(survivor))
+        {
+            foreach (byte[] record in new SavedLog(files, isCopy: false, []).Current.Select(place => place.Read())
+                .Where(record => record[0] != (byte)VoteRecordKind.Member))
+            {
+                record.CopyTo(log.Reserve(record.Length));
+                log.Append();
+            }
+        }
+        var rescued = new Rescued(survivor);
+        AssertLive(rescued);
+        Assert.Equal(["old", "deleted", "new"], rescued.Report.Snapshots.Select(snapshot => snapshot.Name));
+        Assert.Contains(rescued.Report.Findings,
+            finding => finding.Severity == Severity.Incomplete && finding.Text.Contains("signatures"));
+    }
+
     [Fact]
     public void A_log_that_fails_on_the_snapshots_tables_still_yields_the_live_files()
     {
@@ -69,7 +94,7 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
 
     private static void AssertLive(Rescued rescued)
     {
-        Assert.Equal(["", "end", "large", "middle", "small"], rescued.Entries.Keys);
+        Assert.Equal(["", "end", "large", "small"], rescued.Entries.Keys);
         Assert.Equal(("new", Large()), (rescued.Text("small"), rescued.Text("large")));
     }
 
@@ -94,6 +119,8 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
 
     public sealed class Cluster : IAsyncLifetime
     {
+        private const int CheckpointPeriod = 128;
+
         private readonly TempDirectory _directory = new();
 
         public string Survivor => _directory.File("survivor");
@@ -103,43 +130,24 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
 
         public async ValueTask InitializeAsync()
         {
-            await using var replicas = new ReplicaThreads(_directory.File("home"));
-            FileHandle small = default;
-            await RunAsync(replicas, files =>
-            {
-                small = files.NewFile(FileHandle.Root, "small");
-                files.Write(small, 0, "old"u8.ToArray());
-                // Each resize adds a level to the partition tree.
-                Bfs(replicas, "cluster resize 2G");
-                Assert.Equal(Errno.Ok, files.CreateSnapshot("old").Status);
-                FileHandle large = files.NewFile(FileHandle.Root, "large");
-                foreach ((int part, byte[] bytes) in TestVolume.Bytes(Large()).Chunk(PartBytes).Index())
-                {
-                    Assert.Equal(Errno.Ok, files.Write(large, (ulong)(part * PartBytes), bytes).Status);
-                }
-                Assert.Equal(Errno.Ok, files.CreateSnapshot("deleted").Status);
-                FileHandle middle = files.NewFile(FileHandle.Root, "middle");
-                Assert.Equal(Errno.Ok, files.CreateSnapshot("deleted too").Status);
-                // So that a stable checkpoint has all of the above.
-                for (int i = 0; i < 16; i++)
-                {
-                    files.Write(middle, 0, [1]);
-                }
-            });
-            await replicas.StopAsync();
-            await RunAsync(replicas, files =>
-            {
-                Bfs(replicas, "client add --name spare");
-                Bfs(replicas, "cluster resize 70G");
-                Bfs(replicas, "snapshot delete deleted", "deleted too");
-                Assert.Equal(Errno.Ok, files.CreateSnapshot("new").Status);
-                files.Write(small, 0, "new"u8.ToArray());
-                files.NewFile(FileHandle.Root, "end");
-            });
+            await using var replicas = new ReplicaThreads(_directory.File("home"), CheckpointPeriod);
+            replicas.Start(0, 1, 2, 3);
+            await using ServiceClient client = await ServiceClient.ConnectAsync(replicas.Home.Path);
+            using TestVolume files = ReplicaThreads.FilesOf(client);
+            FileHandle small = WriteImage(replicas, files);
+
+            // This does not reach another checkpoint, so it is in the log alone.
+            Bfs(replicas, "client add --name spare");
+            Bfs(replicas, "cluster resize 70G");
+            Bfs(replicas, "snapshot delete deleted");
+            Assert.Equal(Errno.Ok, files.CreateSnapshot("new").Status);
+            files.Write(small, 0, "new"u8.ToArray());
+            files.NewFile(FileHandle.Root, "end");
+
             replicas.CopySurvivor("end", Survivor);
-            long last = Rescued.Check(Survivor).Seq!.Value.Value;
-            Mounted.ClusterFixture.WaitFor(() => Rescued.Check(replicas.Home.Replica(new(0))).Seq?.Value >= last);
-            Digest = Rescued.Check(replicas.Home.Replica(new(0)), last).Digest;
+            (long last, string other) = (Rescued.Check(Survivor).Seq!.Value.Value, replicas.Home.Replica(new(0)));
+            ClusterFixture.WaitFor(() => Rescued.Check(other).Seq?.Value >= last);
+            Digest = Rescued.Check(other, last).Digest;
         }
 
         public ValueTask DisposeAsync()
@@ -148,19 +156,33 @@ public sealed class SignedChangeTests(SignedChangeTests.Cluster cluster)
             return default;
         }
 
-        private static async Task RunAsync(ReplicaThreads replicas, Action<TestVolume> work)
+        /// <summary>Each resize, here and in the log, adds a level to the partition tree.</summary>
+        private static FileHandle WriteImage(ReplicaThreads replicas, TestVolume files)
         {
-            replicas.Start(0, 1, 2, 3);
-            await using ServiceClient client = await ServiceClient.ConnectAsync(replicas.Home.Path);
-            using TestVolume files = ReplicaThreads.FilesOf(client);
-            work(files);
+            FileHandle small = files.NewFile(FileHandle.Root, "small"), large = files.NewFile(FileHandle.Root, "large");
+            files.Write(small, 0, "old"u8.ToArray());
+            Bfs(replicas, "cluster resize 2G");
+            Assert.Equal(Errno.Ok, files.CreateSnapshot("old").Status);
+            Assert.Equal(Errno.Ok, files.CreateSnapshot("deleted").Status);
+            foreach ((int part, byte[] bytes) in TestVolume.Bytes(Large()).Chunk(PartBytes).Index())
+            {
+                Assert.Equal(Errno.Ok, files.Write(large, (ulong)(part * PartBytes), bytes).Status);
+            }
+            for (int batch = Parts; batch < CheckpointPeriod; batch++)
+            {
+                files.Write(small, 0, "mid"u8.ToArray());
+            }
+            // An idle replica saves.
+            ClusterFixture.WaitFor(() =>
+                StateMeta.Decode(ReplicaFiles.ReadMeta(replicas.Home.Replica(new(3))))?.Checkpoint.Value > 0);
+            return small;
         }
 
-        private static void Bfs(ReplicaThreads replicas, string command, params string[] more)
+        private static void Bfs(ReplicaThreads replicas, string command)
         {
             using var error = new StringWriter();
-            int status = CommandTree.Run([.. command.Split(' '), .. more, "--cluster", replicas.Home.Path],
-                TextWriter.Null, error);
+            int status = CommandTree.Run([.. command.Split(' '), "--cluster", replicas.Home.Path], TextWriter.Null,
+                error);
             Assert.True(status == 0, error.ToString());
         }
     }

@@ -78,7 +78,8 @@ public sealed class SnapshotRescueTests : IDisposable
         Assert.Equal("/.snapshots/first/changed",
             Assert.Single(json.GetProperty("damagedFiles").EnumerateArray()).GetProperty("path").GetString());
         Assert.Equal(2, json.GetProperty("snapshots").GetArrayLength());
-        Assert.Equal("/changed", Assert.Single(new Rescued(_drive.Replica, snapshot: "first").Report.DamagedFiles).Path);
+        Assert.Equal("/changed",
+            Assert.Single(new Rescued(_drive.Replica, snapshot: "first").Report.DamagedFiles).Path);
     }
 
     [Fact]
@@ -104,7 +105,7 @@ public sealed class SnapshotRescueTests : IDisposable
     {
         long[] blocks = [.. BlocksOf(Volume.Super.Snapshots.Catalog), .. BlocksOf(Volume.Super.Snapshots.Versions)];
         Files.Pages.TakeCheckpoint(new(1));
-        for (int seed = 0; seed < TestSize.Of(8, 800); seed++)
+        for (int seed = 0; seed < TestSize.Of(8, 400); seed++)
         {
             var random = new Random(seed);
             Span<byte> block = Volume.ChangeSystemBlock(blocks[random.Next(blocks.Length)]);

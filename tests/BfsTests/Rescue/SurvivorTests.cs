@@ -123,7 +123,7 @@ public sealed class SurvivorTests(SurvivorTests.Cluster cluster) : IClassFixture
 
         public async ValueTask InitializeAsync()
         {
-            await using var replicas = new ReplicaThreads(_directory.File("home"));
+            await using var replicas = new ReplicaThreads(_directory.File("home"), checkpointPeriod: 8);
             // The stop saves an image. What follows is in the log alone.
             await WriteAsync(replicas, 0, Count - 3);
             await replicas.StopAsync();
