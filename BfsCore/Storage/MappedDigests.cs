@@ -29,9 +29,9 @@ internal sealed unsafe class MappedDigests : StoredDigests
 
     /// <summary>
     /// Once there are many private copies, drops those whose pages have not changed since the save. Interior nodes are
-    /// few, and stay.
+    /// few, and stay; so do the last pages' digests, which may share their memory page with such nodes.
     /// </summary>
-    public override IEnumerable<int> RemapToFile(PageSet saved, PageSet modified)
+    public override IEnumerable<int> RemapToFile(PageSet saved, PageSet modified, long pages)
     {
         for (long page = saved.Next(0); page >= 0; page = saved.Next((page | (DigestsPerPage - 1)) + 1))
         {
@@ -41,7 +41,7 @@ internal sealed unsafe class MappedDigests : StoredDigests
         {
             yield break;
         }
-        for (long copy = _copied.Next(0); copy >= 0; copy = _copied.Next(copy + 1))
+        for (long copy = _copied.Next(0); copy >= 0 && copy < pages / DigestsPerPage; copy = _copied.Next(copy + 1))
         {
             long next = modified.Next(copy * DigestsPerPage);
             if (next < 0 || next / DigestsPerPage > copy)

@@ -153,7 +153,7 @@ public sealed unsafe partial class StateFile
         ThrowIfFailed();
         ImageSave save = _save!;
         save.Remapping ??= _image.RemapToFile(State.Saving, State.Dirty, page => State.CurrentPageDigest(page).IsZero)
-            .Concat(_digests.RemapToFile(State.Saving, State.Dirty)).GetEnumerator();
+            .Concat(_digests.RemapToFile(State.Saving, State.Dirty, State.PageCount)).GetEnumerator();
         for (; pages > 0; pages -= save.Remapping.Current)
         {
             if (!save.Remapping.MoveNext())

@@ -24,7 +24,8 @@ internal abstract unsafe class StoredDigests(ISparseFile file) : IDigestMemory
     public IOException Reject() => Reject("it is not what was saved");
 
     /// <summary>Like <see cref="IImageMemory.RemapToFile"/>, for the digests of the saved pages.</summary>
-    public abstract IEnumerable<int> RemapToFile(PageSet saved, PageSet modified);
+    /// <param name="pages">How many the state has.</param>
+    public abstract IEnumerable<int> RemapToFile(PageSet saved, PageSet modified, long pages);
 
     public abstract void Dispose();
 

@@ -131,7 +131,7 @@ internal sealed unsafe class SimFileHandle(SimProcess process, SimFile file) : I
         }
 
         /// <summary>A real mapping also retains its private copies until there are many.</summary>
-        public override IEnumerable<int> RemapToFile(PageSet saved, PageSet modified) => [];
+        public override IEnumerable<int> RemapToFile(PageSet saved, PageSet modified, long pages) => [];
 
         public override void Dispose() => _memory.Dispose();
     }

@@ -1,0 +1,30 @@
+using BfsCore.Hosting.Storage;
+using BfsCore.State;
+using BfsTests.Hosting.Files;
+
+namespace BfsTests.State;
+
+public sealed class MappedDigestsTests
+{
+    /// <summary>With an odd number of families, the last shares its memory page with interior nodes.</summary>
+    [Fact]
+    public unsafe void Releasing_the_saved_digests_keeps_the_interior_nodes_that_have_changed_since()
+    {
+        var layout = new TreeLayout((8_192 * 128) + 64);
+        using var directory = new TempDirectory();
+        using var file = new LongFile(Path.Combine(directory.Path, "state.digests"));
+        file.Resize(layout.SizeBytes);
+        using StoredDigests digests = file.MapDigests();
+        using PageSet saved = new(layout.Pages), modified = new(layout.Pages);
+        for (long page = 0; page < layout.Pages; page += 128)
+        {
+            saved.Add(page);
+        }
+        modified.Add(0);
+        long released = layout.OffsetOf(layout.PageLevel, 128), interior = layout.OffsetOf(layout.PageLevel - 1, 0);
+        digests.Memory[released] = digests.Memory[interior] = 1;
+
+        Assert.NotEmpty(digests.RemapToFile(saved, modified, layout.Pages).ToList());
+        Assert.Equal((0, 1), (digests.Memory[released], digests.Memory[interior]));
+    }
+}
