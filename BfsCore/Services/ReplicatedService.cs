@@ -29,8 +29,9 @@ public abstract class ReplicatedService : IService
 
     /// <summary>
     /// Overrides <see cref="HasChores"/> for background work that also depends on
-    /// <see cref="OperationContext.Clients"/> or <see cref="OperationContext.Version"/>, such as releasing what a
-    /// revoked client held. No other member of the context is set.
+    /// <see cref="OperationContext.Clients"/>, <see cref="OperationContext.Version"/> or
+    /// <see cref="OperationContext.ClockNanos"/>, such as releasing what a revoked client held, or work on a schedule.
+    /// No other member of the context is set.
     /// </summary>
     /// <remarks>The default asks the interface, which a subclass may implement again.</remarks>
     protected virtual bool HasChoresIn(in OperationContext context) => ((IService)this).HasChores;
