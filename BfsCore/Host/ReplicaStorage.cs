@@ -72,7 +72,7 @@ internal sealed class ReplicaStorage : IDisposable
         (_system, _recovers, _logger, _post) = (host.System, recovers, logger, post);
         _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config), new StateFileOptions(
             config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger()));
-        _file.AwaitSyncStep = AwaitSyncStep;
+        Pages.Grower = Grow;
         try
         {
             if (config.Mode == ClusterMode.NoRep && !Pages.IsTrusted)
@@ -464,7 +464,16 @@ internal sealed class ReplicaStorage : IDisposable
 
     private void RunSave() => _saving = _system.Start(_file.RunSave, ended => _post(() => EndSaveIncrementally(ended)));
 
-    /// <summary>Leaves the save's end, which calls the replica, to the event loop: a batch may be executing.</summary>
+    /// <summary>Leaves a save's end, which calls the replica, to the event loop: a batch may be executing.</summary>
+    private void Grow(TreeLayout grown)
+    {
+        long start = _system.NowMillis;
+        AwaitSyncStep();
+        _file.Grow(grown);
+        _logger.LogInformation("the state's files have grown to hold {Bytes} bytes, in {Millis} ms", Pages.SizeBytes,
+            _system.NowMillis - start);
+    }
+
     private void AwaitSyncStep()
     {
         if (_file.IsSaving && _saving is null)

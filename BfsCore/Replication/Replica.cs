@@ -193,7 +193,7 @@ public sealed class Replica : IServerEngine
     internal bool ServiceGrows
     {
         get => _core.Host.ServiceGrows;
-        init => _core.Host.ServiceGrows = value;
+        set => _core.Host.ServiceGrows = value;
     }
 
     /// <inheritdoc cref="StateMachine.Region"/>

@@ -200,14 +200,13 @@ public sealed unsafe class PagedState : IDisposable
         {
             throw new StateGrowthException($"no state has {pages} pages");
         }
-        if (_memory.Image is null)
+        if (Grower is { } grow)
         {
-            MoveTo(layout, image: null, mapDigests: null);
+            grow(layout);
+            return;
         }
-        else
-        {
-            Grower!(layout);
-        }
+        BfsAssert.That(_memory.Image is null);
+        MoveTo(layout, image: null, mapDigests: null);
     }
 
     /// <summary>Continues in new, larger mappings of the same saved state, and copies into them what differs.</summary>

@@ -103,9 +103,6 @@ public sealed unsafe partial class StateFile : IDisposable
     /// </summary>
     public long ClearedBytes => State.ClearedPages * PagedState.PageBytes;
 
-    /// <summary>Called before the files grow during a save: must complete its first two steps.</summary>
-    internal Action? AwaitSyncStep { get; set; }
-
     /// <summary>
     /// Opens or creates the state in a directory, and completes an interrupted save. Pages are verified against their
     /// digests lazily, before their first use. The files are marked as in use until a save records a clean stop. A
@@ -395,14 +392,11 @@ public sealed unsafe partial class StateFile : IDisposable
 
     /// <summary>
     /// Enlarges the files and maps them again (docs/state.md, "Growing"). Replacing state.meta commits that; until then
-    /// the files are only longer than it says.
+    /// the files are only longer than it says. A save in progress must have completed its second step.
     /// </summary>
-    private void Grow(TreeLayout grown)
+    internal void Grow(TreeLayout grown)
     {
-        if (IsSaving)
-        {
-            AwaitSyncStep!();
-        }
+        BfsAssert.That(_save?.Writing is null);
         var digests = new DigestFile(_disk, _meta.Layout);
         _image = ExtendFiles(digests, grown);
         long used = _save is { Failure: null } save ? save.Target.Used : _meta.Used;

@@ -242,7 +242,8 @@ public sealed class StateTransfer
             }
             else
             {
-                _waiting.Push(new FetchItem { Level = depth - _rootDepth, Index = index, Depth = depth, Digest = theirs });
+                int level = depth - _rootDepth;
+                _waiting.Push(new FetchItem { Level = level, Index = index, Depth = depth, Digest = theirs });
             }
         }
         if (wanted != 0)

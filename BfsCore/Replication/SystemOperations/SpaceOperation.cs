@@ -72,7 +72,8 @@ internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, Lea
         proposer.SetShortOfSpace(Limit - used < ShortOfSpaceBytes);
         long? reported = DeadlineMicros < long.MaxValue && _request.Counter > 0 ? _requestedLimitBytes
             : machine.Replies.SpaceOf(core.Id) is { Counter: > 0 } last ? last.LimitBytes : null;
-        bool changed = IsWorthReporting(reported, ref limitBytes, used, machine.Settings.SizeBytes);
+        bool changed = IsWorthReporting(reported, ref limitBytes, used,
+            machine.Region?.SizeBytes ?? machine.Settings.SizeBytes);
         if (requests.MayWrite && (changed || (DeadlineMicros == long.MaxValue && HasBackgroundWork)))
         {
             WriteRequest(limitBytes);

@@ -54,6 +54,33 @@ public sealed class StoredClusterTests : IDisposable
         _cluster.Work(drive, "echo new > new; sync new");
     }
 
+    [Theory]
+    [InlineData("b27a0fb-killed.tar.xz")]
+    [InlineData("8c01875-killed.tar.xz")]
+    [Trait("Category", "Long")]
+    public void A_drive_that_a_release_made_grows(string stored)
+    {
+        string drive = Open(stored, rebooted: true);
+        if (!ClusterFile.Read(_cluster.Files.ClusterFile).HasAdministrators)
+        {
+            Assert.Contains("bfs cluster administrator", _cluster.Bfs("cluster", "resize", "2T").Error);
+            string line = _cluster.Bfs("cluster", "administrator").Succeeded().Output.TrimEnd().Split('\n')[^1];
+            _cluster.Bfs("cluster", "stop", "--force").Succeeded();
+            _cluster.Work(_cluster.Home, $"sed -i '1a {line}' cluster.json");
+            _cluster.Bfs("cluster", "start").Succeeded();
+        }
+        _cluster.Bfs("cluster", "resize", "2T").Succeeded();
+        _cluster.Work(drive, "head -c 70M <(yes) > large; sync large");
+        _cluster.Bfs("unmount", drive).Succeeded();
+        _cluster.Bfs("cluster", "stop").Succeeded();
+        _cluster.Bfs("cluster", "start").Succeeded();
+        _cluster.Bfs("mount", drive).Succeeded();
+        AssertWhole(drive);
+        _cluster.Work(drive, "cmp large <(head -c 70M <(yes))");
+        Assert.InRange(_cluster.Status().GetProperty("usage").GetProperty("sizeBytes").GetInt64(), 1800L << 30,
+            2048L << 30);
+    }
+
     /// <summary>
     /// The release replayed its log with the founding members, so that the added client's root was not squashed, and
     /// all replicas diverged.

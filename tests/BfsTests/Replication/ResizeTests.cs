@@ -68,8 +68,13 @@ public sealed class ResizeTests : IDisposable
         _a.Work(30);
         _a.Cluster.Filter = (_, _, _) => true;
         ClusterCatchesUp();
-        Assert.Contains(Founding, _services[3].Sizes.Skip(2));
-        AssertAgreed(_services[0].SizeBytes, _services[0].SizeBytes == Founding ? "" : "+");
+        Assert.Equal([Founding, Deeper, Founding], _services[3].Sizes);
+        AssertAgreed(Founding, "");
+
+        _a.SwitchVersion();
+        Make(ChangeOf.Size(Little));
+        _a.PassCheckpoint();
+        AssertAgreed(Little, "+");
     }
 
     /// <summary>The replica has content where the checkpoint's tree does not reach.</summary>
@@ -133,6 +138,31 @@ public sealed class ResizeTests : IDisposable
         _a.Send(_a.SignNext(ChangeOf.Size(size)));
         _a.Work(1);
         Assert.All(_a.Replicas, replica => Assert.Empty(replica.MembersInForce.Changes));
+    }
+
+    [Fact]
+    public void A_size_that_no_replica_can_hold_is_not_ordered_until_they_can()
+    {
+        int attempts = 0;
+        _a.Cluster.Pages.ForEach(pages => pages.Grower = _ => throw new StateGrowthException($"{++attempts}"));
+        MemberChange change = Make(ChangeOf.Size(Deeper));
+        _a.Send(change);
+        _a.Work(1);
+        Assert.Equal((4, Founding), (attempts, _services[0].SizeBytes));
+
+        _a.Cluster.Pages.ForEach(pages => pages.Grower = null);
+        _a.Pass(5 * SecondMicros, 100_000);
+        _a.Send(change);
+        AssertAgreed(Deeper, "+");
+    }
+
+    [Fact]
+    public void A_service_that_is_no_drive_keeps_its_size()
+    {
+        _a.Replicas.ForEach(replica => replica.ServiceGrows = false);
+        Make(ChangeOf.Size(Deeper));
+        _a.Work(1);
+        AssertAgreed(Founding, "");
     }
 
     private MemberChange Make(MemberChange draft)

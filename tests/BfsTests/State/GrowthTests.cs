@@ -1,9 +1,11 @@
 using BfsCore;
+using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
 using BfsSim;
 using BfsSim.Storage;
 using BfsTests.Hosting.Files;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.State;
 
@@ -106,6 +108,46 @@ public sealed class GrowthTests
     }
 
     [Fact]
+    public void A_host_grows_during_any_step_of_a_save_and_completes_it()
+    {
+        var config = new ClusterConfig
+        {
+            Mode = ClusterMode.NoRep,
+            Durability = Durability.Memory,
+            Replicas = [],
+            Clients = [],
+            ServiceStateBytes = 1 << 20,
+        };
+        for (int steps = 0; steps < 4; steps++)
+        {
+            var machine = new SimulatedMachine(steps);
+            var posted = new Queue<Action>();
+            ReplicaStorage Start() => new(new StorageHost(machine.Start(), SimulatedMachine.Directory, () => 1L << 40,
+                PageBytes), config, recovers: false, NullLogger.Instance, posted.Enqueue);
+            using (ReplicaStorage storage = Start())
+            {
+                storage.Pages.Modify(0, 1 << 20).Fill(7);
+                storage.OnSecond(executed: 1);
+                Assert.Single(posted);
+                for (int i = 0; i < steps && posted.TryDequeue(out Action? step); i++)
+                {
+                    step();
+                }
+                storage.Pages.Reserve(Largest);
+                while (posted.TryDequeue(out Action? step))
+                {
+                    step();
+                }
+                Assert.Equal(0, storage.Pages.Saving.Count);
+            }
+            machine.FailPower(PowerLoss.All);
+            using ReplicaStorage again = Start();
+            Assert.Equal((Largest, 0), (again.Pages.PageCount, again.PagesChecked));
+            Assert.False(again.Pages.Read(0, 1 << 20).ContainsAnyExcept((byte)7));
+        }
+    }
+
+    [Fact]
     public void A_state_that_cannot_grow_goes_on_as_it_was()
     {
         var machine = new SimulatedMachine(1);
@@ -183,7 +225,11 @@ public sealed class GrowthTests
         void Start()
         {
             file = open();
-            file.AwaitSyncStep = Sync;
+            file.State.Grower = layout =>
+            {
+                Sync();
+                file.Grow(layout);
+            };
         }
 
         void Act(PagedState state, int action)
@@ -245,7 +291,7 @@ public sealed class GrowthTests
 
         void Sync()
         {
-            if (step++ == 1)
+            if (file.IsSaving && step++ == 1)
             {
                 file.TryWrite(int.MaxValue);
                 file.RunSave();
