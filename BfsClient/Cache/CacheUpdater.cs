@@ -206,6 +206,7 @@ internal sealed class CacheUpdater(ClientCache cache)
         // Added even without a lease, as it is about to be used.
         CachedInode inode = _inodes.GetOrAdd(created.Handle);
         inode.FoundIn = mutation.File;
+        inode.LastName = mutation is CreateMutation create ? (create.File, create.Name) : null;
         if (inode.MutationsInFlight > 0 || _inodes.LastMutationOf(created.Handle) > stamp.Mutation
             || !inode.Store(created, stamp))
         {

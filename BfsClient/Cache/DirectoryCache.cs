@@ -39,6 +39,10 @@ internal sealed class DirectoryCache(ClientCache cache)
         in CacheStamp stamp)
     {
         _access.NoteAccepted(cred.Uid);
+        if (handle != default && !IsDots(name))
+        {
+            _inodes.GetOrAdd(handle).LastName = (directory, name);
+        }
         if (!IsDots(name) && DirectoryToFill(directory, stamp) is { } parent)
         {
             parent.DentriesToFill(stamp).Set(name, handle);

@@ -13,11 +13,16 @@ internal sealed class PathSnapshot
 
     public PathSnapshot(IEnumerable<CachedInode> files)
     {
-        foreach (CachedInode directory in files)
+        foreach (CachedInode file in files)
         {
-            foreach (DentryCache.Entry entry in directory.LastDentries?.From(0) ?? [])
+            foreach (DentryCache.Entry entry in file.LastDentries?.From(0) ?? [])
             {
-                _parents[entry.Handle.Packed] = (directory.Handle.Packed, entry.Name);
+                _parents[entry.Handle.Packed] = (file.Handle.Packed, entry.Name);
+            }
+            // Dentries follow renames, but a directory that others change has none.
+            if (file.LastName is var (directory, name))
+            {
+                _parents.TryAdd(file.Handle.Packed, (directory.Packed, name));
             }
         }
     }
