@@ -40,6 +40,6 @@ internal static class SnapshotWire
     /// <summary>A name must be usable as a directory's on Linux and Windows, and harmless on a terminal.</summary>
     public static bool IsValidName(ReadOnlySpan<byte> name) => name.Length is > 0 and <= MaxNameBytes
         && System.Text.Unicode.Utf8.IsValid(name) && name[0] is not ((byte)'-' or (byte)' ')
-        && name[^1] is not ((byte)'.' or (byte)' ') && name.IndexOfAny("/\\:*?\"<>|,"u8) < 0
-        && !Encoding.UTF8.GetString(name).Any(char.IsControl);
+        && name[^1] is not ((byte)'.' or (byte)' ')
+        && !Encoding.UTF8.GetString(name).Any(c => char.IsControl(c) || "/\\:*?\"<>|,".Contains(c));
 }
