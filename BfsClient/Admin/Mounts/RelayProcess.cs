@@ -48,8 +48,8 @@ internal static class RelayProcess
                 MembersChanged = change =>
                 {
                     MemberFiles.Keep(plan.Directory, change);
-                    log.LogInformation("membership change {Number} concerns member {Id}", change.Number,
-                        change.Principal);
+                    log.LogInformation("signed change {Number}: {Kind}{Member}", change.Number, change.Kind,
+                        change.Principal < 0 ? "" : $" of member {change.Principal}");
                 },
             };
             MountOptions mount = OperatingSystem.IsWindows() ? NameUser(plan.Mount, config.FindClient(client)!)
