@@ -60,8 +60,8 @@ internal sealed class DentryCache(FileHandle directory)
     public bool WasPrefetched { get; set; }
 
     /// <summary>
-    /// Whether a name can appear without a break of the lease, so that its absence is never cached: an operation of
-    /// this mount, such as the return of its delegation, may complete a snapshot that another has requested.
+    /// Whether a name can appear without a break of the lease, so that its absence is never cached: a request for a
+    /// snapshot bypasses the cache, and the replicas do not notify the client that sent it.
     /// </summary>
     public static bool MayAppear(FileHandle directory, ReadOnlySpan<byte> name) => directory == SnapshotWire.Directory
         || (directory == FileHandle.Root && name.SequenceEqual(SnapshotWire.DirectoryName));

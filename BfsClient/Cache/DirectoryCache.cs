@@ -87,7 +87,7 @@ internal sealed class DirectoryCache(ClientCache cache)
         _access.NoteAccepted(cred.Uid);
         if (directory == SnapshotWire.Directory)
         {
-            // It is never cached completely, and its ".." may lack what the holder of a delegation has changed.
+            // It is never cached completely: see DentryCache.MayAppear.
             return;
         }
         if (DirectoryToFill(directory, page.Stamp) is not { } parent)

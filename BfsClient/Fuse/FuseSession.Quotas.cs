@@ -13,7 +13,7 @@ internal sealed partial class FuseSession
     {
         QuotaChange change = command == QuotaCalls.Set ? reader.Take<QuotaChange>() : default;
         ulong argument = command != QuotaCalls.Set ? reader.Take<ulong>() : 0;
-        return !reader.Ok ? default : command switch
+        return !reader.Ok ? default : request.Node.IsOfSnapshot() ? Refuse(request, Errno.EROFS) : command switch
         {
             QuotaCalls.Set => SetQuotaAsync(request, change),
             QuotaCalls.List => ListQuotasAsync(request, argument),

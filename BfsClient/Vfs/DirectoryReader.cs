@@ -115,8 +115,6 @@ internal sealed class DirectoryReader(RpcClient rpc, OrderedRpc ordered, ClientC
         {
             return result.Status != Errno.Ok ? result.Status : Errno.EIO;
         }
-        // The root, as ".." of the snapshots' directory, is returned even while another mount holds it.
-        stamp = directory.IsOfSnapshot() && !found.Handle.IsOfSnapshot() ? stamp.WithoutLease : stamp;
         // ESTALE from a lookup would mean that the directory is gone. The name did lead to this file during the call.
         Outcome<FileAttributes> newest = await inodeReader.ReconcileAsync(cred, found, stamp, call);
         return newest.Error == Errno.ESTALE ? found : newest;

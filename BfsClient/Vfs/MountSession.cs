@@ -54,7 +54,7 @@ internal sealed class MountSession(OrderedRpc rpc, ClientCache cache, Syncer syn
             return found.Error == Errno.ESTALE ? Errno.ENOENT : found.Error;
         }
         Root = found.Value.Handle;
-        // If a power failure undid the snapshot, the next one would get its handles.
+        // A power failure must not undo the snapshot in the middle of a backup.
         return await syncer.SyncAsync(self, Root);
     }
 

@@ -16,8 +16,7 @@ internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable 
         queue.IsEmpty || file.IsOfSnapshot() || inodes.LastMutationOf(file) < queue.First;
 
     /// <summary>The replicas have all mutations of what a lookup or a listing in this directory may return.</summary>
-    public bool IsFlushedIn(FileHandle directory) =>
-        queue.IsEmpty || (directory.IsOfSnapshot() && directory != SnapshotWire.Directory);
+    public bool IsFlushedIn(FileHandle directory) => queue.IsEmpty || directory.IsOfSnapshot();
 
     /// <inheritdoc cref="MutationQueue.FlushAsync"/>
     public ValueTask FlushAsync() => queue.FlushAsync();

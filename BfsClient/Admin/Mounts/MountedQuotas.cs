@@ -113,6 +113,7 @@ internal sealed unsafe class MountedQuotas : IDisposable
         Errno.EOPNOTSUPP => "not all replicas know limits yet: \"bfs status\" says which builds they are",
         Errno.EPERM or Errno.EACCES => "only root sets limits, on a mount whose root may act as root",
         Errno.EBUSY => $"{_path} is in a limited directory, or has one below it: limits of directories do not nest",
+        Errno.EROFS => $"{_path} is in a snapshot, which has no limits: name a directory of the live drive",
         Errno.ENODATA => "there is no such limit",
         _ => $"{_path}: {Native.ErrorText((int)error)}",
     });
