@@ -25,9 +25,11 @@ internal sealed class MountCluster : IReplicaObserver, IDisposable
         Scheduler = NewScheduler(stallsPerMille: 0);
         Network = new VirtualNetwork(options, random.Fork(), events);
         ClusterConfig config = options.BuildConfig(driveBytes);
+        // The file service takes snapshots only if an administrator could delete them.
+        ClusterConfig service = config with { Administrator = AdministratorKey.PublicKey };
         ulong secret = random.NextUInt64();
         Replicas = [.. Enumerable.Range(0, config.N).Select(i => new ReplicaNode(i, config, events, random.Fork(),
-            options, Network, NewKeys, () => new FileService(config), this))];
+            options, Network, NewKeys, () => new FileService(service), this))];
         Mounts = [.. mounts.Select((mount, i) => new MountNode(i, mount, config, Network, NewKeys(), events,
             new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork()))];
 

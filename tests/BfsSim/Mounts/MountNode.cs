@@ -1,7 +1,9 @@
 using System.Runtime.InteropServices;
+using System.Text;
 using BfsClient;
 using BfsClient.Async;
 using BfsClient.Fuse;
+using BfsClient.Rpc;
 using BfsClient.Vfs;
 using BfsCore;
 using BfsCore.Client;
@@ -102,6 +104,21 @@ internal sealed class MountNode : SimNode
         await Kernel.InitAsync();
     }
 
+    /// <summary>As "bfs snapshot create" does through the relay.</summary>
+    public async Task<Errno> TakeSnapshotAsync(string name)
+    {
+        Credentials root = new(0, 0, []);
+        RawReply created = await InvokeAsync(
+            [.. root.Encode(FileOp.CreateSnapshot), (byte)name.Length, 0, .. Encoding.ASCII.GetBytes(name)]);
+        while (created.Status == Errno.Ok
+            && SnapshotList.Read((await InvokeAsync([.. root.Encode(FileOp.GetSnapshots), 0, 0])).Reader).Snapshots
+                .Single(snapshot => snapshot.Name == name).Flags.HasFlag(SnapshotFlags.Pending))
+        {
+            await Kernel.Scheduler.SleepAsync(5_000);
+        }
+        return created.Status;
+    }
+
     /// <summary>Programs, kernel and relay stand still. The relay's clock goes on, as CLOCK_BOOTTIME does.</summary>
     public void Suspend()
     {
@@ -151,6 +168,18 @@ internal sealed class MountNode : SimNode
         }
         Invoker.Flush();
         Invoker.Client.Tick(now);
+    }
+
+    /// <summary>Runs in the relay's event loop, and completes outside it.</summary>
+    private async Task<RawReply> InvokeAsync(byte[] operation)
+    {
+        TaskCompletionSource inLoop = new();
+        After(TimeSpan.Zero, inLoop.SetResult);
+        WakeUpSoon();
+        await inLoop.Task;
+        RawReply reply = await _stack.Snapshots.InvokeAsync(operation, new CallToken());
+        await Kernel.Scheduler.SleepAsync(1);
+        return reply;
     }
 
     /// <summary>Completes in the relay's event loop.</summary>

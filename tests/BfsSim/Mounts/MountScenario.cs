@@ -51,6 +51,9 @@ internal sealed record MountScenario
     /// <summary>From here on round trips are so long that mounts soon waive what they contend for.</summary>
     private const long FirstDistantSeed = 2_000_000;
 
+    /// <summary>From here on the seeds repeat, with snapshots.</summary>
+    private const long FirstSnapshotSeed = 3_000_000;
+
     private static readonly Step[] s_jobs = [Step.Replace, Step.Replace, Step.Create, Step.Visit, Step.SwapLink,
         Step.SwapLinkedDirectory, Step.ExchangeDirectory];
 
@@ -116,12 +119,19 @@ internal sealed record MountScenario
     /// <summary>If not 0, each mount has a directory, and this many of its programs' steps stay in it.</summary>
     public int AtHomePerMille { get; init; }
 
+    /// <summary>Of the programs' steps, how many follow a snapshot.</summary>
+    public int SnapshotsPerMille { get; init; }
+
     /// <summary>
     /// The seed's last digit says which episodes there are, or that there is one mount. The digit before it is odd for
     /// partial delegations.
     /// </summary>
     public static MountScenario Draw(long seed, SimRandom random)
     {
+        if (seed >= FirstSnapshotSeed)
+        {
+            return Draw(seed % FirstSnapshotSeed, random).WithSnapshots(random);
+        }
         MountScenario scenario = (seed % 10) switch
         {
             0 or 5 => Draw(random).WithEpisodes(random),
@@ -152,7 +162,7 @@ internal sealed record MountScenario
         + $"{LongestThinkMicros} us; per mille: maps {MapsPerMille}, truncations {TruncationsPerMille}, signals "
         + $"{SignalsPerMille}, stalls {StallsPerMille}, faults {FaultsPerMille}, idle {IdlePerMille}, loss "
         + $"{Cluster.LossPerMille}; delays of {Cluster.ShortestDelayMicros} + {Cluster.DelaySpreadMicros} us"
-        + $"; {DriveMegabytes} MB, at home {AtHomePerMille} per mille"
+        + $"; {DriveMegabytes} MB, at home {AtHomePerMille} and snapshots {SnapshotsPerMille} per mille"
         + (EarlierMount is { } earlier ? $", mount {earlier} of an earlier release" : "")
         + (Episodes.Length == 0 ? "" : $"; episodes {string.Join(' ', Episodes)}, sendfile {SendfilesPerMille} per "
             + $"mille{(ReadingMount is { } reading ? $", mount {reading} only reads, races with {RacedChange}" : "")}");
@@ -218,6 +228,13 @@ internal sealed record MountScenario
                 .. Enumerable.Range(0, Mounts.Count).SelectMany(i => (string[])[$"{HomeOf(i)}/a", $"{HomeOf(i)}/b"])],
         };
     }
+
+    private MountScenario WithSnapshots(SimRandom random) => this with
+    {
+        SnapshotsPerMille = random.Choose(10, 30, 100),
+        // A delegation then needs three times the free space.
+        DriveMegabytes = 3 * DriveMegabytes,
+    };
 
     /// <summary>Then the replicas keep no removed file for others, which would hide a mount's own races.</summary>
     private MountScenario WithOneMount(SimRandom random) => this with

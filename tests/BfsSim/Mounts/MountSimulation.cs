@@ -18,6 +18,7 @@ internal sealed class MountSimulation : ISimulation
     private readonly EventQueue _events = new();
     private readonly SimRandom _random;
     private readonly SharedTree _tree;
+    private readonly SnapshotChecks _snapshots;
     private readonly Scheduler _scheduler;
     private readonly MountCluster _cluster;
     private readonly MountNode[] _mounts;
@@ -28,6 +29,7 @@ internal sealed class MountSimulation : ISimulation
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
         var scenario = MountScenario.Draw(seed, _random.Fork());
         _tree = new SharedTree(scenario, _events, _random.Fork());
+        _snapshots = new SnapshotChecks(_tree);
         _cluster = new MountCluster(scenario.Cluster, scenario.DriveMegabytes << 20, scenario.Mounts,
             scenario.StallsPerMille, _events, _random);
         (_scheduler, _mounts) = (_cluster.Scheduler, _cluster.Mounts);
@@ -101,7 +103,8 @@ internal sealed class MountSimulation : ISimulation
 
     private RandomProgram NewProgram(MountNode mount, Func<Task<bool>>? turn = null)
     {
-        _programs.Add(new RandomProgram(mount, _tree, _random.Fork(), turn ?? (() => Task.FromResult(true))));
+        _programs.Add(new RandomProgram(mount, _tree, _snapshots, _random.Fork(),
+            turn ?? (() => Task.FromResult(true))));
         return _programs[^1];
     }
 

@@ -9,7 +9,8 @@ namespace BfsSim.Mounts;
 /// process is killed, another one goes on.
 /// </summary>
 /// <param name="turn">Waits until this mount's programs may take a step; false if it has to exit.</param>
-internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom random, Func<Task<bool>> turn)
+internal sealed class RandomProgram(MountNode mount, SharedTree tree, SnapshotChecks snapshots, SimRandom random,
+    Func<Task<bool>> turn)
 {
     private const int MostDescriptors = 3, LastRecord = FileHistory.Records - 1, LongPauseMicros = 40_000_000;
 
@@ -40,6 +41,10 @@ internal sealed class RandomProgram(MountNode mount, SharedTree tree, SimRandom 
         {
             try
             {
+                if (_scenario.SnapshotsPerMille > 0 && random.PerMille(_scenario.SnapshotsPerMille))
+                {
+                    await snapshots.StepAsync(mount, random);
+                }
                 Task step = tree.Race is { } change
                     ? RaceAsync(change) : StepAsync(random.Choose(_scenario.Steps[mount.Index]));
                 await (step.IsCompletedSuccessfully && _scenario.BackoffMicros > 0

@@ -18,6 +18,10 @@ public sealed class MountSimulationTests
         Assert.True(Run(2000025).Tally["call link"] > 0);
 
     [Fact]
+    public void Snapshots_have_what_any_mount_had_closed() =>
+        Assert.True(Run(3000027).Tally["files checked in snapshots"] > 0);
+
+    [Fact]
     public void Fixed_seeds_keep_the_guarantees_while_caches_and_locks_are_in_use()
     {
         Tally total = new();
