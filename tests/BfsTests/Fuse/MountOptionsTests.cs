@@ -79,6 +79,8 @@ public class MountOptionsTests
     [InlineData("attr_timeout=99999999999999999999999999999999", "seconds")]
     [InlineData("readahead=99999999", "KiB")]
     [InlineData("fsname=", "name is missing")]
+    [InlineData("snapshot", "a snapshot's name")]
+    [InlineData("snapshot=../a", "a snapshot's name")]
     public void WhatIsWrongIsSaid(string text, string expected)
     {
         Assert.False(MountOptions.TryParse(text, out _, out string error));

@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.FileProtocol;
 using BfsCore.State;
 using BfsReplica.Snfsd;
 
@@ -23,27 +24,45 @@ internal sealed class SnfsdDrive : IDisposable
         _state = new PagedState(sizeBytes);
         IEnumerable<ClientInfo> clients = Enumerable.Range(0, Clients).Select(i =>
             new ClientInfo(new ClientId(Limits.FirstClientId + i), $"client {i}", default, RootSquash: false, []));
-        _service = new FileService(new ClusterConfig { Replicas = [], Clients = [.. clients] });
+        _service = new FileService(SnapshotCalls.ConfigOf(clients));
         _service.Open(_state.Window(0, sizeBytes));
     }
 
     /// <summary>Executes as one of the clients.</summary>
-    public Executor As(int client) => (operation, result) => Execute(client, operation, result);
+    public Executor As(int client) =>
+        (operation, result) => Execute(new ClientId(Limits.FirstClientId + client), operation, result);
 
     /// <summary>Agreed time goes on by itself, and by this.</summary>
     public void Pass(TimeSpan time) => _passedNanos += time.Ticks * TimeSpan.NanosecondsPerTick;
 
+    /// <returns>Its id.</returns>
+    public uint TakeSnapshot(string name)
+    {
+        byte[] result = new byte[Limits.MaxResultBytes];
+        As(0)(SnapshotCalls.Create(name), result);
+        Assert.Equal(Errno.Ok, (Errno)BitConverter.ToInt32(result));
+        uint id = BitConverter.ToUInt32(result, sizeof(int));
+        while (As(0)(SnapshotCalls.List(), result) is var end
+            && SnapshotCalls.AnyPending(result.AsSpan(sizeof(int)..end)))
+        {
+            Execute(default, [], result);
+        }
+        return id;
+    }
+
+    public void DeleteSnapshot(uint id) =>
+        Execute(default, new DriveCommand([id]).Encode(), new byte[Limits.MaxResultBytes]);
+
     public void Dispose() => _state.Dispose();
 
-    private int Execute(int client, ReadOnlySpan<byte> operation, Span<byte> result)
+    private int Execute(ClientId id, ReadOnlySpan<byte> operation, Span<byte> result)
     {
         lock (_lock)
         {
-            bool readOnly = _service.IsReadOnly(operation);
+            bool readOnly = id != default && _service.IsReadOnly(operation);
             _timeNanos = Math.Max(_timeNanos + 1,
                 _passedNanos + ((DateTime.UtcNow - DateTime.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick));
             _state.ReadOnlyGuard = readOnly;
-            ClientId id = new(Limits.FirstClientId + client);
             return _service.Execute(new BfsCore.ExecutionContext(id, _timeNanos, readOnly)
             {
                 Version = ProtocolVersion.Latest

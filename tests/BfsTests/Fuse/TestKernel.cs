@@ -22,7 +22,7 @@ internal sealed class TestKernel : IFuseReplies
 
     /// <param name="settle">Completes the operations that are in flight.</param>
     public TestKernel(FileOperations files, Action settle, bool strict = false, Func<uint, bool>? isKilled = null,
-        Action<Action>? later = null)
+        Action<Action>? later = null, FileHandle? root = null)
     {
         _settle = settle;
         FuseSessionOptions options = new()
@@ -31,6 +31,7 @@ internal sealed class TestKernel : IFuseReplies
             EntryMicros = 1_000_000,
             Strict = strict,
             ReadaheadBytes = 1 << 20,
+            Root = new MountRoot(root ?? FileHandle.Root),
         };
         Session = new FuseSession(files, this, options, isKilled ?? (_ => false), later ?? (_ => { }))
         {

@@ -56,7 +56,7 @@ internal sealed class VolatileDrive : IDisposable
 
     /// <summary>Put together as a relay does it.</summary>
     /// <param name="delegates">False: as with <c>-o sync</c>.</param>
-    public MountStack Mount(bool delegates, TestLog log)
+    public MountStack Mount(bool delegates, TestLog log, string? snapshot = null)
     {
         Connection connection = new(this, new ClientId(Limits.FirstClientId + _connections.Count));
         _connections.Add(connection);
@@ -65,6 +65,7 @@ internal sealed class VolatileDrive : IDisposable
             Lease = connection,
             UsesDelegation = delegates,
             Rollbacks = connection.Rollbacks,
+            Snapshot = snapshot,
         };
         MountStack stack = new(connection, options, () => _elapsedNanos / 1000, _timers.After, log.Add);
         Assert.Equal(Errno.Ok, Wait(stack.StartAsync()));
@@ -100,6 +101,32 @@ internal sealed class VolatileDrive : IDisposable
             _service.Execute(_log[^1].Context, default, _result);
         }
         _connections.ForEach(connection => connection.Break(parts: null));
+    }
+
+    /// <summary>Requests a snapshot past a mount's cache, after its queue, and waits until it is taken.</summary>
+    /// <returns>Its id.</returns>
+    public uint TakeSnapshot(int mount, string name)
+    {
+        Idle(0.02);
+        byte[] body = new byte[Limits.MaxResultBytes];
+        Connection connection = _connections[mount];
+        Assert.Equal(Errno.Ok, Wait(connection.InvokeAsync(SnapshotCalls.Create(name), readOnly: false, body)).Status);
+        uint id = BitConverter.ToUInt32(body);
+        while (Wait(connection.InvokeAsync(SnapshotCalls.List(), readOnly: true, body)) is var list
+            && SnapshotCalls.AnyPending(body.AsSpan(0, list.BodyBytes)))
+        {
+            ExecuteUnrequested([]);
+        }
+        return id;
+    }
+
+    public void DeleteSnapshot(uint id)
+    {
+        ExecuteUnrequested(new DriveCommand([id]).Encode());
+        while (_service.HasChores)
+        {
+            ExecuteUnrequested([]);
+        }
     }
 
     public void MoveClock(TimeSpan by) => _clockOffsetNanos += by.Ticks * TimeSpan.NanosecondsPerTick;
@@ -142,28 +169,32 @@ internal sealed class VolatileDrive : IDisposable
         _connections.ForEach(connection => connection.Break(parts: null));
     }
 
+    /// <summary>A signed command, or a step of background work.</summary>
+    private void ExecuteUnrequested(byte[] command) =>
+        Execute(from: null, command, readOnly: false, [], durable: false);
+
     private void Replay()
     {
         _state = new PagedState(_sizeBytes);
         IEnumerable<ClientInfo> clients = Enumerable.Range(0, 3).Select(i =>
             new ClientInfo(new ClientId(Limits.FirstClientId + i), $"client {i}", default, RootSquash: false, []));
-        _service = new FileService(new ClusterConfig { Replicas = [], Clients = [.. clients] });
+        _service = new FileService(SnapshotCalls.ConfigOf(clients));
         _service.Open(_state.Window(0, _sizeBytes));
         _log.ForEach(entry => _service.Execute(entry.Context, entry.Operation, _result));
     }
 
-    private InvokeResult Execute(Connection from, ReadOnlySpan<byte> operation, bool readOnly, Span<byte> body,
+    private InvokeResult Execute(Connection? from, ReadOnlySpan<byte> operation, bool readOnly, Span<byte> body,
         bool durable)
     {
         _elapsedNanos += 1000;
-        from.Operations++;
-        ExecutionContext context = new(from.Id, ClockNanos, readOnly)
+        from?.Operations += 1;
+        ExecutionContext context = new(from?.Id ?? default, ClockNanos, readOnly)
         {
             Version = Version,
             ElapsedNanos = _elapsedNanos,
         };
         TouchedParts parts = new();
-        int length = _service.Execute(context with { Parts = parts }, operation, _result);
+        int length = Math.Max(sizeof(int), _service.Execute(context with { Parts = parts }, operation, _result));
         _result.AsSpan(sizeof(int), length - sizeof(int)).CopyTo(body);
         InvokeResult result = new((Errno)BitConverter.ToInt32(_result), length - sizeof(int), MayBeKept: true);
         if (!readOnly)
@@ -198,7 +229,8 @@ internal sealed class VolatileDrive : IDisposable
 
         public long TakeStamp() => Stamp;
 
-        public bool Holds(uint part, long stamp) => stamp >= Math.Max(_allChanged, _changed.GetValueOrDefault(part));
+        public bool Holds(uint part, long stamp) =>
+            stamp >= Math.Max(_allChanged, _changed.GetValueOrDefault(part % TouchedParts.Count));
 
         /// <param name="parts">Null: all.</param>
         public void Break(TouchedParts? parts)

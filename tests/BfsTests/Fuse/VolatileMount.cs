@@ -14,10 +14,10 @@ internal sealed class VolatileMount
 
     private readonly VolatileDrive _drive;
 
-    public VolatileMount(VolatileDrive drive, bool delegates)
+    public VolatileMount(VolatileDrive drive, bool delegates, string? snapshot = null)
     {
         _drive = drive;
-        Stack = drive.Mount(delegates, Log);
+        Stack = drive.Mount(delegates, Log, snapshot);
     }
 
     public TestLog Log { get; } = new();
@@ -26,6 +26,8 @@ internal sealed class VolatileMount
     public Mutator Mutator => Stack.Mutator;
 
     public static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
+
+    public TestKernel NewKernel() => new(Files, () => _drive.Idle(0.05), root: Stack.Root);
 
     /// <summary>Works until it has the delegation, if it asks for that.</summary>
     public void WarmUp()

@@ -29,6 +29,15 @@ public sealed class MountScriptTests : IDisposable
         output = _cluster.MountScript(drive).Succeeded().Output;
         Assert.DoesNotContain("made a cluster", output, StringComparison.Ordinal);
         Assert.Equal("kept\n", _cluster.Work(drive, "cat file"));
+
+        string backup = _cluster.NewMountPoint("backup");
+        Assert.Contains("no snapshot named 'a b'", _cluster.MountScript("-o", "snapshot=a b", backup).Error,
+            StringComparison.Ordinal);
+        _cluster.Bfs("snapshot", "create", "a b").Succeeded();
+        Assert.Equal("kept\n", _cluster.Work(drive, "rm file; cat '.snapshots/a b/file'"));
+        _cluster.MountScript("-o", "snapshot=a b", backup).Succeeded();
+        Assert.Equal("kept\n", _cluster.Work(backup, "cat file"));
+        _cluster.MountScript("--unmount", backup).Succeeded();
     }
 
     [Fact]
@@ -103,6 +112,7 @@ public sealed class MountScriptTests : IDisposable
     [InlineData("unknown option '--frob'", "--frob", "/tmp/x")]
     [InlineData("which mount point?")]
     [InlineData("--size needs a value", "/tmp/x", "--size")]
+    [InlineData("-o needs a value", "/tmp/x", "-o")]
     [InlineData("one mount point, please", "/tmp/x", "/tmp/y")]
     public void Wrong_usage_ends_with_2(string message, params string[] arguments)
     {

@@ -82,6 +82,8 @@ internal sealed class DokanDrive : IDisposable
 
     public TestInvoker Invoker => _here.Invoker;
 
+    public void TakeSnapshot(string name) => _drive.TakeSnapshot(name);
+
     /// <summary>Runs something on the loop's thread.</summary>
     public void OnLoop(Action action)
     {

@@ -34,7 +34,7 @@ internal sealed class WindowsDrive : IDisposable
         };
     }
 
-    public WindowsFileSystem Files { get; }
+    public WindowsFileSystem Files { get; private set; }
 
     public List<(string Name, Errno Error)> Lost { get; } = [];
 
@@ -121,6 +121,10 @@ internal sealed class WindowsDrive : IDisposable
         Close(file);
         return details;
     }
+
+    /// <summary>Takes a snapshot, and from now on shows that instead of the live drive.</summary>
+    public void MountSnapshot() => Files = new WindowsFileSystem(_here.Files, new Caller(User, User),
+        () => _here.Loop.Now.MonotonicMicros, SnapshotWire.HandleOf(_drive.TakeSnapshot("a"), FileHandle.Root.Inode));
 
     /// <summary>What a Linux mount does.</summary>
     public T OnLinux<T>(Func<FileOperations, Caller, ValueTask<T>> call) =>
