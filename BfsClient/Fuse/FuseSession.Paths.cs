@@ -156,7 +156,8 @@ internal sealed partial class FuseSession
             // The kernel retries only calls on paths, so the thread's next call is no retry.
             return Errno.ESTALE;
         }
-        if (request.AcceptsRemoved && request.Opcode is not (FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.Link))
+        if (request.AcceptsRemoved && !request.Node.IsOfSnapshot()
+            && request.Opcode is not (FuseOpcode.Open or FuseOpcode.Create or FuseOpcode.Link))
         {
             // It was removed during the call, which a local file system answers like this.
             return request.Opcode == FuseOpcode.GetXattr ? Errno.ENODATA : Errno.ENOENT;

@@ -162,7 +162,8 @@ public sealed class SnapshotBrowsingTests : IDisposable
 
         TestKernel kernel = _mount.NewKernel();
         ulong[] numbers = [.. directories.Select(path => Walk(kernel, $"{path}/f").Attr.Inode)];
-        Assert.Distinct([.. numbers, 1, Walk(kernel, Hidden).Attr.Inode, Walk(kernel, ".snapshots/a").Attr.Inode]);
+        Assert.Distinct(
+            (ulong[])[.. numbers, 1, Walk(kernel, Hidden).Attr.Inode, Walk(kernel, ".snapshots/a").Attr.Inode]);
         Assert.True(new MountRoot(FileHandle.Root).InodeNumberOf(SnapshotWire.HandleOf(~0u, 2)) < long.MaxValue);
         Assert.Equal(_file.Inode, numbers[2]);
         Assert.Equal(numbers, directories.Select(path => Walk(kernel, $"{path}/link").Attr.Inode));
@@ -247,6 +248,13 @@ public sealed class SnapshotBrowsingTests : IDisposable
         Assert.Equal(before, _drive.OperationsOf(1));
 
         _drive.DeleteSnapshot(id);
+        TestKernel kernel = backup.NewKernel();
+        // The second attempt is the kernel's retry, whose lookup the cache still serves.
+        for (int attempt = 0; attempt < 2; attempt++)
+        {
+            Assert.Equal(-(int)Errno.ESTALE,
+                kernel.Ask(FuseOpcode.Access, Walk(kernel, "d").NodeId, TestKernel.Bytes(default(FuseAccessIn))).Error);
+        }
         _drive.Idle(1.1);
         Assert.Equal(Errno.ESTALE, backup.Find("f", directory).Error);
     }
