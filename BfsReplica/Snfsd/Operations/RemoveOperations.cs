@@ -91,9 +91,11 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
     {
         ref readonly Inode directory = ref volume.GetInode(parent);
         ref readonly Inode victim = ref volume.GetInode(number);
+        // A restore removes the name of a protected file as it is: its other names must stay protected.
+        bool isProtected = caller.IsOfReplicas ? directory.IsProtected : IsNameProtected(directory, victim);
         return caller.IsOutdatedFor(victim) ? Errno.EOUTDATED
             : !caller.May(directory, Permission.WriteAndSearch) ? Errno.EACCES
-            : !caller.MayRemove(directory, victim) || IsNameProtected(directory, victim) ? Errno.EPERM
+            : !caller.MayRemove(directory, victim) || isProtected ? Errno.EPERM
             : wantDirectory && !victim.IsDirectory ? Errno.ENOTDIR
             : !wantDirectory && victim.IsDirectory ? Errno.EISDIR
             : wantDirectory && victim.Entries > 0 ? Errno.ENOTEMPTY

@@ -300,11 +300,8 @@ internal sealed class Restorer(Volume volume, Directory directories, Volume view
         }
     }
 
-    private void RemoveName(FileHandle directory, byte[] name, FileHandle file)
-    {
-        client.Unprotect(file);
+    private void RemoveName(FileHandle directory, byte[] name, FileHandle file) =>
         client.Remove(directory, name, volume.PeekInode(file.Inode).IsDirectory);
-    }
 
     /// <summary>Not a directory above the path, which would not get its flags back.</summary>
     private void UnprotectDirectory()
