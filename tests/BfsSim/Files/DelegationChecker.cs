@@ -29,7 +29,7 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
     private Volume Volume => service.Volume;
 
     /// <param name="Holder">The slot; -1: none.</param>
-    private readonly record struct Snapshot(FileHandle Handle, int Holder, long CtimeNanos, uint ChangedBy,
+    private readonly record struct InodeState(FileHandle Handle, int Holder, long CtimeNanos, uint ChangedBy,
         bool IsNamedFile);
 
     public bool HasChoresIn(in ExecutionContext context) => service.HasChoresIn(context);
@@ -46,20 +46,24 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
         var op = (FileOp)arguments.U16();
         arguments.Bytes((2 + arguments.U16()) * sizeof(uint));
         DelegationTable table = Volume.Super.Delegations;
-        if (context.Client == default || (table.Count == 0 && op != FileOp.Changes))
+        if (table.Count == 0 && (op != FileOp.Changes || context.Client == default))
         {
             return service.Execute(context, operation, result);
         }
+        if (context.Client == default)
+        {
+            return ExecuteWithoutClient(context, operation, result);
+        }
         int client = config.ClientIndex(context.Client), own = table.ActiveSlotOf(client);
         ulong turn = own >= 0 ? Volume.GetDelegation(own).Changes : ulong.MaxValue;
-        Snapshot[] before = Snapshots();
+        InodeState[] before = InodeStates();
         int length = service.Execute(context, operation, result);
 
         var status = (Errno)BitConverter.ToInt32(result);
         WireReader first = arguments;
         ulong argument = first.U64();
         bool isChanges = op == FileOp.Changes && status == Errno.Ok, isInTurn = isChanges && argument < FileLimits.Late;
-        foreach (Snapshot inode in before)
+        foreach (InodeState inode in before)
         {
             bool isChanged = Volume.PeekInode(inode.Handle.Inode).CtimeNanos != inode.CtimeNanos;
             if (inode.Holder >= 0 && inode.Holder != own && Volume.Super.Delegations.Slots[inode.Holder].IsActive)
@@ -85,10 +89,24 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
         return length;
     }
 
+    /// <summary>A restore has to recall what it changes, like a client.</summary>
+    private int ExecuteWithoutClient(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
+    {
+        InodeState[] before = InodeStates();
+        int length = service.Execute(context, operation, result);
+        foreach (InodeState inode in before.Where(i => i.Holder >= 0))
+        {
+            Require(!Volume.Super.Delegations.Slots[inode.Holder].IsActive
+                || Volume.PeekInode(inode.Handle.Inode).CtimeNanos == inode.CtimeNanos, FileOp.RestoreSnapshot, inode,
+                "changes what a client holds");
+        }
+        return length;
+    }
+
     private static long OthersIn(in DelegationTable table, int client) =>
         table.Count - (table.ActiveSlotOf(client) >= 0 ? 1 : 0);
 
-    private static void Require(bool condition, FileOp op, in Snapshot inode, string problem)
+    private static void Require(bool condition, FileOp op, in InodeState inode, string problem)
     {
         if (!condition)
         {
@@ -129,15 +147,15 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
     }
 
     /// <summary>Without retained files, which any operation may free.</summary>
-    private Snapshot[] Snapshots()
+    private InodeState[] InodeStates()
     {
-        List<Snapshot> all = [];
+        List<InodeState> all = [];
         for (uint number = 1; number <= Volume.LastInode; number++)
         {
             ref readonly Inode inode = ref Volume.PeekInode(number);
             if (inode is { Mode: not 0, IsReserved: false, IsRetained: false })
             {
-                all.Add(new Snapshot(new FileHandle(number, inode.Generation),
+                all.Add(new InodeState(new FileHandle(number, inode.Generation),
                     Volume.Super.Delegations.HolderOf(inode.Mark), inode.CtimeNanos, inode.ChangedBy,
                     inode is { IsRegular: true, Nlink: > 0 }));
             }

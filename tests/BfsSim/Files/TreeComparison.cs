@@ -8,24 +8,26 @@ internal static class TreeComparison
 {
     /// <summary>All attributes but the generation, which a snapshot's handles replace.</summary>
     public static void RequireSame(TreeNode expected, TreeNode actual, string what) => Require(expected, actual, what,
-        a => (Restorable(a), a.Handle.LiveInode(), a.Nlink, a.CtimeNanos, a.CtimeShiftNanos, a.BtimeNanos));
+        a => (Restorable(a), a.Handle.LiveInode(), a.Nlink, a.CtimeNanos, a.CtimeShiftNanos, a.BtimeNanos),
+        withLinks: true);
 
     /// <summary>The attributes that a restore brings back.</summary>
-    public static void RequireRestored(TreeNode expected, TreeNode actual, string what) =>
-        Require(expected, actual, what, Restorable);
+    /// <param name="withLinks">False where a quota may lie between the names of a file, so that each gets one.</param>
+    public static void RequireRestored(TreeNode expected, TreeNode actual, string what, bool withLinks = true) =>
+        Require(expected, actual, what, Restorable, withLinks);
 
     private static object Restorable(FileAttributes a) =>
         ($"mode {a.Mode:x}", a.Uid, a.Gid, a.Rdev, a.SizeBytes, a.Flags, a.AtimeNanos, a.MtimeNanos);
 
-    private static void Require(TreeNode expected, TreeNode actual, string what, Func<FileAttributes, object> compared)
+    private static void Require(TreeNode expected, TreeNode actual, string what, Func<FileAttributes, object> compared,
+        bool withLinks)
     {
         Dictionary<TreeNode, string> firstPaths = [];
         Dictionary<TreeNode, string> actualFirstPaths = [];
         foreach (((string path, TreeNode a), (_, TreeNode b)) in expected.Walk().Zip(actual.Walk()))
         {
-            bool isFirst = firstPaths.TryAdd(a, path);
-            actualFirstPaths.TryAdd(b, path);
-            string? problem = firstPaths[a] != actualFirstPaths[b]
+            bool isFirst = firstPaths.TryAdd(a, path) | actualFirstPaths.TryAdd(b, path);
+            string? problem = withLinks && firstPaths[a] != actualFirstPaths[b]
                 ? $"is the file /{actualFirstPaths[b]}, not /{firstPaths[a]}"
                 : isFirst ? Difference(a, b, compared) : null;
             if (problem is not null)

@@ -1,44 +1,39 @@
-using System.Globalization;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsSim.Services;
 
 namespace BfsTests.Snfsd;
 
-public sealed class FileServiceFuzzTests
+public sealed class FileServiceFuzzTests(ITestOutputHelper output)
 {
     private const int Steps = 1000;
 
-    /// <summary>BFS_FUZZ_SEEDS=FIRST-LAST runs other seeds, or more.</summary>
     [Fact]
     [Trait("Category", "Slow")]
-    public void Random_operations_at_the_limits_keep_every_invariant()
+    public void Random_operations_at_the_limits_keep_every_invariant() =>
+        Fuzz(seeds: 6, hasSnapshots: false, DelegationChecker.Events);
+
+    [Fact]
+    [Trait("Category", "Slow")]
+    public void They_do_so_with_snapshots_restores_and_resizes() =>
+        Fuzz(TestSize.Of(4, longRun: 40), hasSnapshots: true, SnapshotChecker.Events);
+
+    private void Fuzz(int seeds, bool hasSnapshots, IReadOnlyList<string> wanted)
     {
-        string? wanted = Environment.GetEnvironmentVariable("BFS_FUZZ_SEEDS");
-        ulong[] range = [.. (wanted ?? "1-6").Split('-').Select(n => ulong.Parse(n, CultureInfo.InvariantCulture))];
         var seen = new HashSet<Errno>();
-        var delegations = new Tally();
-        for (ulong seed = range[0]; seed <= range[^1]; seed++)
+        var events = new Tally();
+        FuzzSeeds.Run(seeds, seed =>
         {
-            using var fuzzer = new FileServiceFuzzer(seed);
-            if (Record.Exception(() => fuzzer.Run(Steps)) is { } failure)
-            {
-                Assert.Fail($"repeat with BFS_FUZZ_SEEDS={seed}: {failure}");
-            }
+            using var fuzzer = new FileServiceFuzzer(seed, hasSnapshots);
+            fuzzer.Run(Steps);
             seen.UnionWith(fuzzer.Statuses.Keys);
-            delegations.Add(fuzzer.Delegations);
-            if (wanted is not null && seed % 50 == 0)
-            {
-                Console.WriteLine($"seed {seed} passed");
-            }
-        }
-        if (wanted is null)
+            events.Add(fuzzer.Events);
+        });
+        output.WriteLine(string.Join(", ", wanted.Select(what => $"{events[what]} {what}")));
+        if (!FuzzSeeds.AreChosen)
         {
             Assert.Superset(new HashSet<Errno> { Errno.ENOSPC, Errno.EDQUOT, Errno.EACCES, Errno.EXDEV }, seen);
-            Assert.Empty(DelegationChecker.Events.Except(delegations.Counts.Keys));
-            return;
+            Assert.Empty(wanted.Except(events.Counts.Keys));
         }
-        Console.WriteLine("partial delegations: "
-            + string.Join(", ", DelegationChecker.Events.Select(what => $"{delegations[what]} {what}")));
     }
 }

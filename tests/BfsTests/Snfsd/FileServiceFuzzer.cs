@@ -14,19 +14,22 @@ namespace BfsTests.Snfsd;
 /// After each step: nothing threw, the drive is consistent, the work was bounded, a refused operation changed no file,
 /// no limit was passed, the limited client reaches exactly what paths lead it to, and a twin that is reopened each time
 /// has the same result and state. At the end all space comes back. Results are not compared with a model: that is
-/// <see cref="ModelTests"/>.
+/// <see cref="ModelTests"/>. Snapshots, schedules, restores and resizes may be mixed in, under a
+/// <see cref="SnapshotChecker"/>.
 /// </summary>
 internal sealed class FileServiceFuzzer : IDisposable
 {
     private const int SpareBytes = 8 << 20;
     private const uint ClientGroup = 50;
     private const int HolderBlocks = 8;
+    private const long MinuteNanos = 60_000_000_000;
+    private const long GrowthBytes = 8 << 20;
 
     private readonly SimRandom _random;
     private readonly RandomOperations _operations;
     private readonly TestVolume _calls = new(1 << 20, clientCount: 3);
     private readonly ClientInfo[] _clients;
-    private readonly long _sizeBytes;
+    private readonly long _foundingBytes;
     private readonly bool _hasHolders;
     private readonly PagedState _pages;
     private readonly PagedState _twinPages;
@@ -34,36 +37,48 @@ internal sealed class FileServiceFuzzer : IDisposable
     private readonly DelegationChecker _checked;
     private readonly IService _twin;
     private readonly byte[] _result = new byte[Limits.MaxResultBytes];
+    private readonly SnapshotWorkload? _snapshots;
+    private readonly SnapshotChecker _snapshotChecker;
+    private SnapshotHistory _history = new();
+    private long _sizeBytes;
     private long _nowNanos = 1_700_000_000_000_000_000;
     private long? _spaceLimit;
     private int _version;
 
-    public FileServiceFuzzer(ulong seed)
+    public FileServiceFuzzer(ulong seed, bool hasSnapshots = false)
     {
         (_random, _hasHolders) = (new SimRandom(seed), seed % 2 == 0);
         _operations = new RandomOperations(_random, _calls);
         _clients = _calls.AsLimited(ClientGroup).Clients;
-        _sizeBytes = _operations.Pick(1L, 1, 3, 3, 24) << 20;
+        _snapshots = hasSnapshots ? new SnapshotWorkload(_random.Fork()) : null;
+        // Snapshots reserve about 3 MB.
+        _sizeBytes = _foundingBytes = (_operations.Pick(1L, 1, 3, 3, 24) + (hasSnapshots ? 4 : 0)) << 20;
         _version = _operations.Pick(7, 8, 8);
         long zone = _operations.Pick(Zone.DefaultBlocks, Zone.DefaultBlocks, _sizeBytes / Volume.BlockBytes / 5);
-        var config = new ClusterConfig { Replicas = [], Clients = _clients };
-        (_pages, _twinPages) = (new PagedState(_sizeBytes), new PagedState(_sizeBytes));
+        var config = new ClusterConfig
+        {
+            Replicas = [],
+            Clients = _clients,
+            Administrators = Administrators.Single(new byte[65]),
+        };
+        (_pages, _twinPages) = (new PagedState(_sizeBytes + GrowthBytes), new PagedState(_sizeBytes + GrowthBytes));
         _service = new FileService(config) { ZoneBlocks = zone, HolderBlocks = HolderBlocks };
         _twin = new FileService(config) { ZoneBlocks = zone, HolderBlocks = HolderBlocks };
-        _checked = new DelegationChecker(_service, config, (what, _) => Delegations.Add(what));
-        _service.Open(_pages.Window(0, _sizeBytes));
+        _checked = new DelegationChecker(_service, config, (what, _) => Events.Add(what));
+        _snapshotChecker = new SnapshotChecker(_service, config, what => Events.Add(what));
+        _service.Open(RegionOf(_pages));
     }
 
     /// <summary>How often each status came, so that a test can tell that the limits were reached.</summary>
     public Dictionary<Errno, int> Statuses { get; } = [];
 
-    /// <summary>How often each of <see cref="DelegationChecker.Events"/> occurred.</summary>
-    public Tally Delegations { get; } = new();
+    /// <summary>How often each event of the checkers occurred.</summary>
+    public Tally Events { get; } = new();
 
     private Volume Volume => _service.Volume;
 
-    private bool HasBackgroundWork =>
-        _service.HasChoresIn(new ExecutionContext { Version = _version, Clients = _clients });
+    private bool HasBackgroundWork => _service.HasChoresIn(
+        new ExecutionContext { Version = _version, Clients = _clients, ClockNanos = _nowNanos + 1 });
 
     public void Dispose()
     {
@@ -81,9 +96,14 @@ internal sealed class FileServiceFuzzer : IDisposable
         {
             _version = step == steps / 2 ? 8 : _version;
             ChangeCircumstances();
-            if (HasBackgroundWork && _random.PerMille(60))
+            if (HasBackgroundWork && _random.PerMille(_snapshots is null ? 60 : 200))
             {
                 Step([]);
+                continue;
+            }
+            if (_snapshots is not null && _version >= 8 && _random.PerMille(120))
+            {
+                StepOnSnapshots(_snapshots);
                 continue;
             }
             byte[] operation = _hasHolders && _version >= 8 && _calls.Client != 1 && _random.PerMille(200)
@@ -96,7 +116,63 @@ internal sealed class FileServiceFuzzer : IDisposable
             }
             CheckReach(_operations.Pick(_operations.AnyFile(), _operations.AnyDirectory()));
         }
+        if (_snapshots is not null)
+        {
+            DeleteAllSnapshots();
+        }
         CheckThatAllSpaceComesBack();
+    }
+
+    private StateRegion RegionOf(PagedState pages) => new(pages, 0, _sizeBytes) { FoundingBytes = _foundingBytes };
+
+    private void StepOnSnapshots(SnapshotWorkload snapshots)
+    {
+        void Call(byte[] operation)
+        {
+            Reply reply = Step(operation);
+            snapshots.Learn(operation, [.. BitConverter.GetBytes((int)reply.Status), .. reply.Body]);
+        }
+        if (_random.PerMille(800))
+        {
+            Call(SnapshotWorkload.List());
+        }
+        Action action = _random.Below(40) switch
+        {
+            < 5 => () => Call(snapshots.Create()),
+            < 12 => () => Call(snapshots.Restore()),
+            < 18 => () => Step(snapshots.Deletion().Encode(), isCommand: true),
+            < 20 => () => Step(snapshots.Schedule(20 * MinuteNanos).Encode(), isCommand: true),
+            < 24 => () => _nowNanos += _operations.Pick(1, 2, 4, 600) * MinuteNanos,
+            < 25 => Resize,
+            < 28 => () => _snapshotChecker.Verify(_history),
+            _ => () => Step(snapshots.InSnapshot(_operations.Next(anyInode: true))),
+        };
+        action();
+        if (_random.PerMille(400))
+        {
+            FinishBackgroundWork();
+        }
+    }
+
+    private void Resize()
+    {
+        _sizeBytes = Math.Min(_sizeBytes + (_operations.Pick(1, 3) << 20), _foundingBytes + GrowthBytes);
+        _service.Open(RegionOf(_pages));
+        Step([]);
+    }
+
+    /// <summary>Waits out their minimum age in steps that the drive's clock follows.</summary>
+    private void DeleteAllSnapshots()
+    {
+        _snapshotChecker.Verify(_history);
+        for (int i = 0; i == 0 || !_history.Snapshots.IsEmpty; i++)
+        {
+            Assert.True(i < 20, "snapshots cannot be deleted");
+            Step(new DriveCommand([.. _history.Snapshots.Keys.Take(DriveCommand.MaxDeleted)],
+                default(SnapshotSchedule)).Encode(), isCommand: true);
+            _nowNanos += 4 * MinuteNanos;
+            FinishBackgroundWork();
+        }
     }
 
     /// <summary>Of a Fenced, the operation in it.</summary>
@@ -129,14 +205,14 @@ internal sealed class FileServiceFuzzer : IDisposable
     }
 
     /// <param name="operation">Empty for a background step.</param>
-    private Reply Step(byte[] operation)
+    private Reply Step(byte[] operation, bool isCommand = false)
     {
-        FileOp op = OpOf(operation);
+        FileOp op = isCommand ? 0 : OpOf(operation);
         (long lastChange, long used, var quotas) = (Volume.Super.LastChangeNanos, Volume.SpaceUsed, Quotas());
         Reply reply = default;
         // Before version 8 each change in a Changes may be an Allocate or a Copy of 128 blocks.
         long dirtied = op != FileOp.Changes ? 700 : _version < 8 ? 2500 + (FileLimits.MaxChanges * 128) : 2500;
-        Work.Of(_pages, Volume, () => reply = Execute(operation))
+        Work.Of(_pages, Volume, () => reply = Execute(operation, isCommand))
             .AssertAtMost(reads: op == FileOp.Changes ? 80_000 : 30_000, dirtied);
         Assert.Equal(Work.Checkpoint(_pages), Work.Checkpoint(_twinPages));
         Assert.Empty(ConsistencyCheck.Run(_service));
@@ -155,20 +231,27 @@ internal sealed class FileServiceFuzzer : IDisposable
         return reply;
     }
 
-    private Reply Execute(byte[] operation)
+    private Reply Execute(byte[] operation) => Execute(operation, isCommand: false);
+
+    private Reply Execute(byte[] operation, bool isCommand)
     {
-        bool isBackground = operation.Length == 0, readOnly = !isBackground && _service.IsReadOnly(operation);
+        bool isBackground = isCommand || operation.Length == 0;
+        bool readOnly = !isBackground && _service.IsReadOnly(operation);
         var context = new ExecutionContext(isBackground ? default : _clients[_calls.Client].Id, ++_nowNanos, readOnly)
         {
             SpaceLimit = _spaceLimit,
             Version = _version,
             Clients = isBackground ? _clients : null,
         };
-        _twin.Open(_twinPages.Window(0, _sizeBytes));
+        _twin.Open(RegionOf(_twinPages));
         _pages.ReadOnlyGuard = readOnly;
         byte[] result = _result[.._checked.Execute(context, operation, _result)];
         _pages.ReadOnlyGuard = false;
         Assert.True(_result.AsSpan(0, _twin.Execute(context, operation, _result)).SequenceEqual(result));
+        if (_snapshots is not null && !readOnly)
+        {
+            _history = _snapshotChecker.After(_history, context, operation, result);
+        }
         return isBackground ? default : new Reply((Errno)BitConverter.ToInt32(result), result[sizeof(int)..]);
     }
 
@@ -247,7 +330,7 @@ internal sealed class FileServiceFuzzer : IDisposable
     {
         _clients[1] = _clients[1] with { IsRevoked = true };
         _clients[2] = _clients[2] with { IsRevoked = true };
-        _calls.AsRoot().Instead = Step;
+        _calls.AsRoot().Instead = operation => Step(operation);
         _calls.Return();
         FinishBackgroundWork();
         Empty(FileHandle.Root);
@@ -271,6 +354,8 @@ internal sealed class FileServiceFuzzer : IDisposable
         for (int i = 0; HasBackgroundWork; i++)
         {
             Assert.True(i < 1000, "the background work does not end");
+            // It may wait for a holder.
+            _nowNanos += _snapshots is null ? 0 : 200_000_000;
             Step([]);
         }
     }

@@ -1,0 +1,210 @@
+using System.Collections.Immutable;
+using System.Text;
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsReplica.Snfsd;
+using ExecutionContext = BfsCore.ExecutionContext;
+
+namespace BfsSim.Services;
+
+/// <param name="Tree">What it must contain; null while it is pending.</param>
+/// <param name="BornNanos">The <see cref="SnapshotHistory.AgeNanos"/> at its request.</param>
+/// <param name="KeepNanos">Its minimum age.</param>
+/// <param name="Awaited">The clients that have held a delegation ever since its request.</param>
+internal sealed record KnownSnapshot(SnapshotInfo Info, TreeNode? Tree, long BornNanos, long KeepNanos,
+    ClientId[] Awaited);
+
+/// <summary>What a history of executions has left of snapshots. It is immutable, because histories branch.</summary>
+internal sealed record SnapshotHistory
+{
+    public ImmutableSortedDictionary<uint, KnownSnapshot> Snapshots { get; init; } =
+        ImmutableSortedDictionary<uint, KnownSnapshot>.Empty;
+
+    public SnapshotSchedule Schedule { get; init; }
+    public long ClockNanos { get; init; }
+
+    /// <summary>An upper bound of the drive's age, in which a jump of the clock counts as five minutes.</summary>
+    public long AgeNanos { get; init; }
+
+    /// <summary>The path of a restore during which no client has changed anything.</summary>
+    public string? Restoring { get; init; }
+    public long LastChangeNanos { get; init; }
+
+    /// <summary>The <see cref="RestoreStatus.Undo"/> of the last restore that has ended.</summary>
+    public uint LastRestore { get; init; }
+}
+
+/// <summary>
+/// Checks each ordered execution of the file service. A snapshot equals the live drive when it is taken, waits for
+/// the holders of delegations or says that it has not, and never changes. It disappears only by a command or by its
+/// schedule, and not before its minimum age. A restore that no client disturbs makes its path equal to the snapshot's.
+/// It does not check that a schedule takes any.
+/// </summary>
+/// <param name="count">Told of each event of <see cref="Events"/>.</param>
+internal sealed class SnapshotChecker(FileService service, ClusterConfig config, Action<string> count)
+{
+    public const string Requested = "requested snapshots", Scheduled = "scheduled snapshots",
+        Waited = "snapshots that waited for holders", Deleted = "deleted snapshots", Expired = "expired snapshots",
+        Protected = "refused deletions of snapshots", Restored = "restores", Compared = "compared restores";
+
+    private const int FirstVersion = 8;
+    private const long MinuteNanos = 60_000_000_000, LongestStepNanos = 5 * MinuteNanos;
+
+    private static readonly (SnapshotPeriods Period, long Minutes)[] s_periods = [(SnapshotPeriods.Minutely, 1),
+        (SnapshotPeriods.Hourly, 60), (SnapshotPeriods.Daily, 1440), (SnapshotPeriods.Weekly, 10_080)];
+
+    private ExecutionContext _context;
+
+    public static IReadOnlyList<string> Events { get; } =
+        [Requested, Scheduled, Waited, Deleted, Expired, Protected, Restored, Compared];
+
+    private DriveReader Reader => field ??= new DriveReader(service, () => _context);
+
+    /// <summary>Checks the execution that has just ended.</summary>
+    public SnapshotHistory After(SnapshotHistory before, in ExecutionContext context, ReadOnlySpan<byte> operation,
+        ReadOnlySpan<byte> result)
+    {
+        if (context.Version < FirstVersion)
+        {
+            return before;
+        }
+        bool canReadLive = ChooseReader(context.ClockNanos);
+        DriveCommand? command = context.Client == default && !operation.IsEmpty ? DriveCommand.Read(operation) : null;
+        SnapshotList list = Reader.Snapshots();
+        SnapshotHistory after = before with
+        {
+            Schedule = command?.Schedule ?? before.Schedule,
+            ClockNanos = context.ClockNanos,
+            AgeNanos = before.AgeNanos + Math.Clamp(context.ClockNanos - before.ClockNanos, 0, LongestStepNanos),
+            LastChangeNanos = service.Volume.Super.LastChangeNanos,
+        };
+        SimulationException.Require(list.Schedule == after.Schedule, $"the schedule is {list.Schedule}");
+        // A restore may go on in the step that takes a snapshot.
+        bool isLiveAsTaken = canReadLive
+            && (context.Client != default || after.LastChangeNanos == before.LastChangeNanos);
+        // The requester has sent its changes, and a Delegate may end one delegation and begin the next.
+        ClientId excused = (FileOp)new WireReader(operation).U16() is FileOp.CreateSnapshot or FileOp.RestoreSnapshot
+            or FileOp.Delegate ? context.Client : default;
+        ClientId[] holders = [.. Holders().Where(holder => holder != excused)];
+        after = after with
+        {
+            Snapshots = Readable(list).ToImmutableSortedDictionary(info => info.Id, info =>
+                Follow(info, after, holders, isLiveAsTaken)),
+            Restoring = context.Client == default ? before.Restoring : RestoredPath(operation, result)
+                ?? (after.LastChangeNanos == before.LastChangeNanos ? before.Restoring : null),
+        };
+        foreach (KnownSnapshot known in before.Snapshots.Values)
+        {
+            CheckFate(known, after, isNamed: command?.Deleted.Contains(known.Info.Id) == true);
+        }
+        return list.Restore.Phase == RestorePhase.Ended ? EndRestore(after, list.Restore, canReadLive) : after;
+    }
+
+    /// <summary>The state has exactly the snapshots of this history, with their content.</summary>
+    public void Verify(SnapshotHistory history)
+    {
+        ChooseReader(history.ClockNanos);
+        uint[] listed = [.. Readable(Reader.Snapshots()).Select(info => info.Id).Order()];
+        SimulationException.Require(listed.SequenceEqual(history.Snapshots.Keys),
+            $"the snapshots are [{string.Join(' ', listed)}], not [{string.Join(' ', history.Snapshots.Keys)}]");
+        foreach ((uint id, KnownSnapshot known) in history.Snapshots.Where(entry => entry.Value.Tree is not null))
+        {
+            TreeComparison.RequireSame(known.Tree!, Reader.ReadSnapshot(id), $"snapshot {known.Info.Name} has changed");
+        }
+    }
+
+    private static IEnumerable<SnapshotInfo> Readable(SnapshotList list) =>
+        list.Snapshots.Where(info => !info.Flags.HasFlag(SnapshotFlags.Deleted));
+
+    private static string? RestoredPath(ReadOnlySpan<byte> operation, ReadOnlySpan<byte> result)
+    {
+        var reader = new WireReader(operation);
+        var op = (FileOp)reader.U16();
+        reader.Bytes((2 + reader.U16()) * sizeof(uint));
+        return op == FileOp.RestoreSnapshot && BitConverter.ToInt32(result) == 0 && reader.U32() != 0
+            ? Encoding.Latin1.GetString(reader.Name()) : null;
+    }
+
+    private IEnumerable<ClientId> Holders() => config.Clients.Select(client => client.Id).Where((_, index) =>
+        service.Volume.Super.DelegatedTo == index + 1 || service.Volume.Super.Delegations.ActiveSlotOf(index) >= 0);
+
+    /// <summary>Reads as the holder of a delegation, if there is one, with all rights.</summary>
+    /// <returns>Whether the whole live drive can be read.</returns>
+    private bool ChooseReader(long clockNanos)
+    {
+        ClientId[] holders = [.. Holders()];
+        ClientId reader = holders.FirstOrDefault(config.Clients[0].Id);
+        _context = new ExecutionContext(reader, clockNanos, ReadOnly: true)
+        {
+            Version = ProtocolVersion.Latest,
+            Rights = new ClientInfo(reader, "checker", new byte[1], RootSquash: false, []),
+        };
+        return holders.Length <= 1;
+    }
+
+    private KnownSnapshot Follow(SnapshotInfo info, SnapshotHistory history, ClientId[] holders, bool isLiveAsTaken)
+    {
+        KnownSnapshot? before = history.Snapshots.GetValueOrDefault(info.Id);
+        KnownSnapshot known = before is null
+            ? new KnownSnapshot(info, null, history.AgeNanos, history.Schedule.KeepNanos, holders)
+            : before with { Awaited = [.. before.Awaited.Intersect(holders)] };
+        if (known.Tree is not null || info.Flags.HasFlag(SnapshotFlags.Pending))
+        {
+            SimulationException.Require(info.Name == known.Info.Name, $"snapshot {known.Info.Name} is {info.Name} now");
+            return known;
+        }
+        SimulationException.Require(known.Awaited.Length == 0 || info.Flags.HasFlag(SnapshotFlags.MissesMount),
+            $"snapshot {info.Name} has not waited for {string.Join(", ", known.Awaited)}");
+        TreeNode tree = Reader.ReadSnapshot(info.Id);
+        if (isLiveAsTaken)
+        {
+            TreeComparison.RequireSame(Reader.Read(FileHandle.Root), tree, $"the new snapshot {info.Name}");
+        }
+        count(info.Periods == SnapshotPeriods.None ? Requested : Scheduled);
+        CountIf(before is not null, Waited);
+        return known with { Info = info, Tree = tree, KeepNanos = history.Schedule.KeepNanos };
+    }
+
+    /// <param name="isNamed">The execution was a command to delete it.</param>
+    private void CheckFate(KnownSnapshot known, SnapshotHistory after, bool isNamed)
+    {
+        (SnapshotInfo info, long ageNanos) = (known.Info, after.AgeNanos - known.BornNanos);
+        if (after.Snapshots.ContainsKey(info.Id))
+        {
+            CountIf(isNamed && known.Tree is not null, Protected);
+            return;
+        }
+        bool IsSuperseded((SnapshotPeriods Period, long Minutes) of) => !info.Periods.HasFlag(of.Period)
+            || (after.Schedule.KeptOf(of.Period) is var kept && ageNanos >= kept * of.Minutes * MinuteNanos
+                && after.Snapshots.Values.Count(other => other.Tree is not null && other.BornNanos >= known.BornNanos
+                    && other.Info.Periods.HasFlag(of.Period)) >= kept);
+        SimulationException.Require(
+            isNamed || (info.Periods != SnapshotPeriods.None && Array.TrueForAll(s_periods, IsSuperseded)),
+            $"snapshot {info.Name} is gone, though it was not deleted and has not expired");
+        SimulationException.Require(ageNanos >= known.KeepNanos,
+            $"snapshot {info.Name} is gone {(known.KeepNanos - ageNanos) / 1_000_000} ms before its minimum age");
+        count(isNamed ? Deleted : Expired);
+    }
+
+    private SnapshotHistory EndRestore(SnapshotHistory history, RestoreStatus status, bool canReadLive)
+    {
+        if (status.Error == Errno.Ok && canReadLive && history.Restoring is { } path
+            && history.Snapshots.GetValueOrDefault(status.Source)?.Tree is { } source)
+        {
+            TreeComparison.RequireRestored(source.Find(path)!, Reader.Read(FileHandle.Root).Find(path)
+                ?? throw new SimulationException($"/{path} is not restored"), $"the restore of /{path}",
+                withLinks: !service.Quotas.IsUsed);
+            count(Compared);
+        }
+        CountIf(status.Error == Errno.Ok && status.Undo != history.LastRestore, Restored);
+        return history with { Restoring = null, LastRestore = status.Undo };
+    }
+
+    private void CountIf(bool hasOccurred, string what)
+    {
+        if (hasOccurred)
+        {
+            count(what);
+        }
+    }
+}

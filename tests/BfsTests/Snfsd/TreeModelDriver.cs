@@ -1,0 +1,264 @@
+using BfsCore.FileProtocol;
+using BfsReplica.Snfsd;
+using BfsSim;
+using BfsSim.Services;
+
+namespace BfsTests.Snfsd;
+
+/// <summary>
+/// Mixes the changes of a <see cref="TreeModel"/> with snapshots, deletions in any order, restores and resizes, on a
+/// drive that is often full. In the model a snapshot is a copy of the tree. Delegations, schedules, and changes during
+/// a restore are left to <see cref="FileServiceFuzzer"/>.
+/// </summary>
+internal sealed class TreeModelDriver : IDisposable
+{
+    public const string Taken = "snapshots", Freed = "deletions that freed what was listed",
+        RestoredAll = "whole restores", RestoredPath = "restores of a path", Stopped = "restores that stopped early",
+        Resized = "resizes", Guessed = "reads by guessed handles";
+
+    private const long MaxBytes = 32 << 20;
+    private const int MaxSnapshots = 12;
+
+    private readonly SimRandom _random;
+    private readonly TestVolume _volume;
+    private readonly TreeModel _model;
+    private readonly SortedDictionary<uint, TreeNode> _snapshots = [];
+    private readonly List<uint> _deleted = [];
+    private long _sizeBytes;
+
+    public TreeModelDriver(ulong seed)
+    {
+        _random = new SimRandom(seed);
+        _sizeBytes = _random.Choose(5, 6, 8, 12) << 20;
+        _volume = new TestVolume(_sizeBytes, maxBytes: MaxBytes,
+            zoneBlocks: _random.PerMille(250) ? _sizeBytes / Volume.BlockBytes / 3 : Zone.DefaultBlocks);
+        _model = new TreeModel(_volume, _random.Fork());
+    }
+
+    /// <summary>What has happened, and the errors of changes.</summary>
+    public Tally Events => _model.Refusals;
+
+    private DriveReader Reader => _volume.Reader;
+
+    public void Dispose() => _volume.Dispose();
+
+    public void Run(int steps)
+    {
+        for (int step = 0; step < steps; step++)
+        {
+            _volume.NextTime += _random.Choose(0, 0, 100_000, _random.PerMille(100) ? 20_000_000_000 : 0);
+            Action action = _random.Below(200) switch
+            {
+                < 8 => Take,
+                < 13 => Delete,
+                < 17 => Restore,
+                < 18 => Resize,
+                < 20 => _model.Fill,
+                < 24 => CompareAll,
+                < 34 => Guess,
+                < 50 when _volume.HasBackgroundWork => _volume.DoBackgroundWork,
+                _ => _model.Change,
+            };
+            action();
+        }
+        CompareAll();
+        CheckThatAllSpaceComesBack();
+    }
+
+    private void CompareAll()
+    {
+        Assert.Empty(ConsistencyCheck.Run(_volume.Service));
+        _model.Compare();
+        Assert.Equal(_snapshots.Keys, Reader.Snapshots().Snapshots
+            .Where(listed => !listed.Flags.HasFlag(SnapshotFlags.Deleted)).Select(listed => listed.Id).Order());
+        foreach ((uint id, TreeNode tree) in _snapshots)
+        {
+            TreeComparison.RequireSame(tree, Reader.ReadSnapshot(id), $"snapshot {id}");
+        }
+    }
+
+    private void Take()
+    {
+        if (_snapshots.Count < MaxSnapshots)
+        {
+            NoteTaken(_volume.CreateSnapshot($"s{_volume.NextTime}"));
+        }
+    }
+
+    /// <summary>Nobody holds a delegation, so a snapshot is taken at once.</summary>
+    private bool NoteTaken(Reply reply)
+    {
+        // The first one does not count on the blocks of removed files that are not free yet.
+        bool isShort = _model.IsShortOfSpace || _volume.Service.Volume.Zones.FreeIn(Reach.Wide) < TreeModel.AmpleBlocks;
+        Assert.True(reply.Status == Errno.Ok || (reply.Status == Errno.ENOSPC && isShort),
+            $"a snapshot is refused with {reply.Status}");
+        if (reply.Status == Errno.Ok)
+        {
+            uint id = BitConverter.ToUInt32(reply.Body);
+            Assert.DoesNotContain(id, _deleted);
+            _snapshots.Add(id, _model.Root.Copy());
+            Events.Add(Taken);
+        }
+        return reply.Status == Errno.Ok;
+    }
+
+    /// <summary>Several at once, while the drive changes; or one, to see what that frees.</summary>
+    private void Delete()
+    {
+        if (_snapshots.Count == 0)
+        {
+            return;
+        }
+        uint[] ids = [.. Enumerable.Range(0, _random.Choose(1, 1, 1, 3))
+            .Select(_ => _random.Choose([.. _snapshots.Keys])).Distinct()];
+        if (ids is not [var id] || _snapshots.Count == 1 || _random.PerMille(400))
+        {
+            Delete(ids);
+            return;
+        }
+        _volume.FinishBackgroundWork();
+        SnapshotInfo listed = Reader.Snapshots().Snapshots.Single(snapshot => snapshot.Id == id);
+        long used = _volume.Service.Volume.SpaceUsed;
+        Delete(ids);
+        _volume.FinishBackgroundWork();
+        Assert.Equal((SnapshotFlags.None, listed.ExclusiveBlocks),
+            (listed.Flags, (used - _volume.Service.Volume.SpaceUsed) / Volume.BlockBytes));
+        Events.Add(Freed, listed.ExclusiveBlocks > 0 ? 1 : 0);
+    }
+
+    private void Delete(uint[] ids)
+    {
+        _volume.Command(new DriveCommand(ids));
+        _deleted.AddRange(ids);
+        Array.ForEach(ids, id => _snapshots.Remove(id));
+    }
+
+    private void Restore()
+    {
+        if (_snapshots.Count is 0 or >= MaxSnapshots)
+        {
+            return;
+        }
+        (uint id, TreeNode source) = _random.Choose([.. _snapshots]);
+        string path = _random.PerMille(400) ? "" : _random.Choose([.. source.Walk().DistinctBy(e => e.Node)]).Path;
+        if (path.Length > SnapshotWire.MaxPathBytes || !NoteTaken(_volume.RestoreSnapshot(id, path)))
+        {
+            return;
+        }
+        _volume.FinishBackgroundWork();
+        RestoreStatus status = Reader.Snapshots().Restore;
+        Assert.Equal((RestorePhase.Ended, id), (status.Phase, status.Source));
+        TreeNode[] above = [.. _model.Root.Walk().Where(e => e.Path != path && IsIn(path, e.Path)).Select(e => e.Node)];
+        Assert.True(status.Error switch
+        {
+            Errno.Ok => true,
+            Errno.ENOSPC => _model.IsShortOfSpace,
+            Errno.EDQUOT => _model.HasQuotas,
+            Errno.ENOTDIR => !above[^1].IsDirectory,
+            Errno.EPERM => (above[^1].Attributes.Flags & AttributeFlags.Protection) != 0,
+            _ => false,
+        }, $"the restore of /{path} ends with {status.Error}");
+        TreeNode after = Reader.Read(FileHandle.Root);
+        if (status.Error == Errno.Ok)
+        {
+            TreeComparison.RequireRestored(source.Find(path)!,
+                after.Find(path) ?? throw new SimulationException($"/{path} is not restored"), $"restored /{path}",
+                withLinks: !_model.HasQuotas);
+        }
+        RequireUntouchedOutside(path, _model.Root, after, source.Find(path)!);
+        _model.Adopt(after);
+        Events.Add(status.Error != Errno.Ok ? Stopped : path.Length == 0 ? RestoredAll : RestoredPath);
+    }
+
+    private static bool IsIn(string inner, string outer) =>
+        outer.Length == 0 || $"{inner}/".StartsWith($"{outer}/", StringComparison.Ordinal);
+
+    /// <summary>
+    /// Whatever is neither above nor below the restored path keeps its content and its attributes, unless it is another
+    /// name of a restored file.
+    /// </summary>
+    private static void RequireUntouchedOutside(string path, TreeNode before, TreeNode after, TreeNode source)
+    {
+        List<(string Path, TreeNode Node)> Outside(TreeNode root) =>
+            [.. root.Walk().Where(e => !IsIn(e.Path, path) && !IsIn(path, e.Path))];
+        HashSet<FileHandle> restored = [.. source.Walk().Where(e => !e.Node.IsDirectory).Select(e => e.Node.Handle)
+            .Intersect(before.Find(path)?.Walk().Select(e => e.Node.Handle) ?? [])];
+        Assert.Equal(Outside(before).Select(e => e.Path), Outside(after).Select(e => e.Path));
+        foreach ((string other, TreeNode node) in Outside(before).DistinctBy(e => e.Node)
+            .Where(e => !e.Node.Walk().Any(below => restored.Contains(below.Node.Handle))))
+        {
+            TreeComparison.RequireRestored(node, after.Find(other)!, $"/{other}, after a restore of /{path}");
+        }
+    }
+
+    private void Resize()
+    {
+        long sizeBytes = _sizeBytes + (_random.Choose(1, 1, 2, 7) << 20);
+        if (sizeBytes <= MaxBytes)
+        {
+            _volume.Resize(_sizeBytes = sizeBytes);
+            Events.Add(Resized);
+        }
+    }
+
+    /// <summary>Any inode of any snapshot: it is stale, or can be read and not changed.</summary>
+    private void Guess()
+    {
+        uint id = _random.Choose([.. _snapshots.Keys, .. _deleted.TakeLast(2), (uint)_random.NextUInt64()]);
+        uint inode = (uint)_random.Choose(_random.Below(40), _random.Below(40), _random.Below(5000), int.MaxValue);
+        FileHandle handle = SnapshotWire.HandleOf(id, inode);
+        TreeNode? node = _snapshots.GetValueOrDefault(id)?.Walk().Select(e => e.Node)
+            .FirstOrDefault(file => file.Handle.Inode == inode);
+        if (node is null)
+        {
+            // Files that had no name are not in the snapshot.
+            Assert.Equal((handle, Errno.ESTALE), (handle, _volume.GetAttr(handle).Status));
+            return;
+        }
+        Errno status = _random.Below(4) switch
+        {
+            0 => _volume.Write(handle, 0, [1]).Status,
+            1 => _volume.SetAttr(handle, SetAttrMask.Mode).Status,
+            2 => _volume.Mkdir(handle, "new").Status,
+            _ => _volume.Rename(FileHandle.Root, "a", handle, "a").Status,
+        };
+        Assert.True(status == Errno.EROFS || (status == Errno.ENOSPC && _model.IsShortOfSpace), $"{status}");
+        if (node.IsRegular)
+        {
+            // Unlike the reader, this has whole pages placed into the result.
+            ulong offset = (ulong)(_random.Choose(0, 11) * Volume.BlockBytes);
+            ulong size = Math.Max(node.Attributes.SizeBytes, offset);
+            Assert.Equal(node.Read(offset, (int)Math.Min(size - offset, FileLimits.MaxTransferBytes)),
+                _volume.Read(handle, offset, FileLimits.MaxTransferBytes).Body);
+            Events.Add(Guessed);
+        }
+    }
+
+    private void CheckThatAllSpaceComesBack()
+    {
+        _volume.FinishBackgroundWork();
+        SnapshotState state = _volume.Service.Volume.Super.Snapshots;
+        long held = Reader.Snapshots().HeldBlocks + state.Catalog.Blocks + state.Versions.Blocks;
+        long used = _volume.Service.Volume.SpaceUsed;
+        while (_snapshots.Count > 0)
+        {
+            Delete([_random.Choose([.. _snapshots.Keys])]);
+        }
+        _volume.FinishBackgroundWork();
+        CompareAll();
+        Assert.Equal(held, (used - _volume.Service.Volume.SpaceUsed) / Volume.BlockBytes);
+        _model.Empty();
+        // Each operation frees a few retained files.
+        for (int i = 0; i < 100; i++)
+        {
+            _volume.NextTime += 40_000_000_000;
+            _model.Remount();
+        }
+        _volume.FinishBackgroundWork();
+        using var empty = new TestVolume(_volume.FoundingBytes, maxBytes: MaxBytes,
+            zoneBlocks: _volume.Service.ZoneBlocks);
+        empty.Resize(_sizeBytes);
+        Assert.Equal(empty.Free(), _volume.Free());
+        Assert.Empty(ConsistencyCheck.Run(_volume.Service));
+    }
+}

@@ -1,0 +1,28 @@
+using BfsSim;
+
+namespace BfsTests.Snfsd;
+
+/// <summary>Snapshots, restores and resizes against a model that copies the tree.</summary>
+public sealed class TreeModelTests(ITestOutputHelper output)
+{
+    private const int Steps = 600;
+
+    [Fact]
+    public void Random_operations_agree_with_copies_of_the_tree()
+    {
+        var events = new Tally();
+        FuzzSeeds.Run(TestSize.Of(8, longRun: 200), seed =>
+        {
+            using var driver = new TreeModelDriver(seed);
+            driver.Run(Steps);
+            events.Add(driver.Events);
+        });
+        output.WriteLine(string.Join(", ", events.Counts.Select(count => $"{count.Value} {count.Key}")));
+        string[] wanted = FuzzSeeds.AreChosen ? [] :
+        [
+            TreeModelDriver.Freed, TreeModelDriver.RestoredAll, TreeModelDriver.RestoredPath, TreeModelDriver.Stopped,
+            TreeModelDriver.Resized, TreeModelDriver.Guessed, "ENOSPC",
+        ];
+        Assert.All(wanted, what => Assert.NotEqual(0, events[what]));
+    }
+}
