@@ -28,6 +28,10 @@ public sealed class StateRegion
     /// <summary>Its first bytes, for a service that wraps another.</summary>
     internal StateRegion Prefix(long sizeBytes) => new(_pages, _start, sizeBytes);
 
+    /// <summary>All but its first bytes, for a service that wraps another and may be enlarged.</summary>
+    internal StateRegion Suffix(long offset) =>
+        new(_pages, _start + offset, SizeBytes - offset) { FoundingBytes = FoundingBytes - offset };
+
     /// <summary>The bytes from <paramref name="offset"/>; asserts that they lie inside the region.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public ReadOnlySpan<byte> Read(long offset, int length)

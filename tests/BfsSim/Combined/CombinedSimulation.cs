@@ -17,7 +17,7 @@ internal sealed class CombinedSimulation : ISimulation
     /// <summary>How long an operator waits where no progress is promised.</summary>
     private const long OperatorMicros = 1_500_000;
     private const long PollMicros = 50_000;
-    private const long ChainStream = 1;
+    private const long ChainStream = 1, SnapshotStream = 2;
 
     private readonly long _seed;
     private readonly SimRandom _random;
@@ -26,6 +26,7 @@ internal sealed class CombinedSimulation : ISimulation
     private readonly Fleet _fleet;
     private readonly Nemesis _nemesis;
     private readonly ChainNemesis _chainNemesis;
+    private readonly SnapshotNemesis _snapshotNemesis;
     private readonly VerdictChecker _verdicts;
     private readonly int _firstVersion;
     private readonly bool _hasHolders;
@@ -34,7 +35,9 @@ internal sealed class CombinedSimulation : ISimulation
     /// <param name="slowLinks">Adds <see cref="SlowLinks"/> to the features that the seed enables.</param>
     /// <param name="extended">False leaves out the extended changes that the seed enables.</param>
     /// <param name="holders">False leaves out the partial delegations of every third seed.</param>
-    public CombinedSimulation(long seed, bool slowLinks = false, bool extended = true, bool holders = true)
+    /// <param name="snapshots">False leaves out the snapshots and resizes that the seed enables.</param>
+    public CombinedSimulation(long seed, bool slowLinks = false, bool extended = true, bool holders = true,
+        bool snapshots = true)
     {
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
         _hasHolders = holders && seed % 3 == 0;
@@ -44,15 +47,22 @@ internal sealed class CombinedSimulation : ISimulation
         {
             _enabled.DrawExtended(chainRandom);
         }
+        var snapshotRandom = SimRandom.For(seed, SnapshotStream);
+        if (snapshots)
+        {
+            _enabled.DrawSnapshots(snapshotRandom);
+        }
         _firstVersion = _enabled.Has(Feature.VersionSwitch)
             ? _random.Choose(ProtocolVersion.Latest - 1, _random.Between(1, ProtocolVersion.Latest - 1))
             : ProtocolVersion.Latest;
         _world = new World(slowLinks ? WithBulk(DrawOptions()) : DrawOptions(), _random.Fork(), slowLinks,
-            _enabled.HasExtended ? ChainNemesis.DrawFounders(_firstVersion, chainRandom) : null, _hasHolders);
+            _enabled.HasExtended ? ChainNemesis.DrawFounders(_firstVersion, chainRandom) : null, _hasHolders,
+            _enabled.HasSnapshots);
         _verdicts = new VerdictChecker(_world);
         _fleet = new Fleet(_world, _random.Fork());
         _nemesis = new Nemesis(_world, _fleet, _enabled, _random.Fork());
         _chainNemesis = new ChainNemesis(_world, _fleet, _nemesis, _enabled, chainRandom);
+        _snapshotNemesis = new SnapshotNemesis(_world, _nemesis, _enabled, snapshotRandom);
     }
 
     public string Description => $"{_world.Options}\nenabled: {_enabled}";
@@ -72,6 +82,7 @@ internal sealed class CombinedSimulation : ISimulation
         Found();
         _nemesis.Begin();
         _chainNemesis.Begin();
+        _snapshotNemesis.Begin();
         _world.SlowLinks?.Schedule(_random.Fork());
         _world.Run(_world.Options.HealMicros);
         _nemesis.End();
@@ -109,10 +120,10 @@ internal sealed class CombinedSimulation : ISimulation
         SimOptions options = SimOptions.Draw(_random.Fork());
         int period = _random.Choose(2, 4, 4, 8, 16), clients = 2 + World.SpareClients, slots = _random.Between(1, 2);
         long micros = _random.Between(2, 6) * (_enabled.HasExtended ? 1_500_000L : 1_000_000L);
-        int operations = _random.Between(30, 120) + (_hasHolders ? 300 : 0);
+        int operations = _random.Between(30, 120) + (_hasHolders ? 300 : _enabled.HasSnapshots ? 100 : 0);
         return options with
         {
-            Files = options.Files || _hasHolders,
+            Files = options.Files || _hasHolders || _enabled.HasSnapshots,
             Replicas = _random.PerMille(60) ? 7 : 4,
             Clients = clients,
             FaultyClients = _enabled.Has(Feature.LyingClient) ? 1 : 0,
@@ -181,6 +192,10 @@ internal sealed class CombinedSimulation : ISimulation
             if (machine.IsTrusted)
             {
                 _world.Admin.CheckInForce(machine);
+            }
+            if (due && machine.IsTrusted && machine.Replica.StateIsWhole)
+            {
+                _world.VerifySnapshots(machine);
             }
             if (due && machine.Replica.VersionInForce < machine.Node.Speaks)
             {
@@ -280,6 +295,7 @@ internal sealed class CombinedSimulation : ISimulation
     {
         Machine first = Present.First();
         _world.Promises.CheckEnd(_world.HeadOf(first));
+        Present.ToList().ForEach(_world.VerifySnapshots);
         SimulationException.Require(first.Replica.MembersInForce.Changes.Select(c => c.Digest)
             .SequenceEqual(_world.Admin.Confirmed.Select(c => c.Digest)),
             $"{_world.Admin.Confirmed.Count} member changes were confirmed, and others are in force: {Standing()}");
@@ -341,6 +357,7 @@ internal sealed class CombinedSimulation : ISimulation
     private SimResult Summarise(long healed)
     {
         Tally tally = _world.Tally;
+        _snapshotNemesis.End();
         if (tally[Holders.NameOf(DelegationChecker.SideBySide)] > 0)
         {
             _world.Occurred.Add(Feature.PartialDelegation);

@@ -52,6 +52,17 @@ internal enum Feature
 
     /// <summary>A client writes back under a partial delegation while another has one. The seed enables it.</summary>
     PartialDelegation,
+
+    /// <summary>A client requests a snapshot. This feature and the following ones need a larger drive.</summary>
+    Snapshot,
+
+    /// <summary>The replicas take a snapshot by the schedule that the administrators have signed.</summary>
+    SnapshotSchedule,
+
+    /// <summary>A snapshot is deleted by a signed command, or expires.</summary>
+    SnapshotDeletion,
+    Restore,
+    Resize,
 }
 
 /// <summary>A set of features.</summary>
@@ -59,13 +70,15 @@ internal sealed class FeatureSet
 {
     private const Feature FirstExtended = Feature.AddressChange, LastExtended = Feature.Forgery;
 
-    private int _bits;
+    private long _bits;
 
     public static IReadOnlyList<Feature> All { get; } = Enum.GetValues<Feature>();
 
     public IEnumerable<Feature> Members => All.Where(Has);
 
     public bool HasExtended => _bits >> (int)FirstExtended != 0;
+
+    public bool HasSnapshots => _bits >> (int)Feature.Snapshot != 0;
 
     /// <summary>Swarm testing: a random subset, whose density varies too.</summary>
     public static FeatureSet Draw(SimRandom random)
@@ -98,9 +111,19 @@ internal sealed class FeatureSet
         }
     }
 
+    /// <summary>Adds snapshots and what goes with them, in one run of three, from another stream again.</summary>
+    public void DrawSnapshots(SimRandom random)
+    {
+        int perMille = random.Choose(0, 0, 850);
+        foreach (Feature feature in All.Where(f => f >= Feature.Snapshot && random.PerMille(perMille)))
+        {
+            Add(feature);
+        }
+    }
+
     public bool Has(Feature feature) => (_bits >> (int)feature & 1) != 0;
 
-    public void Add(Feature feature) => _bits |= 1 << (int)feature;
+    public void Add(Feature feature) => _bits |= 1L << (int)feature;
 
     public override string ToString() => string.Join(", ", Members);
 }

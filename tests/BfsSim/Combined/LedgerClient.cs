@@ -20,7 +20,7 @@ internal sealed class LedgerClient : SimNode, IClientHandler
     private readonly IWorkload _workload;
     private readonly SimKeyExchange _keys;
     private readonly List<MemberChange> _members = [];
-    private readonly Dictionary<long, Call> _outstanding = [];
+    private readonly Dictionary<long, (Call Call, Action<byte[]> Completed)> _outstanding = [];
     private NodePort _port = null!;
     private BftClient? _client;
 
@@ -102,12 +102,23 @@ internal sealed class LedgerClient : SimNode, IClientHandler
         (byte[] operation, bool readOnly) = _workload.Next();
         kind ??= readOnly ? RequestKind.ReadOnly
             : _random.PerMille(_world.Options.DurablePerMille) ? RequestKind.Durable : RequestKind.Ordered;
-        Call call = _world.Promises.Invoke(Id, operation, kind.Value);
+        TryInvoke(operation, kind.Value, result => _workload.Completed(operation, result));
+    }
+
+    /// <returns>Whether a slot was free.</returns>
+    public bool TryInvoke(byte[] operation, RequestKind kind, Action<byte[]> completed)
+    {
+        if (_client!.FreeSlots == 0)
+        {
+            return false;
+        }
+        Call call = _world.Promises.Invoke(Id, operation, kind);
         _world.Note($"{call} is invoked: {kind}");
-        _outstanding.Add(call.Number, call);
+        _outstanding.Add(call.Number, (call, completed));
         Tick(Now);
-        _client.TryInvoke([.. operation, .. BitConverter.GetBytes(call.Number)], kind.Value, call.Number);
+        _client.TryInvoke([.. operation, .. BitConverter.GetBytes(call.Number)], kind, call.Number);
         WakeUpSoon();
+        return true;
     }
 
     protected override void Step(byte[] message, SourceAddress source)
@@ -120,7 +131,8 @@ internal sealed class LedgerClient : SimNode, IClientHandler
 
     void IClientHandler.Completed(long tag, ReadOnlySpan<byte> result)
     {
-        SimulationException.Require(_outstanding.Remove(tag, out Call? call), $"result for an unknown tag {tag}");
+        SimulationException.Require(_outstanding.Remove(tag, out var outstanding), $"result for an unknown tag {tag}");
+        (Call call, Action<byte[]> completed) = outstanding;
         _world.Tally.Add(SimResult.OperationsName);
         Last = _world.Promises.Completed(call, result);
         _world.Note($"{call} completes: {Last?.ToString() ?? "refused"}");
@@ -129,7 +141,7 @@ internal sealed class LedgerClient : SimNode, IClientHandler
             _world.Occurred.Add(Feature.RevokedClient);
             return;
         }
-        _workload.Completed(call.Operation, result[..^sizeof(ulong)]);
+        completed(result[..^sizeof(ulong)].ToArray());
         if (!_world.Config.FindClient(Id)!.Exists)
         {
             _world.Occurred.Add(Feature.AddedClient);

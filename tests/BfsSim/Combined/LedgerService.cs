@@ -9,9 +9,15 @@ namespace BfsSim.Combined;
 /// with its number (i32), a result with the id of its entry (u64); a refusal is empty.
 /// </summary>
 /// <param name="executed">Told of each ordered execution.</param>
-internal sealed class LedgerService(IService inner, Ledger ledger, Action<LedgerEntry> executed) : IService
+internal sealed class LedgerService(IService inner, Ledger ledger, LedgerService.Observer executed) : IService
 {
     private StateRegion _state = null!;
+
+    public delegate void Observer(LedgerEntry entry, in ExecutionContext context, ReadOnlySpan<byte> operation,
+        ReadOnlySpan<byte> result);
+
+    /// <summary>The state may be enlarged, so the ledger's page is its first and not its last.</summary>
+    public bool MayGrow { get; init; }
 
     public long? SpaceUsed => inner.SpaceUsed;
 
@@ -20,12 +26,12 @@ internal sealed class LedgerService(IService inner, Ledger ledger, Action<Ledger
     /// <summary>The last execution that the state reflects.</summary>
     public LedgerEntry Head => ledger[_state.Get<ulong>(HeadOffset)];
 
-    private long HeadOffset => _state.SizeBytes - PagedState.PageBytes;
+    private long HeadOffset => MayGrow ? 0 : _state.SizeBytes - PagedState.PageBytes;
 
     public void Open(StateRegion state)
     {
         _state = state;
-        inner.Open(state.Prefix(HeadOffset));
+        inner.Open(MayGrow ? state.Suffix(PagedState.PageBytes) : state.Prefix(HeadOffset));
     }
 
     public void StateReplaced() => inner.StateReplaced();
@@ -42,7 +48,7 @@ internal sealed class LedgerService(IService inner, Ledger ledger, Action<Ledger
         {
             entry = ledger.Append(entry, context, number, operation, result[..length]);
             _state.Modify<ulong>(HeadOffset) = entry.Id;
-            executed(entry);
+            executed(entry, context, operation, result[..length]);
         }
         ledger.NoteResult(entry, context.Client, number, result[..length]);
         BitConverter.TryWriteBytes(result[length..], entry.Id);

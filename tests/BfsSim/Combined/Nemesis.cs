@@ -457,6 +457,19 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
         return Happened(Feature.ClockJump);
     }
 
+    /// <summary>All clocks jump forward together.</summary>
+    public bool AdvanceClocks(long nanos)
+    {
+        if (world.Promises.Durable.Version < PromiseChecker.SafeVersion)
+        {
+            return false;
+        }
+        world.Note($"all clocks advance by {nanos / 1_000_000_000} s");
+        ClockOffsetNanos += nanos;
+        Array.ForEach(_machines, machine => machine.Node.AheadNanos += nanos);
+        return Happened(Feature.ClockJump);
+    }
+
     private void CorrectClock(Machine machine)
     {
         machine.Node.AheadNanos = ClockOffsetNanos;

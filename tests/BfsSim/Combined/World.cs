@@ -24,18 +24,25 @@ internal sealed class World : IDisposable
 
     private const int FoundingReplicaKeys = 100;
     private const long MaxEvents = 2_000_000;
-    private const long ServiceBytes = 1 << 20;
+    private const long SmallServiceBytes = 1 << 20;
+
+    /// <summary>Snapshots reserve about 3 MB.</summary>
+    private const long SnapshotServiceBytes = 5 << 20;
 
     private readonly ulong _secret;
     private readonly LedgerService[] _services;
     private readonly SimNode[] _nodes;
     private readonly ClaimChecker _claims;
     private readonly Holders? _holders;
+    private readonly SnapshotLedger? _snapshots;
 
     /// <param name="founders">Null: one administrator who makes basic changes only, which need no real keys.</param>
     /// <param name="hasHolders">The clients of the file service hold partial delegations.</param>
-    public World(SimOptions options, SimRandom random, bool slowLinks, Administrators? founders, bool hasHolders)
+    /// <param name="hasSnapshots">The drive may get snapshots, and be enlarged.</param>
+    public World(SimOptions options, SimRandom random, bool slowLinks, Administrators? founders, bool hasHolders,
+        bool hasSnapshots)
     {
+        _snapshots = hasSnapshots ? new SnapshotLedger(Ledger, Tally) : null;
         _holders = hasHolders ? new Holders(options, random.Fork(), Tally) : null;
         (Options, _secret, HasRealKeys) = (options, random.NextUInt64(), founders is not null);
         Config = options.BuildConfig(ServiceBytes + PagedState.PageBytes);
@@ -77,6 +84,9 @@ internal sealed class World : IDisposable
         Admin = new AdminNode(Network.Nodes - 1, this, random.Fork());
         _nodes = [.. Machines.Select(m => m.Node), .. Clients, .. LyingClients, Admin];
     }
+
+    /// <summary>The founding size of the service's state, without the ledger's page.</summary>
+    public long ServiceBytes => _snapshots is null ? SmallServiceBytes : SnapshotServiceBytes;
 
     public SimOptions Options { get; }
 
@@ -134,6 +144,8 @@ internal sealed class World : IDisposable
 
     public LedgerEntry HeadOf(Machine machine) => _services[machine.Address].Head;
 
+    public void VerifySnapshots(Machine machine) => _snapshots?.Verify(machine.Address, HeadOf(machine));
+
     /// <summary>A line of the trace, marked so that it can be found among the messages.</summary>
     public void Note(string text) => Trace?.Invoke($"{Events.NowMicros,10} ** {text}");
 
@@ -179,18 +191,28 @@ internal sealed class World : IDisposable
         _nodes[to].Deliver(from, message);
     }
 
-    private IService CreateInner(ClusterConfig config) =>
-        _holders is not null ? _holders.Check(Holders.CreateService(config), config, trustsTimes: true)
-        : Options.Files ? new FileService(config) : new KeyValueService();
+    private IService CreateInner(int replica, ClusterConfig config)
+    {
+        if (!Options.Files)
+        {
+            return new KeyValueService();
+        }
+        FileService files = _holders is null ? new FileService(config) : Holders.CreateService(config);
+        _snapshots?.Watch(replica, files, config);
+        return _holders is null ? files : _holders.Check(files, config, trustsTimes: true);
+    }
 
     private LedgerService CreateService(int replica) => _services[replica] = new LedgerService(
-        CreateInner(Config with { ServiceStateBytes = ServiceBytes }), Ledger, entry =>
+        CreateInner(replica, Config with { ServiceStateBytes = ServiceBytes }), Ledger,
+        (entry, in context, operation, result) =>
         {
             Executions.Executing(replica, entry);
             _claims.Executed(entry);
+            _snapshots?.Executed(replica, entry, context, operation, result);
             if (Machines[replica].IsTrusted)
             {
                 Promises.Executed(entry);
             }
-        });
+        })
+    { MayGrow = _snapshots is not null };
 }

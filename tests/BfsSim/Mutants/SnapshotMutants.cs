@@ -1,0 +1,22 @@
+namespace BfsSim.Mutants;
+
+/// <summary>What keeps a snapshot complete, unchanged and present.</summary>
+internal static class SnapshotMutants
+{
+    private const string Source = "file-protocol.md, Snapshots";
+
+    public static Mutant[] All { get; } =
+    [
+        new("snapshot-inodes", "a snapshot's inodes are copied before they change", Source, Snfsd("Storage/Volume"),
+            "Shared.Preserve(page, isEmpty);", ""),
+        new("snapshot-holders", "a snapshot waits for the holders of delegations", Source,
+            Snfsd("Snapshots/SnapshotTaker"), "delegation.AwaitHolders(caller);", ""),
+        new("snapshot-age", "nobody deletes a snapshot before its minimum age", Source,
+            Snfsd("Snapshots/SnapshotDeleter"), "state.Age.Nanos < Catalog[place].ProtectedUntilNanos",
+            "state.Age.Nanos < 0"),
+        new("snapshot-jump", "a clock that jumps does not age a snapshot", Source, Snfsd("Storage/SnapshotState"),
+            "is > 0 and < MaxStepNanos and var step", "is > 0 and var step"),
+    ];
+
+    private static string Snfsd(string component) => $"BfsReplica/Snfsd/{component}.cs";
+}
