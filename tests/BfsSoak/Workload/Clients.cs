@@ -246,7 +246,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         return new Client(machine, id, guest);
     }
 
-    /// <summary>The administrator's commands would use a copy, and so shut the key's machine out.</summary>
+    /// <summary>While its machine is silent, the administrator's commands could use a copy and shut it out.</summary>
     private void HandOver(int id, Machine machine)
     {
         cluster.Admin.Give(machine, $"keys/client-{id}.key");
