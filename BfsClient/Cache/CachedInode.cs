@@ -39,7 +39,7 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <summary>The directory in which it was last found or created; zero if unknown. Only a hint.</summary>
     public FileHandle FoundIn { get; set; }
 
-    /// <summary>The name by which it was last looked up or created, with or without a lease. Only for the log.</summary>
+    /// <summary>The name by which it was last found or created, even without a lease. Only for the log.</summary>
     public (FileHandle Directory, byte[] Name)? LastName { get; set; }
 
     /// <summary>When a program last began to list it.</summary>

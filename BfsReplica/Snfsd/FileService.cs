@@ -27,7 +27,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
     /// <summary>The free blocks that each partial delegation relies on. Tests with tiny drives lower it.</summary>
     internal long HolderBlocks { get; init; } = DelegationWire.SpareBlocks;
 
-    public long? SpaceUsed => Volume.SpaceUsed;
+    public long? SpaceUsed => Volume.Space.UsedBytes;
 
     /// <summary>Whether there is background work: deferred blocks to free, or files to charge to a new quota.</summary>
     public bool HasChores => _background.IsPending;
@@ -38,24 +38,24 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
     ServiceUsage? IService.UsageIn(in ExecutionContext context)
     {
         // A query must leave no trace that execution could depend on.
-        (long? limit, int version) = (Volume.SpaceLimit, Volume.Version);
+        (long? limit, int version) = (Volume.Space.LimitBytes, Volume.Version);
         try
         {
-            (Volume.SpaceLimit, Volume.Version) = (null, context.Version);
-            (long size, long free) = (Volume.BlockCount, Volume.BlocksAvailable);
-            Volume.SpaceLimit = context.SpaceLimit;
+            (Volume.Space.LimitBytes, Volume.Version) = (null, context.Version);
+            (long size, long free) = (Volume.Space.BlockCount, Volume.Space.BlocksAvailable);
+            Volume.Space.LimitBytes = context.SpaceLimit;
             return new ServiceUsage
             {
                 SizeBytes = size * Volume.BlockBytes,
                 FreeBytes = free * Volume.BlockBytes,
-                AvailableBytes = Volume.BlocksAvailable * Volume.BlockBytes,
+                AvailableBytes = Volume.Space.BlocksAvailable * Volume.BlockBytes,
                 Inodes = Volume.Super.InodeCount,
                 FreeInodes = Volume.Super.InodesFree + Volume.Super.Unclaimed.Inodes,
             };
         }
         finally
         {
-            (Volume.SpaceLimit, Volume.Version) = (limit, version);
+            (Volume.Space.LimitBytes, Volume.Version) = (limit, version);
         }
     }
 
@@ -80,8 +80,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
 
     public int Execute(in ExecutionContext context, ReadOnlySpan<byte> operation, Span<byte> result)
     {
-        (Volume.SpaceLimit, Volume.Version, Volume.Touched) = (context.SpaceLimit, context.Version, context.Parts);
-        Volume.Own = default;
+        (Volume.Space.LimitBytes, Volume.Version) = (context.SpaceLimit, context.Version);
+        (Volume.Touched, Volume.Own) = (context.Parts, default);
         _usage.BeginRequest();
         _budget.BeginRequest(context.Version);
         int length = 0;

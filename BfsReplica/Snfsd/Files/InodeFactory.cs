@@ -72,7 +72,7 @@ internal sealed class InodeFactory(Volume volume, HandleResolver handles, Orphan
             (reserved, at) = (reserved + (inode.IsReserved ? 1 : 0), inode.OrphanNext);
         }
         long byQuota = quota.InodesLeft(caller.Uid) is { } left ? left - reserved : MaxHeldInodes;
-        return (int)Math.Clamp(Math.Min(byQuota, volume.SpaceLeft / Inode.SizeBytes), 0, MaxHeldInodes - held);
+        return (int)Math.Clamp(Math.Min(byQuota, volume.Space.LeftBytes / Inode.SizeBytes), 0, MaxHeldInodes - held);
     }
 
     /// <summary>The inode gets no times: the holder's next change may be dated before now.</summary>

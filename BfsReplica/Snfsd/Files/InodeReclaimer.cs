@@ -106,9 +106,10 @@ internal sealed class InodeReclaimer(Volume volume, Directory directories, Orpha
         ref readonly Superblock super = ref volume.Super;
         for (int i = 0; (super.Unclaimed.First | super.Claimed.First) != 0; i++)
         {
-            bool isShort = super.InodesFree < MinFreeInodes || volume.Zones.FreeIn(Reach.Wide) + volume.BlocksBeingFreed
-                < Volume.ReservedBlocks + volume.BlocksForNames + volume.BlocksForSnapshots + MinFreeBlocks
-                || volume.SpaceLeft < MinFreeBlocks * Volume.BlockBytes;
+            bool isShort = super.InodesFree < MinFreeInodes
+                || volume.Zones.FreeIn(Reach.Wide) + volume.Space.BlocksBeingFreed < Volume.ReservedBlocks
+                    + volume.Space.BlocksForNames + volume.Space.BlocksForSnapshots + MinFreeBlocks
+                || volume.Space.LeftBytes < MinFreeBlocks * Volume.BlockBytes;
             bool exceedsShare = super.ClaimedBlocks > volume.Zones.Blocks / ClaimedShare
                 || super.Claimed.Inodes > super.InodeCount / ClaimedShare;
             uint victim = IsDue(super.Unclaimed.First, isShort, nowNanos) ? super.Unclaimed.First

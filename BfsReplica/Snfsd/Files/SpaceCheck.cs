@@ -35,8 +35,8 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
         {
             return false;
         }
-        long inReach = needed + Volume.ReservedBlocks, inAll = inReach + volume.BlocksForSnapshots
-            + (forName ? 0 : volume.BlocksForNames);
+        long inReach = needed + Volume.ReservedBlocks, inAll = inReach + volume.Space.BlocksForSnapshots
+            + (forName ? 0 : volume.Space.BlocksForNames);
         long Lacking() => Math.Max(inReach - volume.Zones.FreeIn(reach), inAll - volume.Zones.FreeIn(Reach.Wide));
         reclaimer.FreeDeferred(budget.TakeForDrive((int)Math.Clamp(Lacking(), 0, MaxFreedPerCheck)));
         return Lacking() <= 0;
@@ -45,7 +45,7 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
     /// <summary>Whether work may start that can copy pages for snapshots.</summary>
     public bool HasHeadroom(Headroom headroom, long moreBlocks = 0)
     {
-        long Lacking() => Volume.ReservedBlocks + volume.BlocksForVersions + (int)headroom + moreBlocks
+        long Lacking() => Volume.ReservedBlocks + volume.Space.BlocksForVersions + (int)headroom + moreBlocks
             - volume.Zones.FreeIn(Reach.Wide);
         if (Lacking() > 0)
         {
@@ -58,7 +58,7 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
     /// <summary>The same for any operation, on the replicas' disks too.</summary>
     /// <param name="forName">It may use the reserve for directories, so that files can be removed.</param>
     public bool HasRoomForCopies(scoped in Caller caller, bool forName) =>
-        HasHeadroom(Headroom.Operation, forName ? 0 : volume.BlocksForNames)
+        HasHeadroom(Headroom.Operation, forName ? 0 : volume.Space.BlocksForNames)
         && FitsDisks((long)Headroom.Operation * Volume.BlockBytes, caller, forName);
 
     /// <summary>For an operation on names, which may also need an inode.</summary>
@@ -97,15 +97,15 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
     /// <summary>On full disks deferred blocks are freed first, so that the usage does not grow.</summary>
     private bool FitsDisks(long bytes, scoped in Caller caller, bool forName)
     {
-        if (volume.SpaceLimit is not { } limit)
+        if (volume.Space.LimitBytes is not { } limit)
         {
             return true;
         }
-        if (volume.SpaceUsed + bytes > limit)
+        if (volume.Space.UsedBytes + bytes > limit)
         {
             reclaimer.FreeDeferred(budget.TakeForDisks(BlockReclaimer.MaxPerOperation));
         }
-        return bytes <= volume.SpaceLeft + (forName ? SpareBytesForNames : 0)
+        return bytes <= volume.Space.LeftBytes + (forName ? SpareBytesForNames : 0)
             + (caller.IsWriteBack ? SpareBytesForWriteBack : 0);
     }
 }

@@ -31,7 +31,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     public bool IsHolder(scoped in Caller caller) => volume.Super.DelegatedTo == caller.Client + 1;
 
     /// <summary>The free blocks that the caller may rely on for its queued changes.</summary>
-    public long BlocksPromised => volume.Own.Exists && partial.IsSpaceShort ? 0 : volume.BlocksPromised;
+    public long BlocksPromised => volume.Own.Exists && partial.IsSpaceShort ? 0 : volume.Space.BlocksPromised;
 
     /// <summary>Whether no other client holds what an operation needs.</summary>
     /// <param name="arguments">A copy of the reader, positioned at the operation's arguments.</param>

@@ -207,7 +207,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         End(volume.Own.Slot);
     }
 
-    private bool HasSpaceFor(long holders) => volume.BlocksPromised > (holders + 1) * holderBlocks;
+    private bool HasSpaceFor(long holders) => volume.Space.BlocksPromised > (holders + 1) * holderBlocks;
 
     private bool IsInDebt(int slot, scoped in Caller caller) =>
         Table.Slots[slot].DebtUntilNanos - caller.ElapsedNanos > MaxDebtNanos;

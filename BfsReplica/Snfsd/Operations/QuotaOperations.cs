@@ -73,9 +73,9 @@ internal sealed class QuotaOperations(Volume volume, HandleResolver handles, Spa
         uint inodesFree = super.InodesFree + super.Unclaimed.Inodes;
         body.U32(Volume.BlockBytes);
         body.U32(FileLimits.MaxNameBytes);
-        body.I64(quota.MaxBlocks > 0 ? quota.MaxBlocks : volume.BlockCount);
-        body.I64(quota.MaxBlocks > 0 ? quota.BlocksLeft : volume.BlocksFree);
-        body.I64(quota.MaxBlocks > 0 ? Math.Min(quota.BlocksLeft, volume.BlocksAvailable) : volume.BlocksAvailable);
+        body.I64(quota.MaxBlocks > 0 ? quota.MaxBlocks : volume.Space.BlockCount);
+        body.I64(quota.MaxBlocks > 0 ? quota.BlocksLeft : volume.Space.BlocksFree);
+        body.I64(Math.Min(quota.MaxBlocks > 0 ? quota.BlocksLeft : long.MaxValue, volume.Space.BlocksAvailable));
         body.U64(quota.MaxInodes > 0 ? quota.MaxInodes : super.InodeCount);
         body.U64(quota.MaxInodes > 0 ? quota.InodesLeft : inodesFree);
         return Errno.Ok;

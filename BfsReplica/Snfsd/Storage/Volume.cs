@@ -55,10 +55,11 @@ internal sealed class Volume
         (_narrow, _wide) = (new BlockMap(this, Reach.Narrow, false), new BlockMap(this, Reach.Wide, false));
         (_narrowSystem, _wideSystem) = (new BlockMap(this, Reach.Narrow, true), new BlockMap(this, Reach.Wide, true));
         (Catalog, Versions) = (new SnapshotCatalog(this), new VersionTable(this));
-        Shared = new SharedPages(this, Versions, Catalog);
+        (Shared, Space) = (new SharedPages(this, Versions, Catalog), new VolumeSpace(this));
     }
 
     public Zones Zones { get; }
+    public VolumeSpace Space { get; }
     public SnapshotCatalog Catalog { get; }
     public VersionTable Versions { get; }
     public SharedPages Shared { get; }
@@ -337,49 +338,8 @@ internal sealed class Volume
         return page * BlockBytes;
     }
 
-    /// <summary>Free blocks that file content may use.</summary>
-    public long BlocksAvailable =>
-        Math.Min(BlocksUnused - Math.Min(BlocksUnused, ReservedBlocks + BlocksForNames), BlocksOnDisks);
-
-    /// <summary>
-    /// Blocks that the holder of the delegation may rely on: none if directories could run out of space, and a third
-    /// if there are snapshots, as no holder predicts the copies.
-    /// </summary>
-    public long BlocksPromised =>
-        Zones.Count > 1 && Zones.FreeIn(Reach.Near) < BlocksForNames / 2 ? 0
-        : HasSnapshots ? BlocksAvailable / 3 : BlocksAvailable;
-
     /// <summary>Including one that is pending or being deleted.</summary>
     public bool HasSnapshots => Super.Snapshots.Count > 0;
-
-    /// <summary>Free blocks that are kept for the rest of the <see cref="VersionTable"/>.</summary>
-    public long BlocksForVersions =>
-        SystemFile.MaxBlocksFor<PageVersion>(_layout.Pages) - Super.Snapshots.Versions.Blocks;
-
-    /// <summary>Free blocks that no allocation but a copy for a snapshot may take.</summary>
-    public long BlocksForSnapshots => HasSnapshots ? BlocksForVersions + (int)Headroom.Operation : 0;
-
-    /// <summary>Deferred blocks that are sure to become free: a snapshot may contain any of them.</summary>
-    public long BlocksBeingFreed => HasSnapshots ? 0 : Super.DeferredBlocks;
-
-    /// <summary>The same for retained files that can be evicted.</summary>
-    private long BlocksEvictable => HasSnapshots ? 0 : Super.UnclaimedBlocks;
-
-    /// <summary>Free blocks, including the reserved ones.</summary>
-    public long BlocksFree => Math.Min(BlocksUnused, BlocksOnDisks);
-
-    /// <summary>The size of the drive in blocks, reduced to what the hosts' disks can hold.</summary>
-    public long BlockCount => Zones.Blocks + BlocksAfterUpgrade - BlocksUnused + BlocksFree;
-
-    /// <summary>Free blocks, plus deferred ones and those of retained files that can be evicted.</summary>
-    private long BlocksUnused => Math.Max(0,
-        Zones.FreeIn(Reach.Wide) + BlocksAfterUpgrade + BlocksEvictable + BlocksBeingFreed - BlocksForSnapshots);
-
-    /// <summary>Blocks that the next <see cref="Upgrade"/> adds.</summary>
-    private long BlocksAfterUpgrade => Has(Feature.LargeDrives) ? _layout.BlockCount - Zones.Blocks : 0;
-
-    /// <summary>The agreed limit of <see cref="SpaceUsed"/> for the current request; null if there is none.</summary>
-    public long? SpaceLimit { get; set; }
 
     /// <summary>The protocol version in force for the current request.</summary>
     public int Version { get; set; }
@@ -387,29 +347,6 @@ internal sealed class Volume
     public bool Has(Feature feature) => feature.IsIn(Version);
 
     public bool Has(Rule rule) => rule.IsIn(Super.Rules);
-
-    /// <summary>Bytes that the drive occupies on the hosts' disks.</summary>
-    public long SpaceUsed => ((Zones.Blocks - Zones.FreeIn(Reach.Wide)) * BlockBytes)
-        + ((long)(Super.InodeCount - Super.InodesFree) * Inode.SizeBytes);
-
-    /// <summary>Bytes left under the limit once the deferred blocks are free; negative above the limit.</summary>
-    public long SpaceLeft => SpaceLimit is { } limit
-        ? limit - SpaceUsed + ((BlocksBeingFreed - DiskBlocksForVersions) * BlockBytes) : long.MaxValue;
-
-    /// <summary>What removing all files would add to the <see cref="VersionTable"/>, if they lie together.</summary>
-    private long DiskBlocksForVersions => !HasSnapshots ? 0
-        : Math.Max(0, SystemFile.MaxBlocksFor<PageVersion>(SpaceUsed / BlockBytes) - Super.Snapshots.Versions.Blocks);
-
-    private long BlocksOnDisks =>
-        SpaceLimit is null ? long.MaxValue : Math.Max(0, (SpaceLeft / BlockBytes) + BlocksEvictable);
-
-    /// <summary>
-    /// Blocks reserved for directories, so that files can be created, linked and moved on a full drive: one in 64, at
-    /// most 4 MB, and always enough for one name. With several zones one in 256, because directories cannot use blocks
-    /// that are freed in the other zones.
-    /// </summary>
-    public long BlocksForNames => !Has(Rule.BlocksForNames) ? 0
-        : Math.Max(Directory.MaxNewBlocks, Zones.Count > 1 ? Zones.Blocks / 256 : Math.Min(Zones.Blocks / 64, 1024));
 
     /// <summary>Whether freed blocks are zeroed, so that they take no space on the replicas' disks.</summary>
     public bool ClearsFreed => Has(Rule.ZeroedFreeBlocks);

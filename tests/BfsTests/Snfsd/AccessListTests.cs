@@ -94,12 +94,12 @@ public sealed class AccessListTests : IDisposable
     [Fact]
     public void One_that_says_no_more_than_the_mode_becomes_the_mode()
     {
-        long free = _volume.Service.Volume.BlocksFree;
+        long free = _volume.Service.Volume.Space.BlocksFree;
         Set(_file, Access, "u::6 u:1000:7 g::4 m::7 o::0");
         AttributeFlags both = AttributeFlags.HasExtended | AttributeFlags.HasAccessList;
         Assert.Equal(both, _volume.GetAttr(_file).Attributes().Flags);
         Assert.Equal(AttributeFlags.None, Set(_file, Access, "u::7 g::5 o::1").Attributes().Flags);
-        Assert.Equal((0x1e9u, free), (ModeOf(_file), _volume.Service.Volume.BlocksFree));
+        Assert.Equal((0x1e9u, free), (ModeOf(_file), _volume.Service.Volume.Space.BlocksFree));
         Assert.Equal(Errno.Ok, Set(_file, Access, "", ExtendedChange.Remove).Status);
     }
 

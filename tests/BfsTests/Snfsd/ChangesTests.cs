@@ -65,7 +65,7 @@ public sealed class ChangesTests : IDisposable
         Assert.Equal([Errno.Ok, Errno.Ok, Errno.Ok, Errno.ESTALE, Errno.EACCES, Errno.Ok],
             replies.Select(r => r.Status));
         Assert.Equal([192, 193, 96, 0, 0, 193], replies.Select(r => r.Body.Length));
-        Assert.Equal((ulong)_volume.Service.Volume.BlocksAvailable, blocks);
+        Assert.Equal((ulong)_volume.Service.Volume.Space.BlocksAvailable, blocks);
         Assert.Equal(_reserved[2], _volume.Lookup(Root, "d").Handle);
         Assert.Equal(_reserved[0], _volume.Lookup(_reserved[2], "f").Handle);
         Assert.Equal(replies[2].Attributes(), _volume.GetAttr(_reserved[0]).Attributes());

@@ -48,7 +48,7 @@ public sealed class DelegationTests : IDisposable
         Assert.True(_volume.Parts.IsAll && _volume.Parts.AnyChanged);
         var reader = new WireReader(reply.Body);
         Assert.Equal(_volume.NextTime - 1, reader.I64());
-        Assert.Equal((ulong)_volume.Service.Volume.BlocksAvailable, reader.U64());
+        Assert.Equal((ulong)_volume.Service.Volume.Space.BlocksAvailable, reader.U64());
         Assert.Equal(5, TestVolume.Reserved(reply).Distinct().Count());
         Assert.Empty(TestVolume.Reserved(_volume.Delegate()));
         Assert.False(_volume.Parts.IsAll || _volume.Parts.AnyChanged);

@@ -44,7 +44,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     [Fact]
     public void Values_are_what_was_set_last_and_a_file_without_any_has_its_block_back()
     {
-        long free = _volume.Service.Volume.BlocksFree;
+        long free = _volume.Service.Volume.Space.BlocksFree;
         Assert.Equal(Errno.Ok, Set("user.color", "blue"));
         Assert.Equal(Errno.Ok, Set("user.empty", ""));
         Assert.Equal(Errno.Ok, Set("user.color", "dark green"));
@@ -57,18 +57,18 @@ public sealed class ExtendedAttributesTests : IDisposable
         Assert.Equal(Errno.Ok, Set("user.color", "", ExtendedChange.Remove));
         Assert.Equal(Errno.Ok, Set("user.empty", "", ExtendedChange.Remove));
         Assert.Equal((AttributeFlags.None, free),
-            (_volume.GetAttr(_file).Attributes().Flags, _volume.Service.Volume.BlocksFree));
+            (_volume.GetAttr(_file).Attributes().Flags, _volume.Service.Volume.Space.BlocksFree));
     }
 
     [Fact]
     public void They_go_with_the_file_and_have_a_limit()
     {
-        long free = _volume.Service.Volume.BlocksFree;
+        long free = _volume.Service.Volume.Space.BlocksFree;
         Assert.Equal(Errno.ENOSPC, Set("user.a", new string('x', FileLimits.MaxExtendedBytes - 8)));
         Assert.Equal(Errno.Ok, Set("user.a", new string('x', FileLimits.MaxExtendedBytes - 9)));
         Assert.Equal(Errno.ENOSPC, Set("user.b", ""));
         Assert.Equal(Errno.Ok, _volume.Unlink(Root, "file").Status);
-        Assert.Equal(free, _volume.Service.Volume.BlocksFree);
+        Assert.Equal(free, _volume.Service.Volume.Space.BlocksFree);
     }
 
     [Fact]
@@ -140,7 +140,7 @@ public sealed class ExtendedAttributesTests : IDisposable
     [InlineData(ModeBits.Socket, 0u)]
     public void What_is_no_file_has_those_of_root(uint type, uint number)
     {
-        long free = _volume.Service.Volume.BlocksFree;
+        long free = _volume.Service.Volume.Space.BlocksFree;
         FileHandle special = _volume.Mknod(Root, "special", type | 0x1b6, number).Handle;
         Assert.Equal((Errno.Ok, Errno.Ok, Errno.EPERM), (Set("trusted.a", "1", file: special),
             Set("security.a", "2", file: special), Set("user.a", "3", file: special)));
@@ -152,10 +152,10 @@ public sealed class ExtendedAttributesTests : IDisposable
         Set("trusted.a", "", ExtendedChange.Remove, special);
         Set("security.a", "", ExtendedChange.Remove, special);
         Assert.Equal((number, free),
-            (_volume.GetAttr(special).Attributes().Rdev, _volume.Service.Volume.BlocksFree));
+            (_volume.GetAttr(special).Attributes().Rdev, _volume.Service.Volume.Space.BlocksFree));
         Set("trusted.a", "1", file: special);
         Assert.Equal(Errno.Ok, _volume.Unlink(Root, "special").Status);
-        Assert.Equal(free, _volume.Service.Volume.BlocksFree);
+        Assert.Equal(free, _volume.Service.Volume.Space.BlocksFree);
     }
 
     [Fact]

@@ -194,7 +194,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         if (_random.PerMille(20))
         {
             // Full for content, for names, or for changes that a mount has answered.
-            long near = Volume.SpaceUsed + (_random.Below(_operations.Pick(3, 40)) * Volume.BlockBytes)
+            long near = Volume.Space.UsedBytes + (_random.Below(_operations.Pick(3, 40)) * Volume.BlockBytes)
                 + _operations.Pick(0, 0, Inode.SizeBytes);
             _spaceLimit = _operations.Pick<long?>(null, null, near, near - SpareBytes, near - (2 * SpareBytes));
         }
@@ -208,7 +208,7 @@ internal sealed class FileServiceFuzzer : IDisposable
     private Reply Step(byte[] operation, bool isCommand = false)
     {
         FileOp op = isCommand ? 0 : OpOf(operation);
-        (long lastChange, long used, var quotas) = (Volume.Super.LastChangeNanos, Volume.SpaceUsed, Quotas());
+        (long lastChange, long used, var quotas) = (Volume.Super.LastChangeNanos, Volume.Space.UsedBytes, Quotas());
         Reply reply = default;
         // Before version 8 each change in a Changes may be an Allocate or a Copy of 128 blocks.
         long dirtied = op != FileOp.Changes ? 700 : _version < 8 ? 2500 + (FileLimits.MaxChanges * 128) : 2500;
@@ -222,8 +222,8 @@ internal sealed class FileServiceFuzzer : IDisposable
         }
         Assert.True(reply.Status == Errno.Ok || op == FileOp.WriteParts || lastChange == Volume.Super.LastChangeNanos,
             $"{op} changed a file and gave {reply.Status}");
-        Assert.True(Volume.SpaceUsed <= used || op is FileOp.SetAttr or FileOp.Changes
-            || Volume.SpaceLeft >= -SpareBytes, $"{op} took more than the disks have");
+        Assert.True(Volume.Space.UsedBytes <= used || op is FileOp.SetAttr or FileOp.Changes
+            || Volume.Space.LeftBytes >= -SpareBytes, $"{op} took more than the disks have");
         if (_calls.Client == 1 && op is not (0 or FileOp.Changes or FileOp.SetAttr))
         {
             CheckQuotas(op, quotas);
@@ -346,7 +346,7 @@ internal sealed class FileServiceFuzzer : IDisposable
             _calls.ReclaimOrphans();
         }
         FinishBackgroundWork();
-        Assert.Equal(Inode.SizeBytes + (Volume.GetInode(1).HasXattrs ? Volume.BlockBytes : 0), Volume.SpaceUsed);
+        Assert.Equal(Inode.SizeBytes + (Volume.GetInode(1).HasXattrs ? Volume.BlockBytes : 0), Volume.Space.UsedBytes);
     }
 
     private void FinishBackgroundWork()

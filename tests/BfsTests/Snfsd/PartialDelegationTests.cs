@@ -277,7 +277,7 @@ public sealed class PartialDelegationTests : IDisposable
         {
             at += 1 << 19;
         }
-        Assert.InRange(Volume.BlocksAvailable, DelegationWire.SpareBlocks + 1, 2 * DelegationWire.SpareBlocks);
+        Assert.InRange(Volume.Space.BlocksAvailable, DelegationWire.SpareBlocks + 1, 2 * DelegationWire.SpareBlocks);
         Assert.Equal(0ul, As(0).Changes().Blocks);
         Assert.Equal([0], _volume.ReturnRecalled().Body);
         Assert.Equal(Errno.Ok, Touch(1, large));
@@ -293,7 +293,7 @@ public sealed class PartialDelegationTests : IDisposable
         {
             at += 1 << 19;
         }
-        Assert.InRange(Volume.BlocksAvailable, DelegationWire.SpareBlocks + 1, 2 * DelegationWire.SpareBlocks);
+        Assert.InRange(Volume.Space.BlocksAvailable, DelegationWire.SpareBlocks + 1, 2 * DelegationWire.SpareBlocks);
         Assert.Equal(Errno.Ok, As(0).Create(_mine, "g").Status);
     }
 

@@ -29,7 +29,7 @@ internal sealed class TreeModel(TestVolume volume, SimRandom random)
 
     /// <summary>With several zones, the one that a change needs may be full.</summary>
     public bool IsShortOfSpace =>
-        volume.Service.Volume is { BlocksFree: < AmpleBlocks } or { Super.InodesFree: 0 } or { Zones.Count: > 1 };
+        volume.Service.Volume is { Space.BlocksFree: < AmpleBlocks } or { Super.InodesFree: 0 } or { Zones.Count: > 1 };
 
     /// <summary>How often each error came.</summary>
     public Tally Refusals { get; } = new();
@@ -139,7 +139,7 @@ internal sealed class TreeModel(TestVolume volume, SimRandom random)
         };
         if (!isPlausible)
         {
-            Assert.Fail($"a valid change gives {reply.Status}, with {volume.Service.Volume.BlocksFree} blocks free");
+            Assert.Fail($"a valid change gives {reply.Status}; {volume.Service.Volume.Space.BlocksFree} blocks free");
         }
         if (reply.Status != Errno.Ok)
         {

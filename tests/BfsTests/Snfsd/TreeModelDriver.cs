@@ -118,11 +118,11 @@ internal sealed class TreeModelDriver : IDisposable
         }
         _volume.FinishBackgroundWork();
         SnapshotInfo listed = Reader.Snapshots().Snapshots.Single(snapshot => snapshot.Id == id);
-        long used = _volume.Service.Volume.SpaceUsed;
+        long used = _volume.Service.Volume.Space.UsedBytes;
         Delete(ids);
         _volume.FinishBackgroundWork();
         Assert.Equal((SnapshotFlags.None, listed.ExclusiveBlocks),
-            (listed.Flags, (used - _volume.Service.Volume.SpaceUsed) / Volume.BlockBytes));
+            (listed.Flags, (used - _volume.Service.Volume.Space.UsedBytes) / Volume.BlockBytes));
         Events.Add(Freed, listed.ExclusiveBlocks > 0 ? 1 : 0);
     }
 
@@ -239,14 +239,14 @@ internal sealed class TreeModelDriver : IDisposable
         _volume.FinishBackgroundWork();
         SnapshotState state = _volume.Service.Volume.Super.Snapshots;
         long held = Reader.Snapshots().HeldBlocks + state.Catalog.Blocks + state.Versions.Blocks;
-        long used = _volume.Service.Volume.SpaceUsed;
+        long used = _volume.Service.Volume.Space.UsedBytes;
         while (_snapshots.Count > 0)
         {
             Delete([_random.Choose([.. _snapshots.Keys])]);
         }
         _volume.FinishBackgroundWork();
         CompareAll();
-        Assert.Equal(held, (used - _volume.Service.Volume.SpaceUsed) / Volume.BlockBytes);
+        Assert.Equal(held, (used - _volume.Service.Volume.Space.UsedBytes) / Volume.BlockBytes);
         _model.Empty();
         // Each operation frees a few retained files.
         for (int i = 0; i < 100; i++)

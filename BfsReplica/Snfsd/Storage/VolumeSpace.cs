@@ -1,0 +1,75 @@
+namespace BfsReplica.Snfsd;
+
+/// <summary>How much of a volume is free, for which purpose, on the drive and on the hosts' disks.</summary>
+internal sealed class VolumeSpace(Volume volume)
+{
+    private const int BlockBytes = Volume.BlockBytes;
+
+    private Zones Zones => volume.Zones;
+
+    private ref readonly Superblock Super => ref volume.Super;
+
+    /// <summary>Free blocks that file content may use.</summary>
+    public long BlocksAvailable =>
+        Math.Min(BlocksUnused - Math.Min(BlocksUnused, Volume.ReservedBlocks + BlocksForNames), BlocksOnDisks);
+
+    /// <summary>
+    /// Blocks that the holder of the delegation may rely on: none if directories could run out of space, and a third
+    /// if there are snapshots, as no holder predicts the copies.
+    /// </summary>
+    public long BlocksPromised =>
+        Zones.Count > 1 && Zones.FreeIn(Reach.Near) < BlocksForNames / 2 ? 0
+        : volume.HasSnapshots ? BlocksAvailable / 3 : BlocksAvailable;
+
+    /// <summary>Free blocks that are kept for the rest of the <see cref="VersionTable"/>.</summary>
+    public long BlocksForVersions =>
+        SystemFile.MaxBlocksFor<PageVersion>(volume.Layout.Pages) - Super.Snapshots.Versions.Blocks;
+
+    /// <summary>Free blocks that no allocation but a copy for a snapshot may take.</summary>
+    public long BlocksForSnapshots => volume.HasSnapshots ? BlocksForVersions + (int)Headroom.Operation : 0;
+
+    /// <summary>Deferred blocks that are sure to become free: a snapshot may contain any of them.</summary>
+    public long BlocksBeingFreed => volume.HasSnapshots ? 0 : Super.DeferredBlocks;
+
+    /// <summary>The same for retained files that can be evicted.</summary>
+    private long BlocksEvictable => volume.HasSnapshots ? 0 : Super.UnclaimedBlocks;
+
+    /// <summary>Free blocks, including the reserved ones.</summary>
+    public long BlocksFree => Math.Min(BlocksUnused, BlocksOnDisks);
+
+    /// <summary>The size of the drive in blocks, reduced to what the hosts' disks can hold.</summary>
+    public long BlockCount => Zones.Blocks + BlocksAfterUpgrade - BlocksUnused + BlocksFree;
+
+    /// <summary>Free blocks, plus deferred ones and those of retained files that can be evicted.</summary>
+    private long BlocksUnused => Math.Max(0,
+        Zones.FreeIn(Reach.Wide) + BlocksAfterUpgrade + BlocksEvictable + BlocksBeingFreed - BlocksForSnapshots);
+
+    /// <summary>Blocks that the next <see cref="Volume.Upgrade"/> adds.</summary>
+    private long BlocksAfterUpgrade => volume.Has(Feature.LargeDrives) ? volume.Layout.BlockCount - Zones.Blocks : 0;
+
+    /// <summary>The agreed limit of <see cref="UsedBytes"/> for the current request; null if there is none.</summary>
+    public long? LimitBytes { get; set; }
+
+    /// <summary>Bytes that the drive occupies on the hosts' disks.</summary>
+    public long UsedBytes => ((Zones.Blocks - Zones.FreeIn(Reach.Wide)) * BlockBytes)
+        + ((long)(Super.InodeCount - Super.InodesFree) * Inode.SizeBytes);
+
+    /// <summary>Bytes left under the limit once the deferred blocks are free; negative above the limit.</summary>
+    public long LeftBytes => LimitBytes is { } limit
+        ? limit - UsedBytes + ((BlocksBeingFreed - DiskBlocksForVersions) * BlockBytes) : long.MaxValue;
+
+    /// <summary>What removing all files would add to the <see cref="VersionTable"/>, if they lie together.</summary>
+    private long DiskBlocksForVersions => !volume.HasSnapshots ? 0
+        : Math.Max(0, SystemFile.MaxBlocksFor<PageVersion>(UsedBytes / BlockBytes) - Super.Snapshots.Versions.Blocks);
+
+    private long BlocksOnDisks =>
+        LimitBytes is null ? long.MaxValue : Math.Max(0, (LeftBytes / BlockBytes) + BlocksEvictable);
+
+    /// <summary>
+    /// Blocks reserved for directories, so that files can be created, linked and moved on a full drive: one in 64, at
+    /// most 4 MB, and always enough for one name. With several zones one in 256, because directories cannot use blocks
+    /// that are freed in the other zones.
+    /// </summary>
+    public long BlocksForNames => !volume.Has(Rule.BlocksForNames) ? 0
+        : Math.Max(Directory.MaxNewBlocks, Zones.Count > 1 ? Zones.Blocks / 256 : Math.Min(Zones.Blocks / 64, 1024));
+}
