@@ -15,9 +15,6 @@ internal sealed class RelayMonitor
 
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long the last beacon may delay an unmount, as when names do not resolve.</summary>
-    private static readonly TimeSpan s_farewellTimeout = TimeSpan.FromMilliseconds(500);
-
     private readonly EventLoop _loop;
     private readonly ClusterInvoker _cluster;
     private readonly MountStack _stack;
@@ -49,8 +46,7 @@ internal sealed class RelayMonitor
     }
 
     /// <summary>Tells the replicas that the drive is unmounted, after the loop has ended.</summary>
-    public void End() =>
-        Task.WaitAny([_beacons.SendAsync(_cluster.Members, _cluster.KeyCounter, isMounted: false)], s_farewellTimeout);
+    public void End() => _beacons.End(_cluster.Members, _cluster.KeyCounter);
 
     private void SendBeacons()
     {

@@ -30,6 +30,7 @@ internal sealed class OwnClient : IDisposable
     private readonly EventLoop _loop;
     private readonly ClusterInvoker _cluster;
     private readonly RecallingInvoker _invoker;
+    private readonly BeaconSender? _beacons;
 
     /// <exception cref="CommandException">No client's key is free.</exception>
     public OwnClient(ClusterDirectory directory, ClusterConfig known)
@@ -49,6 +50,7 @@ internal sealed class OwnClient : IDisposable
             EventPump.Drain(_cluster.Supersessions, signer.Counter.SkipPast);
             _invoker = new RecallingInvoker(_cluster, CommandUser.Of(Client), () => _loop.Now.MonotonicMicros,
                 _loop.AddTimer);
+            _beacons = new BeaconSender(new SessionTicket(Client.Id.Value, signer), Environment.MachineName, Label);
         }
         catch
         {
@@ -80,6 +82,8 @@ internal sealed class OwnClient : IDisposable
 
     public void Dispose()
     {
+        // Otherwise the key would count as in use for a while, and the next command could not take it.
+        _beacons?.End(_cluster.Members, _cluster.KeyCounter);
         while (_owned.TryPop(out IDisposable? owned))
         {
             owned.Dispose();

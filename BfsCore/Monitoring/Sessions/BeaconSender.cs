@@ -10,6 +10,9 @@ internal sealed class BeaconSender(SessionTicket ticket, string host, string mou
 {
     private static readonly TimeSpan s_noWait = TimeSpan.FromMilliseconds(1);
 
+    /// <summary>How long the last beacon may delay an unmount, as when names do not resolve.</summary>
+    private static readonly TimeSpan s_farewellTimeout = TimeSpan.FromMilliseconds(500);
+
     private ulong _serial;
 
     public static TimeSpan Interval { get; } = TimeSpan.FromSeconds(10);
@@ -20,6 +23,10 @@ internal sealed class BeaconSender(SessionTicket ticket, string host, string mou
         var beacon = new Beacon(keyCounter, ++_serial, isMounted, host, mountPoint);
         return Task.Run(() => Task.WhenAll(members.Replicas.Select(replica => SendAsync(replica, beacon))));
     }
+
+    /// <summary>Tells the replicas that the key is free again, before the process ends.</summary>
+    public void End(ClusterConfig members, ulong keyCounter) =>
+        Task.WaitAny([SendAsync(members, keyCounter, isMounted: false)], s_farewellTimeout);
 
     private Task SendAsync(ReplicaInfo replica, Beacon beacon)
     {

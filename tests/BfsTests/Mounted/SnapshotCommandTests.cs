@@ -91,7 +91,10 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
             output);
 
         // Machines without a mount: one has a key of its own, the other a copy of the mount's.
-        JsonElement list = Json("list", "--cluster", Machine(Cluster, "other", Limits.FirstClientId + 1));
+        string other = Machine(Cluster, "other", Limits.FirstClientId + 1);
+        JsonElement list = Json("list", "--cluster", other);
+        // The first command has left the machine's only key free.
+        Snapshot("list", "--cluster", other);
         Assert.Contains("is in use", Refusal("list", "--cluster", Machine(Cluster, "copy", Limits.FirstClientId)),
             StringComparison.Ordinal);
         string undo = list.GetProperty("restore").GetProperty("undo").GetString()!;
