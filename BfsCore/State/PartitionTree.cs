@@ -151,41 +151,28 @@ internal sealed unsafe class PartitionTree : IDisposable
         _verified?.Add(FamilyOf(_layout.OffsetOf(0, 0)));
     }
 
-    /// <summary>Copies the families that may differ from the stored ones, by a walk from the root.</summary>
+    /// <summary>
+    /// Copies the families that differ from the stored ones, and those above unsaved pages even if they are equal now:
+    /// a rollback or the save of an older checkpoint changes one side, and a failed save has changed only the leaves.
+    /// </summary>
     private List<(int Level, long Parent, byte[] Digests)> FindChanged(PageSet unsaved)
     {
         List<(int Level, long Parent, byte[] Digests)> changed = [(0, 0, Family(0, 0).ToArray())];
-        using var leaves = new PageSet(NodesAt(PageLevel - 1));
         var stored = new Digest[TreeLayout.Fanout];
-        for (int next = 0; next < changed.Count; next++)
+        for (int next = 0; next < changed.Count && changed[next].Level < PageLevel; next++)
         {
             (int level, long parent, byte[] digests) = changed[next];
             long first = parent << TreeLayout.FanoutBits;
+            int pageBits = (PageLevel - level) * TreeLayout.FanoutBits;
             _stored?.Read(_layout.OffsetOf(level, first), MemoryMarshal.AsBytes(stored.AsSpan()));
             for (int i = 0; i < stored.Length; i++)
             {
-                if (Digest.Read(digests.AsSpan(i * Digest.SizeBytes)) == stored[i])
-                {
-                    continue;
-                }
-                if (level + 1 == PageLevel)
-                {
-                    leaves.Add(first + i);
-                }
-                else
+                bool isAboveUnsaved = unsaved.Next((first + i) << pageBits) >> pageBits == first + i;
+                if (isAboveUnsaved || Digest.Read(digests.AsSpan(i * Digest.SizeBytes)) != stored[i])
                 {
                     changed.Add((level + 1, first + i, Family(level + 1, first + i).ToArray()));
                 }
             }
-        }
-        // A failed save leaves digests of these pages that their stored parents do not cover.
-        for (long page = unsaved.Next(0); page >= 0; page = unsaved.Next((page | (TreeLayout.Fanout - 1)) + 1))
-        {
-            leaves.Add(ParentOf(page));
-        }
-        for (long parent = leaves.Next(0); parent >= 0; parent = leaves.Next(parent + 1))
-        {
-            changed.Add((PageLevel, parent, Family(PageLevel, parent).ToArray()));
         }
         return changed;
     }

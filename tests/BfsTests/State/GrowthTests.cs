@@ -69,6 +69,38 @@ public sealed class GrowthTests
         }
     }
 
+    /// <summary>A mapping shows later writes to the file, except in the pages that the process has changed.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_file_that_came_and_went_before_growing_leaves_the_digests_right(bool rollsBack)
+    {
+        const int Pages = 32_768, Temporary = 20_480;
+        using var directory = new TempDirectory();
+        using StateFile file = StateFile.Open(directory.Path, (long)Pages * PageBytes);
+        using var plain = new PagedState((long)Pages * PageBytes);
+        SaveWith(file, page: 0);
+        Fill(plain, 0, 7);
+        Checkpoint(plain);
+        foreach (PagedState state in (PagedState[])[plain, file.State])
+        {
+            Fill(state, Temporary, 1);
+            Checkpoint(state);
+            state.ClearPage((long)Temporary * PageBytes);
+            Checkpoint(state);
+        }
+        file.State.Reserve(2 * Pages);
+        if (rollsBack)
+        {
+            plain.RollbackTo(new SeqNum(2));
+            file.State.RollbackTo(new SeqNum(2));
+        }
+        file.Save(new SeqNum(2));
+        Fill(plain, Temporary + 64, 2);
+        Fill(file.State, Temporary + 64, 2);
+        Assert.Equal(Checkpoint(plain), Checkpoint(file.State));
+    }
+
     /// <summary>Recomputing the digests would be safe too, but takes hours on a large drive.</summary>
     [Theory]
     [InlineData(60)]
@@ -105,6 +137,30 @@ public sealed class GrowthTests
             AssertHolds(last, 49, pages - 1);
         }
         Assert.Equal(2, capacities.Count);
+    }
+
+    /// <summary>The journal is then complete, and of the smaller layout.</summary>
+    [Fact]
+    public void A_power_failure_while_growing_after_a_save_has_synced_leaves_that_checkpoint()
+    {
+        for (int seed = 0; seed < 200; seed++)
+        {
+            var machine = new SimulatedMachine(seed);
+            SimProcess process = machine.Start();
+            using (StateFile file = Open(process))
+            {
+                SaveWith(file, page: 20);
+                Fill(file.State, 1, 7);
+                Fill(file.State, 49, 7);
+                Checkpoint(file.State);
+                file.BeginSave(file.State.LastCheckpoint);
+                file.RunSave();
+                process.Interrupt(() => file.State.Reserve(Largest), changes: seed % 20);
+            }
+            machine.FailPower(PowerLoss.Some);
+            using StateFile again = Open(machine.Start());
+            AssertHolds(again, 1, 20, 49);
+        }
     }
 
     [Fact]
