@@ -166,9 +166,10 @@ internal sealed class StateMachine
         {
             RequireKnownVersion();
             _members.Follow(Replies.Members.Digest);
-            // Until the signed changes are known, the state's own record of the size has to do.
-            OpenRegion(!_members.Missing.IsZero && _config.Founding.SizeProblem(Replies.GrownBytes) is null
-                ? Replies.GrownBytes : _members.InForce.SizeBytes);
+            // While a change is missing, those in force may be of another history: the state's own record has to do.
+            OpenRegion(_members.Missing.IsZero ? _members.InForce.SizeBytes
+                : _config.Founding.SizeProblem(Replies.GrownBytes) is null ? Replies.GrownBytes
+                : _config.ServiceStateBytes);
             if (_isOpen)
             {
                 _service.StateReplaced();

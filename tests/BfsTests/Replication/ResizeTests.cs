@@ -51,20 +51,7 @@ public sealed class ResizeTests : IDisposable
     [Fact]
     public void A_tentative_resize_is_rolled_back()
     {
-        _a.Work(1);
-        _a.Cluster.Filter = (to, _, message) => AdministeredCluster.Tag(message) switch
-        {
-            MessageTag.Prepare => to == 3,
-            MessageTag.ViewChange => false,
-            _ => true,
-        };
-        _a.Send(_a.SignNext(ChangeOf.Size(Deeper)));
-        Assert.Equal([Founding, Founding, Founding, Deeper], _services.Select(service => service.SizeBytes));
-
-        // The others forget the change, and go on without the replica that has executed it.
-        _a.Cluster.Filter = (to, from, _) => to != 3 && from != 3;
-        _a.FailPower(0, 1, 2);
-        _a.Boot(0, 1, 2);
+        ResizeAtReplica3Only();
         _a.Work(30);
         _a.Cluster.Filter = (_, _, _) => true;
         ClusterCatchesUp();
@@ -75,6 +62,26 @@ public sealed class ResizeTests : IDisposable
         Make(ChangeOf.Size(Little));
         _a.PassCheckpoint();
         AssertAgreed(Little, "+");
+    }
+
+    /// <summary>The replica opens the fetched state before it knows the other change.</summary>
+    [Fact]
+    public void A_tentative_resize_does_not_outlast_the_transfer_of_a_state_with_another_change()
+    {
+        ResizeAtReplica3Only();
+        _a.Work(1);
+        _a.Make(AdministeredCluster.Revocation(1));
+        _a.Work(30);
+        // Either message would undo the tentative batch before the transfer.
+        _a.Cluster.Filter = (to, _, message) =>
+            to != 3 || AdministeredCluster.Tag(message) is not (MessageTag.NewView or MessageTag.Committed);
+        _a.PassCheckpoint();
+        _a.Pass(3 * SecondMicros);
+        Assert.Equal((true, Founding), (_a.Replicas[3].Counters.PagesFetched > 0, _services[3].SizeBytes));
+        _a.Cluster.Filter = (_, _, _) => true;
+        ClusterCatchesUp();
+        AssertAgreed(Founding, "");
+        Assert.Single(_a.Replicas[3].MembersInForce.Changes);
     }
 
     /// <summary>The replica has content where the checkpoint's tree does not reach.</summary>
@@ -170,6 +177,24 @@ public sealed class ResizeTests : IDisposable
         _a.Changes.Add(_a.SignNext(draft));
         _a.Send(_a.Changes[^1]);
         return _a.Changes[^1];
+    }
+
+    private void ResizeAtReplica3Only()
+    {
+        _a.Work(1);
+        _a.Cluster.Filter = (to, _, message) => AdministeredCluster.Tag(message) switch
+        {
+            MessageTag.Prepare => to == 3,
+            MessageTag.ViewChange => false,
+            _ => true,
+        };
+        _a.Send(_a.SignNext(ChangeOf.Size(Deeper)));
+        Assert.Equal([Founding, Founding, Founding, Deeper], _services.Select(service => service.SizeBytes));
+
+        // The others forget the change, and go on without the replica that has executed it.
+        _a.Cluster.Filter = (to, from, _) => to != 3 && from != 3;
+        _a.FailPower(0, 1, 2);
+        _a.Boot(0, 1, 2);
     }
 
     private void Rejoin(string path)
