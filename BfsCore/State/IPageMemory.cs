@@ -22,6 +22,9 @@ internal unsafe interface IPageMemory : IDisposable
 
     /// <summary>Replaces an unreadable page by zeros, in memory only.</summary>
     void ReplaceUnreadable(long page);
+
+    /// <summary>These pages are not used again, so their memory may be released before the rest.</summary>
+    void Release(long firstPage, long count) { }
 }
 
 /// <summary>Digests that are mapped from disk; see <see cref="TreeLayout"/>.</summary>

@@ -6,6 +6,9 @@ internal sealed unsafe class PageMemory : IDisposable
     public const int PageBytes = 4096;
     public const int PageBits = 12;
 
+    /// <summary>A move releases the old memory in steps of this size: a fetched state may fill all there is.</summary>
+    private const int ReleasedPages = 512;
+
     private SparseMemory? _anonymous;
     private readonly SortedSet<long> _damaged = [];
 
@@ -60,8 +63,14 @@ internal sealed unsafe class PageMemory : IDisposable
         Attach(pages, image);
         using var copied = new PageSet(pages);
         Span<byte> probe = stackalloc byte[PageBytes];
-        for (long page = unsaved.Next(0); page >= 0; page = unsaved.Next(page + 1))
+        for (long page = unsaved.Next(0), released = 0; page >= 0; page = unsaved.Next(page + 1))
         {
+            long done = page - (page % ReleasedPages);
+            if (done > released)
+            {
+                oldImage?.Release(released, done - released);
+                released = done;
+            }
             if (!isCleared(page))
             {
                 image?.BeforeModifying(page, copied, copied);

@@ -205,6 +205,8 @@ internal sealed unsafe class MappedImage : IImageMemory
         }
     }
 
+    public void Release(long firstPage, long count) => DropCopies(firstPage, count);
+
     public void Dispose()
     {
         if (Memory != null)

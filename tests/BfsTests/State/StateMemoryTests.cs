@@ -33,6 +33,33 @@ public sealed class StateMemoryTests : IDisposable
         Assert.Equal(4096, PrivateBytes(file.State));
     }
 
+    /// <summary>A new replica of a grown drive grows when all that it has fetched is still unsaved.</summary>
+    [Fact]
+    public unsafe void Growing_does_not_hold_all_unsaved_pages_twice()
+    {
+        const int Pages = 2048;
+        using var file = new LongFile(Path.Combine(_directory, "state.image"));
+        file.Resize(Pages * 4096);
+        using var memory = new PageMemory(Pages, file.MapImage());
+        using var unsaved = new PageSet(Pages);
+        for (int page = 0; page < Pages; page++)
+        {
+            memory.Page(page).Fill(5);
+            unsaved.Add(page);
+        }
+        file.Resize(2 * Pages * 4096);
+        nint old = (nint)memory.Start;
+        int copies = Pages;
+        memory.MoveTo(2 * Pages, file.MapImage(), unsaved, isCleared: page =>
+        {
+            // A page without a private copy shows the file's zeros.
+            copies = page < Pages - 1 ? copies : new Span<byte>((byte*)old, Pages * 4096).Count((byte)5) / 4096;
+            return false;
+        });
+        Assert.InRange(copies, 1, 512);
+        Assert.Equal(Pages * 4096, new Span<byte>(memory.Start, 2 * Pages * 4096).Count((byte)5));
+    }
+
     /// <summary>A replica serves others between the steps, however much was saved.</summary>
     [Fact]
     public void Memory_is_given_back_by_and_by()
