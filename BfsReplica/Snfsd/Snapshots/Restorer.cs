@@ -248,8 +248,17 @@ internal sealed class Restorer(Volume volume, Directory directories, Volume view
     {
         ref readonly Inode source = ref view.PeekInode(number);
         ref readonly Inode live = ref volume.PeekInode(handle.Inode);
-        return _files.IsAlike(source, live) && (source.IsDirectory || IsSame(number, handle)
+        return _files.IsAlike(source, live) && (source.IsDirectory
+            || (IsSame(number, handle) && MayOverwrite(source, handle))
             || (live.Nlink == 1 && (live.Uid == source.Uid || handle == Job.Created)));
+    }
+
+    /// <summary>A modified file's other names may lie outside the path, and must keep their content.</summary>
+    private bool MayOverwrite(in Inode source, FileHandle handle)
+    {
+        ref readonly Inode live = ref volume.PeekInode(handle.Inode);
+        return Job.PathBytes == 0 || live.Nlink == 1 || Job.File == handle
+            || (live.Size, live.MtimeNanos) == (source.Size, source.MtimeNanos);
     }
 
     private bool IsSame(uint number, FileHandle live) =>

@@ -99,6 +99,19 @@ public sealed class SnapshotRestoreTests : IDisposable
         Assert.Equal(5, _drive.Describe(s_root).Count);
     }
 
+    [Fact]
+    public void A_name_outside_the_path_keeps_its_content()
+    {
+        Files.Write(_large, 0, [9]);
+        // As "cp -al" saves the present state.
+        Files.Link(_large, s_root, "saved");
+        Assert.Equal(Errno.Ok, _drive.Restore(_snapshot, "a").Error);
+        Assert.Equal([9], Files.Read(_drive.Find(s_root, "saved"), 0, 1).Body);
+        Assert.Equal([1], Files.Read(_drive.Find(s_root, "a/b/large"), 0, 1).Body);
+        // An unchanged file is not copied, and keeps its links.
+        Assert.Equal(_drive.Find(s_root, "link"), _drive.Find(s_root, "a/b/linked"));
+    }
+
     [Theory]
     [InlineData("missing", Errno.ENOENT)]
     [InlineData("link/x", Errno.ENOTDIR)]
