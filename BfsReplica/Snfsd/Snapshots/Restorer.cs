@@ -38,6 +38,8 @@ internal sealed class Restorer(Volume volume, Directory directories, Volume view
             return;
         }
         Status = Status with { Phase = RestorePhase.Running };
+        // The requester's final Fsync reads this too, so its reply waits until no mount caches what the step changes.
+        volume.Touched?.ReadObject(SnapshotWire.Directory.Inode);
         client.BeginStep(context);
         int place = volume.Catalog.FindReadable(Status.Source);
         client.Fail(place < 0 ? Errno.ESTALE : Errno.Ok);

@@ -112,6 +112,22 @@ public sealed class SnapshotRestoreTests : IDisposable
         Assert.Equal(_drive.Find(s_root, "link"), _drive.Find(s_root, "a/b/linked"));
     }
 
+    /// <summary>Replicas withhold a reply only if it shares a part with an unacknowledged invalidation.</summary>
+    [Fact]
+    public void The_sync_after_it_depends_on_each_of_its_steps()
+    {
+        Files.Call(FileOp.Fsync, (ref WireWriter w) => w.Handle(SnapshotWire.Directory));
+        uint part = Assert.Single(Files.Parts.Touched.ToArray()) >> 1;
+        Files.SetAttr(_large, SetAttrMask.Size, size: 0);
+        _drive.RequestRestore(_snapshot, "a/b/large");
+        for (int step = 0; step < 3; step++)
+        {
+            Files.DoBackgroundWork();
+            Assert.True(Files.Parts.AnyChanged);
+            Assert.Contains(Files.Parts.Touched.ToArray(), touched => touched >> 1 == part);
+        }
+    }
+
     [Theory]
     [InlineData("missing", Errno.ENOENT)]
     [InlineData("link/x", Errno.ENOTDIR)]
