@@ -64,8 +64,11 @@ internal static class SnapshotRestoreCommand
         var snapshots = new DriveSnapshots(drive.Invoke);
         SnapshotList list = snapshots.Ask();
         SnapshotInfo source = list.Named(name);
-        string path = typed is null ? "" : new RestorePath(drive.MountPoints, DriveOptions.MountPoints,
-            DriveOptions.Resolve).Parse(typed, list.IsHidden ? null : source.Name);
+        var paths = new RestorePath(drive.MountPoints, DriveOptions.MountPoints, DriveOptions.Resolve)
+        {
+            OfOtherSnapshots = drive.MountPointsOfSnapshotsBut(source.Name),
+        };
+        string path = typed is null ? "" : paths.Parse(typed, list.IsHidden ? null : source.Name);
         if (!caution.Force)
         {
             caution.Accept(Shortage(drive, list, source, path));

@@ -11,6 +11,10 @@ internal sealed record RunningRelay(ClientId Client, int Pid, string MountPoint,
 {
     private const string Died = "the relay died before it had ended in order: what was written last may be lost";
 
+    /// <summary>The name of the snapshot that it has mounted; null for the live drive.</summary>
+    public string? Snapshot => Options.Split(',').Select(option => option.Trim().Split('=', 2))
+        .LastOrDefault(option => option is ["snapshot", _])?[1];
+
     /// <summary>The relays of a cluster that run here.</summary>
     public static IReadOnlyList<RunningRelay> All(ClusterDirectory directory, ClusterConfig config)
     {

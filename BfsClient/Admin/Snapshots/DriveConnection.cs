@@ -52,6 +52,7 @@ internal sealed class DriveConnection : IDisposable
     private static readonly TimeSpan s_timeout = TimeSpan.FromMinutes(2);
 
     private readonly ClusterConfig _config;
+    private readonly RunningRelay[] _mounts;
     private readonly Queue<RunningRelay> _relays;
     private OwnClient? _own;
     private bool _hasAnswered;
@@ -60,17 +61,20 @@ internal sealed class DriveConnection : IDisposable
     public DriveConnection(ClusterDirectory directory, ClientId? preferred = null)
     {
         (Directory, _config) = (directory, ClusterFile.Read(directory.ClusterFile));
-        RunningRelay[] relays = [.. RunningRelay.All(directory, _config).Where(r => Path.IsPathRooted(r.MountPoint))];
-        MountPoints = [.. relays.Select(relay => relay.MountPoint)];
-        _relays = new(relays.OrderBy(relay => relay.Client != preferred)
-            .ThenBy(relay => relay.Options.Contains("snapshot=", StringComparison.Ordinal))
+        _mounts = [.. RunningRelay.All(directory, _config).Where(r => Path.IsPathRooted(r.MountPoint))];
+        _relays = new(_mounts.OrderBy(relay => relay.Client != preferred)
+            .ThenBy(relay => relay.Snapshot is not null)
             .ThenBy(relay => _config.FindClient(relay.Client) is { RootSquash: true } or { IsLimited: true }));
     }
 
     public ClusterDirectory Directory { get; }
 
     /// <summary>Where this machine has the drive mounted.</summary>
-    public IReadOnlyList<string> MountPoints { get; }
+    public IReadOnlyList<string> MountPoints => [.. _mounts.Select(relay => relay.MountPoint)];
+
+    /// <summary>Where it has snapshots mounted, apart from this one.</summary>
+    public IReadOnlyList<string> MountPointsOfSnapshotsBut(string name) =>
+        [.. _mounts.Where(relay => (relay.Snapshot ?? name) != name).Select(relay => relay.MountPoint)];
 
     public RawReply Invoke(DriveCall call) => Invoke([call])[0];
 

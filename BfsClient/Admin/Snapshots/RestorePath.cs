@@ -13,6 +13,9 @@ internal sealed class RestorePath(IReadOnlyList<string> mountPoints, IReadOnlyLi
 {
     private static readonly char[] s_separators = ['/', Path.DirectorySeparatorChar];
 
+    /// <summary>Those of this drive's mount points that show another snapshot than the one to restore.</summary>
+    public IReadOnlyList<string> OfOtherSnapshots { get; init; } = [];
+
     /// <summary>
     /// A path that leads onto the mounted drive means what it means to the shell. Any other begins at the drive's root.
     /// </summary>
@@ -32,11 +35,20 @@ internal sealed class RestorePath(IReadOnlyList<string> mountPoints, IReadOnlyLi
             throw Misuse($"{typed} is on {mountPoint}, which is not where this cluster's drive was mounted; name its "
                 + "cluster with --cluster, or give the path from the drive's root, beginning with a slash");
         }
+        if (mountPoint is not null && OfOtherSnapshots.Contains(mountPoint))
+        {
+            throw Misuse($"{typed} is on the mount of another snapshot, and a restore changes the live drive; give the "
+                + "path there");
+        }
         string[] names = [.. (mountPoint is null ? typed : resolved[Math.Min(mountPoint.Length, resolved.Length)..])
             .Split(s_separators, StringSplitOptions.RemoveEmptyEntries).Where(name => name != ".")];
         if (mountPoint is null && (names.Contains("..") || (names.Length == 0 && typed[0] == '.')))
         {
             throw Misuse($"{typed} is not on the drive; give the path from the drive's root, as in /projects/thesis");
+        }
+        if (typed.Split(s_separators).SkipWhile(name => name is "" or "." or "..").Contains(".."))
+        {
+            throw Misuse($"{typed} has \"..\" after a name, which may be a symbolic link; give the path without it");
         }
         if (snapshot is not null && names is [".snapshots", ..])
         {

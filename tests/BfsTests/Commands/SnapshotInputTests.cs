@@ -36,6 +36,8 @@ public sealed class SnapshotInputTests
     [InlineData("/tmp", "./", "is not on the drive")]
     [InlineData("/home/anna/bfs", "..", "is not on the drive")]
     [InlineData("/", "a/../b", "is not on the drive")]
+    [InlineData("/home/anna/bfs", "current/..", "symbolic link")]
+    [InlineData("/", "/home/anna/bfs/current/../old", "symbolic link")]
     [InlineData("/", "/mnt/other/a", "not where this cluster's drive")]
     [InlineData("/home/anna/bfs", "inner/a", "not where this cluster's drive")]
     [InlineData("/", ".snapshots/tuesday/a", "name the same snapshot")]

@@ -112,6 +112,21 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     }
 
     [Fact]
+    public void The_mount_of_another_snapshot_is_no_path_to_restore()
+    {
+        _ = Drive;
+        Snapshot("create", "first");
+        Snapshot("create", "second");
+        // Another test copies the second client's key.
+        string mounted = Cluster.Mount("second", "-o", "snapshot=second", "--client", $"{Limits.FirstClientId + 2}");
+
+        CommandResult result = Cluster.Bfs("snapshot", "restore", "first", mounted);
+
+        Cluster.Bfs("unmount", mounted).Succeeded();
+        Assert.Contains("on the mount of another snapshot", result.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     [Trait("Category", "Long")]
     public void A_replaced_replica_serves_all_snapshots_after_another_has_failed()
     {
