@@ -41,7 +41,7 @@ internal static class MountFinder
     /// <summary>The absolute path, with the symbolic links resolved that are not on a drive.</summary>
     internal static string Resolve(string path, IReadOnlyList<string> mountPoints)
     {
-        var rest = new Stack<string>(Path.Combine(path.StartsWith('/') ? "" : Environment.CurrentDirectory, path)
+        var rest = new Stack<string>(Path.Combine(path.StartsWith('/') ? "" : WorkingDirectory(), path)
             .Split('/').Reverse());
         string resolved = "/";
         for (int links = 0; rest.TryPop(out string? name);)
@@ -94,6 +94,18 @@ internal static class MountFinder
 
     private static IReadOnlyList<RunningRelay> RelaysOf(ClusterDirectory directory) =>
         File.Exists(directory.ClusterFile) ? RunningRelay.All(directory, ClusterFile.Read(directory.ClusterFile)) : [];
+
+    private static string WorkingDirectory()
+    {
+        try
+        {
+            return Environment.CurrentDirectory;
+        }
+        catch (FileNotFoundException e)
+        {
+            throw new CommandException("the working directory was removed; change to another, and try again", e);
+        }
+    }
 
     private static string? TargetOf(string path)
     {

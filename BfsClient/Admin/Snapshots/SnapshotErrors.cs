@@ -29,6 +29,7 @@ internal static class SnapshotErrors
         Errno.EDQUOT => "the restore has stopped at a quota. Raise it (bfs quota list, bfs quota set), and run the "
             + "command again",
         Errno.ESTALE => "the restore has stopped, because its snapshot was deleted. Restore another one",
+        Errno.ENOTDIR => "the restore has stopped, because a name above PATH is no directory now. Restore that name",
         _ => "the restore has stopped. \"bfs snapshot diff\" shows what is left; run the command again, or copy those "
             + "files from .snapshots",
     } + $". What it has restored stays, and the snapshot \"{undo}\" has the state before");

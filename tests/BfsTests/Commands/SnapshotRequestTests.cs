@@ -156,6 +156,20 @@ public sealed class SnapshotRequestTests : IDisposable
         Assert.Equal("cancelled", RestoreRow.Of(Snapshots.AwaitRestore(undo, new(canceled: true))).State);
     }
 
+    [Fact]
+    public void A_restore_below_a_replaced_directory_says_what_to_restore()
+    {
+        FileHandle directory = _volume.NewDirectory(s_root, "dir");
+        File(directory, "file", 1);
+        SnapshotInfo taken = Snapshots.Create("a").Snapshot;
+        _volume.Rename(s_root, "dir", s_root, "moved");
+        _volume.Symlink(s_root, "dir", "moved");
+
+        SnapshotList list = Snapshots.AwaitRestore(Snapshots.BeginRestore(taken, "dir/file"), CancellationToken.None);
+
+        Refused("Restore that name", () => throw SnapshotErrors.OfRestore(list.Restore.Error, "undo"));
+    }
+
     private static void Refused(string message, Action request) =>
         Assert.Contains(message, Assert.Throws<CommandException>(request).Message, StringComparison.Ordinal);
 

@@ -127,6 +127,13 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     }
 
     [Fact]
+    public void A_removed_working_directory_is_named_as_the_problem() =>
+        Assert.Contains("the working directory was removed", Cluster.Work(Drive, $"""
+            {s_bfs}
+            mkdir gone; cd gone; rmdir ../gone; bfs snapshot list --mount . 2>&1 || true
+            """), StringComparison.Ordinal);
+
+    [Fact]
     [Trait("Category", "Long")]
     public void A_replaced_replica_serves_all_snapshots_after_another_has_failed()
     {
