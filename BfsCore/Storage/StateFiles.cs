@@ -20,10 +20,23 @@ internal sealed class StateFiles(string directory)
     /// <summary>The checkpoint that the image claims to hold; null if state.meta is missing or damaged.</summary>
     public SeqNum? Checkpoint => StateMeta.Decode(ReadMeta())?.Checkpoint;
 
-    /// <summary>The image is longer than an intact state.meta says, which no configuration can explain.</summary>
-    public bool ImageIsTooLong => StateMeta.Decode(ReadMeta()) is { } meta
-        && Directory.GetFiles(directory, "state.image*").Sum(path => new FileInfo(path).Length)
-            > meta.Pages * PagedState.PageBytes;
+    /// <summary>
+    /// The image has data beyond what an intact state.meta says, which no configuration can explain. An interrupted
+    /// growth leaves only a hole there.
+    /// </summary>
+    public bool ImageIsTooLong
+    {
+        get
+        {
+            if (StateMeta.Decode(ReadMeta()) is not { } meta)
+            {
+                return false;
+            }
+            long bytes = meta.Pages * PagedState.PageBytes;
+            using LongFile? image = LongFile.OpenReadOnly(Path.Combine(directory, "state.image"));
+            return image?.Length > bytes && image.TryNextData(bytes, out _, out _);
+        }
+    }
 
     /// <summary>Why the state does not fit this build or configuration; null if it does, or there is none.</summary>
     public string? FirstMismatch(ClusterConfig config)

@@ -69,6 +69,7 @@ public sealed class RecoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Each_replica_in_turn_recovers_under_load()
     {
         string drive = _cluster.Start("--size", "256M").Mount();
@@ -160,7 +161,7 @@ public sealed class RecoveryTests : IDisposable
         string drive = _cluster.Start("--size", "64M").Mount();
         string before = _cluster.Work(drive, "head -c 3000000 /dev/urandom > file; sync .; sha256sum < file");
         string image = Path.Combine(_cluster.Files.Replica(new ReplicaId(2)), "state.image");
-        _cluster.Work(drive, $"truncate -s +4096 '{image}'");
+        _cluster.Work(drive, $"head -c 4096 /dev/urandom >> '{image}'");
         string output = _cluster.Bfs("recover", "2").Succeeded().Output;
         Assert.Contains("fetched anew", output, StringComparison.Ordinal);
         Assert.Single(Directory.GetDirectories(_cluster.Files.Evidence(new ReplicaId(2)), "state-*"));

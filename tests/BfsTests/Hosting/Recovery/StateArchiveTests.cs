@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
+using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 using BfsTests.Hosting.Files;
 using BfsTests.Mounted;
@@ -69,6 +70,19 @@ public sealed class StateArchiveTests : IDisposable
         ArchivedState state = Assert.Single(_archive.List(s_config));
         Assert.Equal(new SeqNum(256), state.Checkpoint);
         Assert.Contains("another size", state.Problem, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_hole_that_an_interrupted_growth_leaves_makes_no_image_too_long()
+    {
+        WriteState("old");
+        bool IsTooLongFor(long pages)
+        {
+            File.WriteAllBytes(Path.Combine(Home, "state.meta"),
+                new StateMeta(pages, new SeqNum(256), default, CleanStop: true, Used: 0).Encode());
+            return new StateFiles(Home).ImageIsTooLong;
+        }
+        Assert.Equal((true, false), (IsTooLongFor(1), IsTooLongFor(ImageBytes / 4096 * 3 / 4)));
     }
 
     [LoopDisksFact]
