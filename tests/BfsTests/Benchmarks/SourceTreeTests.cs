@@ -24,7 +24,7 @@ public sealed class SourceTreeTests : IDisposable
     }
 
     [Fact]
-    [Trait("Category", "Slow")]
+    [Trait("Category", "Long")]
     public void It_compiles_without_warnings_and_computes_something()
     {
         SourceTree.WriteTo(_root);

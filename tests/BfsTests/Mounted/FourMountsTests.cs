@@ -87,6 +87,7 @@ public sealed class FourMountsTests : IDisposable
     public void Mounts_see_one_directory_while_replicas_die() => Check(Work, operations: 60, new DirectoryModel());
 
     [Fact]
+    [Trait("Category", "Long")]
     public void Mounts_see_one_tree_while_replicas_die() =>
         Check(TreeWork, operations: TestSize.Of(300, longRun: 1000), new TreeModel());
 

@@ -16,6 +16,7 @@ public sealed class SoakTests : IDisposable
     /// all replicas. The script makes a cluster of its own.
     /// </summary>
     [Fact]
+    [Trait("Category", "Long")]
     public void Programs_lose_nothing_that_was_synced_while_faults_overlap()
     {
         string report = _cluster.PathOf("report");
