@@ -78,16 +78,16 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         // One file is still open, and the others are in the mount's queue.
         string output = Cluster.Work(Drive, $"""
             {s_bfs}
-            mkdir work; cd work; for i in $(seq 20); do echo $i > $i; done
+            mkdir desk; cd desk; for i in $(seq 20); do echo $i > $i; done
             exec 3> open; echo buffered >&3
             bfs snapshot create monday > /dev/null; exec 3>&-
-            cat ../.snapshots/monday/work/open
+            cat ../.snapshots/monday/desk/open
             rm 1; echo new > new; echo changed > 2; chmod 600 3
             bfs snapshot diff monday
             bfs snapshot restore monday ./ > /dev/null
-            diff -r . ../.snapshots/monday/work
+            diff -r . ../.snapshots/monday/desk
             """);
-        Assert.Equal("buffered\nremoved    /work/1\ncontent    /work/2\nattributes /work/3\nadded      /work/new\n",
+        Assert.Equal("buffered\nremoved    /desk/1\ncontent    /desk/2\nattributes /desk/3\nadded      /desk/new\n",
             output);
 
         // Machines without a mount: one has a key of its own, the other a copy of the mount's.
@@ -98,7 +98,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         Assert.Contains("is in use", Refusal("list", "--cluster", Machine(Cluster, "copy", Limits.FirstClientId)),
             StringComparison.Ordinal);
         string undo = list.GetProperty("restore").GetProperty("undo").GetString()!;
-        Assert.Equal("new\n", Cluster.Work(Drive, $"cat '.snapshots/{undo}/work/new'"));
+        Assert.Equal("new\n", Cluster.Work(Drive, $"cat '.snapshots/{undo}/desk/new'"));
 
         uint id = list.GetProperty("snapshots").EnumerateArray()
             .Single(one => one.GetProperty("name").GetString() == "monday").GetProperty("id").GetUInt32();
