@@ -98,6 +98,7 @@ internal static unsafe partial class Posix
 
     public static void Write(int file, ReadOnlySpan<byte> data)
     {
+        data = PageAligned(data);
         while (!data.IsEmpty)
         {
             data = data[(int)Must(write(file, data, data.Length), "write")..];
@@ -106,10 +107,25 @@ internal static unsafe partial class Posix
 
     public static void WriteAt(int file, ReadOnlySpan<byte> data, long offset)
     {
+        data = PageAligned(data);
         for (int done = 0; done < data.Length;)
         {
             done += (int)Must(pwrite(file, data[done..], data.Length - done, offset + done), "pwrite");
         }
+    }
+
+    /// <summary>
+    /// The kernel may split a write where a page of its buffer ends, and others may then see only the first part. In
+    /// this copy, that is between two blocks.
+    /// </summary>
+    private static ReadOnlySpan<byte> PageAligned(ReadOnlySpan<byte> data)
+    {
+        int page = Environment.SystemPageSize;
+        byte[] room = GC.AllocateUninitializedArray<byte>(data.Length + page, pinned: true);
+        int start = page - (int)(Marshal.UnsafeAddrOfPinnedArrayElement(room, 0) % page);
+        Span<byte> copy = room.AsSpan(start, data.Length);
+        data.CopyTo(copy);
+        return copy;
     }
 
     /// <summary>Fills the buffer, or as much of it as the file has.</summary>
