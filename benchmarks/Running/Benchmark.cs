@@ -14,6 +14,9 @@ internal sealed record Benchmark(string Name, string Description, BenchmarkOptio
 
     /// <summary>What --systems may name.</summary>
     public IEnumerable<string> Systems { get; init; } = SystemCatalog.All(quick: false).Select(s => s.Name);
+
+    /// <summary>What --parts may name; empty if it does not take that option.</summary>
+    public IReadOnlyList<string> PartNames { get; init; } = [];
 }
 
 /// <summary>Options that some benchmarks take.</summary>
@@ -34,6 +37,7 @@ internal enum BenchmarkOptions
     Attacks = 32,
     Clients = 64,
 
-    /// <summary>The benchmark takes --round-trip and --earlier.</summary>
-    Sharing = 128,
+    RoundTrip = 128,
+    Earlier = 256,
+    Megabytes = 512,
 }

@@ -47,9 +47,11 @@ internal static class BenchmarkCatalog
         new("files", "A tree of small files, files with fsync, one large file, and dbench", BenchmarkOptions.Systems,
             [(settings, results) => OnFileSystems("files", Files(settings), settings, results)]),
         new("shared", "1, 2 and 8 mounts of one drive, in their own directories and in a common one, on loopback and "
-            + "at 10 ms", BenchmarkOptions.Systems | BenchmarkOptions.Sharing, [SharedBenchmark.Run])
+            + "at 10 ms", BenchmarkOptions.Systems | BenchmarkOptions.RoundTrip | BenchmarkOptions.Earlier,
+            [SharedBenchmark.Run])
         {
             Systems = SharedBenchmark.Systems,
+            PartNames = SharedParts.All,
         },
         new("quick", "All of these in small form, in about 25 minutes",
             BenchmarkOptions.Systems | BenchmarkOptions.NoQuick,

@@ -9,6 +9,7 @@ internal static class BenchmarkCommand
     private const double MaxScale = 10;
     private const int MaxClients = 200;
     private const int MaxRoundTripMillis = 100;
+    private const int MaxMegabytes = 1 << 20;
 
     public static Command Create(Benchmark benchmark)
     {
@@ -42,6 +43,16 @@ internal static class BenchmarkCommand
         {
             Description = $"Only these: {string.Join(", ", benchmark.Systems)}",
             HelpName = "A,B,.."
+        };
+        Option<string?> parts = new("--parts")
+        {
+            Description = $"Only these: {string.Join(", ", benchmark.PartNames)}",
+            HelpName = "A,B,.."
+        };
+        Option<int?> megabytes = new("--megabytes")
+        {
+            Description = "The size of large files, in MiB (default: each part's own)",
+            HelpName = "N"
         };
         Option<string?> attacks = new("--attacks")
         {
@@ -83,8 +94,10 @@ internal static class BenchmarkCommand
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Clients), clients);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Copies), copies);
         AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Scale), scale);
-        AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Sharing), roundTrip);
-        AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Sharing), earlier);
+        AddIf(benchmark.PartNames.Count > 0, parts);
+        AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Megabytes), megabytes);
+        AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.RoundTrip), roundTrip);
+        AddIf(benchmark.Asks.HasFlag(BenchmarkOptions.Earlier), earlier);
         command.SetAction(parsed =>
         {
             var settings = new BenchmarkSettings
@@ -93,6 +106,9 @@ internal static class BenchmarkCommand
                 Runs = AtLeastOne("--runs", parsed.GetValue(runs)),
                 Systems = command.Options.Contains(systems)
                     ? Known(systems.Name, parsed.GetValue(systems), benchmark.Systems) : null,
+                Parts = command.Options.Contains(parts)
+                    ? Known(parts.Name, parsed.GetValue(parts), benchmark.PartNames) : null,
+                Megabytes = command.Options.Contains(megabytes) ? PossibleMegabytes(parsed.GetValue(megabytes)) : null,
                 Attacks = command.Options.Contains(attacks) ? Known(attacks.Name, parsed.GetValue(attacks),
                     Attack.All.Select(a => a.Name)) : null,
                 Clients = command.Options.Contains(clients) ? ClientCounts(parsed.GetValue(clients)) : null,
@@ -133,6 +149,9 @@ internal static class BenchmarkCommand
     private static int? PossibleMillis(int? value) => value is null or (>= 0 and <= MaxRoundTripMillis) ? value
         : throw new BenchException($"--round-trip must be from 0 to {MaxRoundTripMillis}, not {value}")
         { ExitCode = 2 };
+
+    private static int? PossibleMegabytes(int? value) => value is null or (>= 1 and <= MaxMegabytes) ? value
+        : throw new BenchException($"--megabytes must be from 1 to {MaxMegabytes}, not {value}") { ExitCode = 2 };
 
     private static int[]? ClientCounts(string? text) => text?.Split(',').Select(word =>
         int.TryParse(word, CultureInfo.InvariantCulture, out int count) && count is >= 1 and <= MaxClients ? count

@@ -26,6 +26,12 @@ internal sealed record BenchmarkSettings
     /// <summary>The systems to measure; null for all.</summary>
     public IReadOnlyList<string>? Systems { get; init; }
 
+    /// <summary>The parts to measure; null for all.</summary>
+    public IReadOnlyList<string>? Parts { get; init; }
+
+    /// <summary>The size of a large file, in MiB; null for each part's own.</summary>
+    public int? Megabytes { get; init; }
+
     /// <summary>The attacks to measure; null for all.</summary>
     public IReadOnlyList<string>? Attacks { get; init; }
 
@@ -46,4 +52,7 @@ internal sealed record BenchmarkSettings
 
     /// <summary>Whether a system is to be measured.</summary>
     public bool Selects(string system) => Systems is null || Systems.Contains(system, StringComparer.OrdinalIgnoreCase);
+
+    /// <summary>Whether a part is to be measured.</summary>
+    public bool Includes(string part) => Parts is null || Parts.Contains(part, StringComparer.OrdinalIgnoreCase);
 }
