@@ -24,7 +24,10 @@ internal sealed class Latch
 
     public void Set()
     {
-        IsSet = true;
-        _waiting.ForEach(s => s.Set());
+        if (!IsSet)
+        {
+            IsSet = true;
+            _waiting.ForEach(s => s.Set());
+        }
     }
 }

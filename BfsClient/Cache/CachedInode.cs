@@ -45,7 +45,7 @@ internal sealed class CachedInode(FileHandle handle, long lastMutation, Validity
     /// <summary>When a program last began to list it.</summary>
     public long ListedMicros { get; set; } = long.MinValue / 2;
 
-    /// <summary>The number of the partial delegation that holds or held it; 0: none.</summary>
+    /// <summary>The number of the partial delegation that holds or held it, negative if recalled; 0: none.</summary>
     public long HeldUnder { get; set; }
 
     /// <summary>It is open or dirty here, and so cannot be evicted.</summary>

@@ -114,6 +114,7 @@ internal sealed class DirectoryCache(ClientCache cache)
             else if (!entry.Name.AsSpan().SequenceEqual(s_self))
             {
                 dentries.Set(entry.Name, entry.Attributes.Handle);
+                _inodes.NoteListed();
                 CachedInode child = _inodes.GetOrAdd(entry.Attributes.Handle);
                 (child.Directory, child.Key, child.FoundIn) = (parent, NameHash.KeyOf(entry.Name), directory);
             }

@@ -16,12 +16,17 @@ internal sealed class InodeTable(Validity validity, DataCache data, int maxInode
     /// <summary>Grows whenever a mutation of this mount begins or ends.</summary>
     public long LastMutation { get; private set; }
 
+    /// <summary>How many dentries have been stored from listings.</summary>
+    public long Listed { get; private set; }
+
     /// <summary>A dentry takes less memory than an inode.</summary>
     public int MaxDentries => 4 * _maxInodes;
 
     private bool IsNearlyFull => _inodes.Count >= _maxInodes - (_maxInodes / 8);
 
     public long NextMutation() => ++LastMutation;
+
+    public void NoteListed() => Listed++;
 
     public CachedInode? Find(FileHandle handle) => _inodes.TryGetValue(handle.Packed, out CachedInode? inode)
         ? inode : null;

@@ -32,6 +32,9 @@ internal sealed class Delegation
 
     private static readonly TimeSpan s_idleTime = TimeSpan.FromSeconds(5);
 
+    /// <summary>A grant may wait for a dead mount's lease on other inodes, and nobody can interrupt that.</summary>
+    private static readonly TimeSpan s_maxGrantWait = TimeSpan.FromMilliseconds(75);
+
     /// <summary>Idle this long, a holder answers a recall with all: readers need not recall each file.</summary>
     private const long QuietMicros = 500_000;
 
@@ -58,7 +61,7 @@ internal sealed class Delegation
     private bool _isGranted;
 
     // Request and return exclude each other, since the replicas order concurrent operations arbitrarily.
-    private bool _isRequesting;
+    private (List<FileHandle> Listed, Latch Ended)? _request;
     private bool _isReturning;
     private bool _mayBeUndone;
     private bool _isClosed;
@@ -105,6 +108,8 @@ internal sealed class Delegation
     public bool IsHeld => _isGranted && !_isReturning && _queue.BlocksAvailable > SpareBlocks
         && _lease.Holds(Part, _stamp) && !Extent.HasRecall;
 
+    private bool IsRequesting => _request is not null;
+
     private bool LacksReserved => _inodes.Count < WantedReserved - FileLimits.MaxReserved;
 
     /// <summary>Counts a mutation, and requests the delegation or more inodes when that pays.</summary>
@@ -112,13 +117,42 @@ internal sealed class Delegation
     {
         (_mutations, _usedMicros) = (_mutations + 1, _nowMicros());
         ReturnIfRecalled();
-        if (_isGranted && !_isRequesting && _queue.BlocksAvailable <= SpareBlocks)
+        if (_isGranted && !IsRequesting && _queue.BlocksAvailable <= SpareBlocks)
         {
             // More may be free than the local estimate; the next grant says how much.
             _notBeforeMicros = _nowMicros() + RefusedMicros;
             Return();
         }
-        if (_isClosed || _isRequesting || _isReturning || _usedMicros < _notBeforeMicros
+        RequestIfWanted();
+    }
+
+    /// <summary>
+    /// Requests what a removal lacks, if that is part of a series. The grant takes no longer than the removal would by
+    /// itself, and serves the next ones too.
+    /// </summary>
+    /// <param name="file">What its name leads to.</param>
+    /// <returns>Set when the removal should go on; null if that is now.</returns>
+    public Latch? RequestForRemoval(RemoveMutation removal, FileHandle file)
+    {
+        if (Extent.Covers(file))
+        {
+            return null;
+        }
+        if (IsHeld && !IsRequesting && Extent.Wanted.NoteImminentMiss(removal, file))
+        {
+            RequestIfWanted();
+        }
+        if (_request is not var (listed, ended) || !listed.Contains(file))
+        {
+            return null;
+        }
+        _after(s_maxGrantWait, ended.Set);
+        return ended;
+    }
+
+    private void RequestIfWanted()
+    {
+        if (_isClosed || IsRequesting || _isReturning || _nowMicros() < _notBeforeMicros
             || !(_isGranted ? LacksReserved || (Extent.IsPartial && Extent.Wanted.HasAny)
                 : _mutations >= MinMutations && _lease.Holds(Part, _lease.TakeStamp())))
         {
@@ -127,7 +161,7 @@ internal sealed class Delegation
         List<FileHandle> listed = _isGranted && !Extent.IsPartial ? [] : Extent.Wanted.Take();
         if (!_isGranted || LacksReserved || listed.Count > 0)
         {
-            _isRequesting = true;
+            _request = (listed, new Latch());
             _work.Start(RequestAsync(listed));
         }
     }
@@ -205,7 +239,7 @@ internal sealed class Delegation
         }
         _isReturning = true;
         _returns++;
-        if (!_isRequesting)
+        if (!IsRequesting)
         {
             _work.Start(ReturnAsync());
         }
@@ -265,11 +299,13 @@ internal sealed class Delegation
             Return();
         }
         ReturnIfRecalled();
-        _isRequesting = false;
+        Latch ended = _request!.Value.Ended;
+        _request = null;
         if (_isReturning)
         {
-            await ReturnAsync();
+            _work.Start(ReturnAsync());
         }
+        ended.Set();
     }
 
     /// <param name="stamp">The lease's stamp before the request; -1 if the result is not leased.</param>

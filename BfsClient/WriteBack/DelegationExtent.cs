@@ -62,7 +62,7 @@ internal sealed class DelegationExtent
         while (body.Remaining > 0)
         {
             FileHandle file = body.Handle();
-            _held.Remove(file);
+            _held.NoteRecalled(file);
             Wanted.NoteRecalled(file);
         }
         if (!continues)

@@ -17,7 +17,10 @@ internal sealed class HeldInodes(InodeTable inodes)
 
     public void Add(FileHandle file) => inodes.GetOrAdd(file).HeldUnder = _number;
 
-    public void Remove(FileHandle file) => inodes.Find(file)?.HeldUnder = 0;
+    /// <summary>Whether it was recalled from the present delegation.</summary>
+    public bool WasRecalled(FileHandle file) => inodes.Find(file)?.HeldUnder == -_number;
+
+    public void NoteRecalled(FileHandle file) => inodes.Find(file)?.HeldUnder = -_number;
 
     public void Clear() => _number++;
 }

@@ -66,7 +66,22 @@ internal sealed class Mutator
     public bool HasDirectMutations => _direct.Count > 0;
 
     /// <summary>On success <see cref="Mutation.Result"/> is set; at once if the result is predicted.</summary>
-    public ValueTask<Errno> MutateAsync(Mutation mutation, CallToken? call)
+    public ValueTask<Errno> MutateAsync(Mutation mutation, CallToken? call) =>
+        mutation is RemoveMutation removal && FindGrantFor(removal) is { } grant
+            ? MutateAfterAsync(grant, mutation, call) : BeginAsync(mutation, call);
+
+    private Latch? FindGrantFor(RemoveMutation removal) => _delegation is { Extent.IsPartial: true }
+        && _cache.Inodes.Find(removal.File)?.Dentries is { } dentries
+        && dentries.TryFind(removal.Name, out FileHandle file) && file != default
+            ? _delegation.RequestForRemoval(removal, file) : null;
+
+    private async ValueTask<Errno> MutateAfterAsync(Latch grant, Mutation mutation, CallToken? call)
+    {
+        await grant.WaitAsync();
+        return await BeginAsync(mutation, call);
+    }
+
+    private ValueTask<Errno> BeginAsync(Mutation mutation, CallToken? call)
     {
         if (mutation.File.IsOfSnapshot() || mutation.SecondDirectory.IsOfSnapshot())
         {

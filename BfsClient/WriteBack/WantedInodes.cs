@@ -19,8 +19,11 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private const long MinBackoffMicros = 35_000;
     private const long MaxBackoffMicros = 64 * MinBackoffMicros;
 
-    /// <summary>After a search of the cache that found nothing to request.</summary>
+    /// <summary>After a search of the cache that found nothing to request, unless a listing arrives.</summary>
     private const long SearchPauseMicros = 100_000;
+
+    /// <summary>So many newly listed names are worth a request before any of them is missed.</summary>
+    private const int MinAhead = 32;
 
     /// <summary>A grant that is recalled sooner was not worth its round trips.</summary>
     private const long UsefulMicros = 400_000;
@@ -40,15 +43,36 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
     private long _treeMissMicros;
     private long _nextSearchMicros = long.MinValue;
 
+    // InodeTable.Listed at the last search, and whether listings have been adding inodes that were then granted.
+    private long _searchedListed;
+    private bool _requestsAhead;
+
     // Of the last request: how many of its inodes were missed themselves, and the tree that supplied the rest.
     private int _requestedSingles;
     private FileHandle _requestedTree;
 
     public bool HasAny => _singles.Count > 0 || IsTreeWanted;
 
-    private bool IsTreeWanted => _treeMisses >= MinMisses && nowMicros() - _treeMissMicros < SoonMicros
-        && nowMicros() >= DemandOf(_tree).NotBeforeMicros
-        && (nowMicros() >= _nextSearchMicros || !held.Contains(_tree));
+    private bool IsTreeWanted => (_treeMisses >= MinMisses || (_requestsAhead && NewlyListed >= MinAhead))
+        && nowMicros() - _treeMissMicros < SoonMicros && nowMicros() >= DemandOf(_tree).NotBeforeMicros
+        && (NewlyListed > 0 || nowMicros() >= _nextSearchMicros || !held.Contains(_tree));
+
+    private long NewlyListed => inodes.Listed - _searchedListed;
+
+    /// <summary>Counts a miss before it happens, if that makes the tree wanted.</summary>
+    /// <param name="file">What the removal's name leads to; it is not held.</param>
+    public bool NoteImminentMiss(RemoveMutation removal, FileHandle file)
+    {
+        // A listing recalls a directory's files together, so one miss is reason to want them back.
+        bool wasRecalled = held.WasRecalled(file);
+        if (!wasRecalled && (_treeMisses < MinMisses - 1 || CommonAncestor(_tree, removal.File) == default))
+        {
+            return false;
+        }
+        NoteTreeMiss(removal.File, isDeep: removal.Op == FileOp.Rmdir);
+        _treeMisses = wasRecalled ? MinMisses : _treeMisses;
+        return IsTreeWanted;
+    }
 
     /// <summary>A mutation that was not predicted has succeeded.</summary>
     public void NoteUnpredicted(Mutation mutation)
@@ -100,7 +124,9 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         if (wanted.Count == _requestedSingles && held.Contains(_tree))
         {
             _nextSearchMicros = nowMicros() + SearchPauseMicros;
+            _requestsAhead &= NewlyListed == 0;
         }
+        _searchedListed = inodes.Listed;
         // While the work goes on, one more miss is enough.
         _treeMisses = MinMisses - 1;
         return wanted;
@@ -119,7 +145,12 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
                 BackOff(demand);
             }
         }
-        if (granted.Length > _requestedSingles && !granted[_requestedSingles..].ContainsAnyExcept((byte)0))
+        if (granted.Length <= _requestedSingles)
+        {
+            return;
+        }
+        _requestsAhead = granted[_requestedSingles..].ContainsAnyExcept((byte)0);
+        if (!_requestsAhead)
         {
             BackOff(DemandOf(_requestedTree));
         }
@@ -196,7 +227,7 @@ internal sealed class WantedInodes(InodeTable inodes, HeldInodes held, Func<long
         FileHandle common = now - _treeMissMicros < SoonMicros ? CommonAncestor(_tree, directory) : default;
         if (common == default)
         {
-            (_tree, _isDeep, _treeMisses) = (directory, false, 0);
+            (_tree, _isDeep, _treeMisses, _requestsAhead) = (directory, false, 0, false);
         }
         else
         {

@@ -92,7 +92,7 @@ public static partial class MutantList
         new("footprint-omits-entry", "a lookup recalls the file that it finds", OpenGuarantee,
             $"{ServiceFiles}Operations/Footprint.cs", "_inodes.Add(named);", ""),
         new("recalled-stays-held", "a mount predicts nothing on what it has returned", OpenGuarantee,
-            $"{WriteBackFiles}DelegationExtent.cs", "_held.Remove(file);", ""),
+            $"{WriteBackFiles}DelegationExtent.cs", "_held.NoteRecalled(file);", ""),
         new("ended-stays-held", "a new partial delegation begins without the inodes of the last", OpenGuarantee,
             $"{WriteBackFiles}DelegationExtent.cs", "_held.Clear();", ""),
         new("refused-counts-as-held", "a mount holds only the inodes that were granted", OpenGuarantee,

@@ -39,6 +39,32 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         Assert.InRange(Math.Max(listed.Copy - alone.Copy, listed.Remove - alone.Remove), 0, Second / 2);
     }
 
+    /// <summary>The cache is cold, so the mount learns of the files only as it lists their directories.</summary>
+    [Fact]
+    public void Beside_an_idle_mount_an_older_tree_is_requested_ahead_of_its_removal()
+    {
+        long alone = RemoveOlderTree(mounts: 1), shared = RemoveOlderTree(mounts: 2);
+        output.WriteLine($"microseconds alone {alone}, shared {shared}");
+        Assert.InRange(shared, 1, 1.5 * alone);
+    }
+
+    [Fact]
+    public void Removing_files_that_a_lister_has_recalled_waits_only_once() => Run(2, async cluster =>
+    {
+        MountNode mount = cluster.Mounts[0];
+        await ForEachAsync(1, directory => MkdirAsync(mount, directory), file => SaveAsync(mount, file),
+            _ => Task.CompletedTask);
+        await ListAsync(cluster.Mounts[1], "a/tree/0");
+        await cluster.Scheduler.SleepAsync(200 * Millisecond);
+        int waits = 0;
+        // The first files were created before the directory was held.
+        for (int file = 100; file < 200; file++)
+        {
+            waits += await TimeAsync(cluster, () => RemoveAsync(mount, $"a/tree/0/{file}")) > 5 * Millisecond ? 1 : 0;
+        }
+        Assert.Equal(1, waits);
+    });
+
     [Fact]
     public void A_holder_that_dies_delays_nobody_in_other_directories() => Run(3, async cluster =>
     {
@@ -185,6 +211,37 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         output.WriteLine($"microseconds alone {alone}, shared {shared}");
         Assert.InRange(shared.Copy, 1, factor * alone.Copy);
         Assert.InRange(shared.Remove, 1, factor * alone.Remove);
+    }
+
+    private static long RemoveOlderTree(int mounts)
+    {
+        long micros = 0;
+        Run(mounts, async cluster =>
+        {
+            MountNode mount = cluster.Mounts[0];
+            await WalkAsync("a/tree", 0, directory => MkdirAsync(mount, directory), file => SaveAsync(mount, file),
+                _ => Task.CompletedTask);
+            // Longer than an unused lease is renewed.
+            await cluster.Scheduler.SleepAsync(40 * Second);
+            micros = await TimeAsync(cluster, () => WalkAsync("a/tree", 0, directory => ListAsync(mount, directory),
+                file => RemoveAsync(mount, file), directory => RemoveAsync(mount, directory)));
+        });
+        return micros;
+
+        // 16 directories of 4, each with 8 files. A tree that exists is walked in the order of its listings.
+        static async Task WalkAsync(string path, int level, Func<string, Task> enter, Func<string, Task> onFile,
+            Func<string, Task> leave)
+        {
+            Task entered = enter(path);
+            await entered;
+            foreach (string name in entered is Task<List<string>> listing ? (await listing).Where(n => n[0] != '.')
+                : Enumerable.Range(0, ((int[])[16, 4, 8])[level]).Select(i => $"{i}"))
+            {
+                await (level == 2 ? onFile($"{path}/{name}")
+                    : WalkAsync($"{path}/{name}", level + 1, enter, onFile, leave));
+            }
+            await leave(path);
+        }
     }
 
     private static (long Copy, long Remove) Alone(int directories) =>
