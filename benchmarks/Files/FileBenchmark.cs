@@ -7,15 +7,18 @@ namespace BfsBench;
 /// </summary>
 internal static class FileBenchmark
 {
+    /// <param name="candidates">Null for the <see cref="SystemCatalog"/>.</param>
     public static void Run(string title, IReadOnlyList<IFileWorkload> workloads, int runs, BenchmarkSettings settings,
-        Results results)
+        Results results, IEnumerable<IFileSystemUnderTest>? candidates = null)
     {
         List<IFileWorkload> usable = [.. workloads.Where(w => IsUsable(w, results))];
         if (usable.Count == 0)
         {
             return;
         }
-        IReadOnlyList<IFileSystemUnderTest> systems = SystemCatalog.Usable(settings, results);
+        IReadOnlyList<IFileSystemUnderTest> systems = SystemCatalog.Usable((candidates
+            ?? SystemCatalog.All(settings.Quick)).Where(s => usable.Any(w => TakesPart(s.Name, w, run: 0))),
+            settings, results);
         usable.ForEach(w => results.Note(w.Description));
         var failed = new HashSet<string>();
         (int Run, IFileSystemUnderTest[] Systems)[] turns = [.. Turns(systems, s => s.Name, runs).Where(t => t.Run == 0
@@ -47,14 +50,16 @@ internal static class FileBenchmark
     }
 
     private static bool RunsBesideBfs(string system) =>
-        system is SystemNames.BfsNoRings or SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local;
+        system is SystemNames.BfsNoRings or SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local
+            or SystemNames.BfsEarlier or SystemNames.BfsLoopback;
 
     /// <summary>These systems are close in speed. For the others, one turn is enough in quick runs.</summary>
     private static bool IsClose(string system) => system is SystemNames.Bfs or SystemNames.NoRep;
 
-    /// <summary>MooseFS takes part only in the tree workload.</summary>
+    /// <summary>MooseFS takes part only in the tree workload, and CephFS in those with much data.</summary>
     private static bool TakesPart(string system, IFileWorkload workload, int run) =>
-        workload.TakesPart(system, run) && (system != SystemNames.MooseFs || workload is TreeOfFiles);
+        workload.TakesPart(system, run) && (system != SystemNames.MooseFs || workload is TreeOfFiles)
+        && (system != SystemNames.CephFs || workload is SequentialFiles or FioJobs or RealTree or LossyLinks);
 
     private static bool IsUsable(IFileWorkload workload, Results results)
     {
@@ -103,7 +108,7 @@ internal static class FileBenchmark
             return;
         }
         using IFileSystemUnderTest system = systems[started.Length];
-        OnAll(systems, [.. started, new Place(system.Name, system.Start(), system.Remount)], work);
+        OnAll(systems, [.. started, new Place(system.Name, system.Start(), system.Remount, system)], work);
     }
 
     private static void Measure(IFileWorkload workload, Place[] roots, Results results, Action<string> onDone)

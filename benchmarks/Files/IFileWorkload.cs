@@ -2,7 +2,9 @@ namespace BfsBench;
 
 /// <summary>An empty working directory on a system, and the system's name in figures.</summary>
 /// <param name="Remount">See <see cref="IFileSystemUnderTest.Remount"/>.</param>
-internal readonly record struct Place(string System, string Directory, Action? Remount = null);
+/// <param name="Owner">The running system.</param>
+internal readonly record struct Place(string System, string Directory, Action? Remount = null,
+    IFileSystemUnderTest? Owner = null);
 
 /// <summary>A measured file system workload.</summary>
 internal interface IFileWorkload

@@ -1,92 +1,107 @@
-using System.Diagnostics;
-
 namespace BfsBench;
 
 /// <summary>
-/// Writes one large file sequentially with a final fsync, then reads it. Its pages are dropped before the read, so that
-/// the file system serves it, and during the read, as with dd iflag=nocache. Otherwise the time would include the
-/// allocation of fresh memory (<see cref="NewMemory"/>).
+/// Writes one large file, overwrites it and reads it. The <see cref="WriteFloor"/> precedes each of BFS's turns, over
+/// the same links. Processor time and written bytes are per byte of the file.
 /// </summary>
+/// <param name="name">Also the first word of its figures.</param>
 /// <param name="once">Run once, and only on the main systems.</param>
-internal sealed class SequentialFiles(bool once) : IFileWorkload
+internal sealed class SequentialFiles(string name, int megabytes, bool once) : IFileWorkload
 {
     /// <summary>Also in quick runs: NO-REP would save most of a smaller file after the measurement.</summary>
-    private const long FileBytes = 1L << 30;
-
-    private const int BlockBytes = 1 << 20;
-    private const int KeptBytes = 8 << 20;
+    public const int UsualMegabytes = 1024;
 
     /// <summary>
     /// The fraction of the size that the warm-up writes and reads, so that the servers' files are already allocated.
     /// </summary>
     private const int WarmUpPart = 4;
 
-    private readonly byte[] _buffer = NewBuffer();
+    /// <summary>What 1 Gbit/s carries over TCP with an MTU of 1500, in MB/s. The mount sends four copies.</summary>
+    private const double GigabitGoodput = 117.7, Copies = 4;
 
-    public string Name => "sequential";
+    public string Name => name;
 
-    public string Description => $"sequential: one file of {FileBytes >> 20} MiB, in calls of 1 "
+    public string Description => $"{name}: one file of {megabytes} MiB, in calls of 1 "
         + $"MiB{(once ? $", once on {string.Join(", ", SystemNames.Compared)}" : "")}.";
 
     public string? WhyNot() => null;
 
     public int Rounds => 3;
 
+    private double Bytes => (double)megabytes * (1 << 20);
+
     public bool TakesPart(string system, int run) => !once || (run == 0 && SystemNames.Compared.Contains(system));
+
+    /// <summary>
+    /// MB/s if the mount and each replica had a machine of their own, used one core of it, and had fast disks.
+    /// </summary>
+    /// <param name="busiestNanos">The most processor time that any of them takes for a byte.</param>
+    public static double Calculate(double gigabits, double busiestNanos) =>
+        Math.Min(gigabits * GigabitGoodput / Copies, 1000 / busiestNanos);
 
     public void WarmUp(string directory)
     {
-        Write(Path.Combine(directory, "before"), FileBytes / WarmUpPart);
-        Read(Path.Combine(directory, "before"), FileBytes / WarmUpPart);
+        var file = new LargeFile(Path.Combine(directory, "before"), megabytes / WarmUpPart);
+        file.Write();
+        file.Read();
     }
 
     public void Run(Place place, Results results)
     {
+        foreach (bool isSealed in place.System == SystemNames.Bfs ? [false, true] : (bool[])[])
+        {
+            (double seconds, IReadOnlyDictionary<string, Usage> usage) =
+                WriteFloor.Run(megabytes, isSealed, place.Owner?.Network);
+            Add("write", isSealed ? SystemNames.SealedFloor : SystemNames.Floor, seconds, usage, results);
+            // The disk discards the freed blocks.
+            Posix.SyncAll();
+        }
         string path = Path.Combine(place.Directory, "file");
-        results.Add("sequential-write", place.System, "MB/s", FileBytes / 1e6 / Write(path, FileBytes));
-        results.Add("sequential-read", place.System, "MB/s", FileBytes / 1e6 / Read(path, FileBytes));
+        var file = new LargeFile(path, megabytes);
+        Write("write", file, place, results);
+        results.Add($"{name}-read", place.System, "MB/s", Bytes / 1e6 / file.Read());
+        Write("overwrite", file, place, results);
         File.Delete(path);
     }
 
-    /// <summary>Seconds.</summary>
-    private double Write(string path, long length)
+    private void Write(string what, LargeFile file, Place place, Results results)
     {
-        long start = Stopwatch.GetTimestamp();
-        int file = Posix.Open(path, Posix.WriteOnly | Posix.Create | Posix.Truncate);
-        for (long done = 0; done < length; done += BlockBytes)
+        int[] processes = [.. place.Owner?.Processes ?? []];
+        // What is left of earlier work does not count.
+        new ProcessMeter(processes).ReadWhenSettled();
+        var meter = new ProcessMeter(processes);
+        double before = Posix.ThreadProcessorNanos();
+        double seconds = file.Write();
+        Usage program = new(Posix.ThreadProcessorNanos() - before, 0);
+        Add(what, place.System, seconds, new Dictionary<string, Usage>(meter.ReadWhenSettled())
         {
-            Posix.Write(file, _buffer);
-        }
-        Posix.Sync(file);
-        Posix.Close(file);
-        return Stopwatch.GetElapsedTime(start).TotalSeconds;
+            ["program"] = program,
+        }, results);
     }
 
-    private double Read(string path, long length)
+    private void Add(string what, string system, double seconds, IReadOnlyDictionary<string, Usage> usage,
+        Results results)
     {
-        int file = Posix.Open(path, Posix.ReadOnly);
-        Posix.DropPages(file, 0, 0);
-        long start = Stopwatch.GetTimestamp();
-        long done = 0;
-        long kept = 0;
-        for (int count; (count = Posix.Read(file, _buffer)) > 0;)
+        string figure = $"{name}-{what}";
+        results.Add(figure, system, "MB/s", Bytes / 1e6 / seconds);
+        results.Add($"{figure}-cpu", system, "ns/B", usage.Values.Sum(u => u.ProcessorNanos) / Bytes);
+        foreach ((string role, Usage used) in usage)
         {
-            done += count;
-            if (done - kept >= KeptBytes)
-            {
-                Posix.DropPages(file, kept, done - kept);
-                kept = done;
-            }
+            results.Add($"{figure}-cpu-{role}", system, "ns/B", used.ProcessorNanos / Bytes);
         }
-        double seconds = Stopwatch.GetElapsedTime(start).TotalSeconds;
-        Posix.Close(file);
-        return done == length ? seconds : throw new BenchException($"{path} has {done} bytes, not {length}");
-    }
-
-    private static byte[] NewBuffer()
-    {
-        byte[] buffer = new byte[BlockBytes];
-        new Random(1).NextBytes(buffer);
-        return buffer;
+        KeyValuePair<string, Usage>[] replicas = [.. usage.Where(role => ProcessMeter.IsReplica(role.Key))];
+        if (replicas.Length > 0)
+        {
+            results.Add($"{figure}-written", system, "x", replicas.Max(role => role.Value.WrittenBytes) / Bytes);
+        }
+        foreach ((string role, Usage used) in replicas)
+        {
+            results.Add($"{figure}-written-{role}", system, "x", used.WrittenBytes / Bytes);
+        }
+        foreach (int gigabits in (system, what) is (SystemNames.Bfs, "write") ? [1, 10] : (int[])[])
+        {
+            results.Add($"{figure}-calculated-{gigabits}gbit", system, "MB/s",
+                Calculate(gigabits, usage.Values.Max(u => u.ProcessorNanos) / Bytes));
+        }
     }
 }

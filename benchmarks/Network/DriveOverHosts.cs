@@ -17,18 +17,20 @@ internal sealed class DriveOverHosts : IDisposable
     private const int SpareHost = ClientHost + 1;
 
     private readonly string _program;
-    private readonly HostNetwork _network = new(SpareHost + 1);
 
     /// <summary>Disposed before the network, which releases any process that is blocked on the drive.</summary>
-    private readonly Scratch _scratch = new("hosts");
+    private readonly Scratch _scratch;
 
     /// <param name="change">What is to be different in the cluster file; null for nothing.</param>
     /// <param name="hosts">As "bfs cluster init --host" takes them; null for IPv4 addresses.</param>
     /// <param name="clients">How many mounts there can be; null for the default.</param>
     /// <param name="program">The bfs command; null for this project's.</param>
+    /// <param name="isBridged">Without a <see cref="Wire"/>.</param>
     public DriveOverHosts(Func<ClusterConfig, ClusterConfig>? change = null, string? hosts = null, int? clients = null,
-        string? program = null)
+        string? program = null, bool isBridged = false)
     {
+        Network = new HostNetwork(SpareHost + 1, isBridged);
+        _scratch = new Scratch("hosts");
         _program = program ?? Project.BfsProgram;
         try
         {
@@ -54,7 +56,11 @@ internal sealed class DriveOverHosts : IDisposable
 
     public string MountPoint { get; }
 
-    public Wire Wire => _network.Wire;
+    public HostNetwork Network { get; }
+
+    public IEnumerable<int> Processes => _scratch.Processes;
+
+    public Wire Wire => Network.Wire;
 
     /// <summary>Mounts the drive once more on the client's host, as the client with this index.</summary>
     public string AddMount(int index)
@@ -71,11 +77,13 @@ internal sealed class DriveOverHosts : IDisposable
     public JsonElement Status() => JsonDocument.Parse(Bfs(ClientHost, "status", "--json")).RootElement;
 
     /// <summary>The highest number of view changes at any replica.</summary>
-    public long ViewChanges() => Status().GetProperty("replicas").EnumerateArray()
+    public long ViewChanges() => ViewChangesIn(Status());
+
+    public static long ViewChangesIn(JsonElement status) => status.GetProperty("replicas").EnumerateArray()
         .Max(r => r.GetProperty("viewChanges") is { ValueKind: JsonValueKind.Number } n ? n.GetInt64() : 0);
 
     /// <summary>Replaces the address of the client's host.</summary>
-    public void MoveClient() => _network.Move(ClientHost);
+    public void MoveClient() => Network.Move(ClientHost);
 
     /// <summary>Replaces a lost host and its key with the spare, and returns when the cluster is healthy.</summary>
     public void ReplaceHost(int replica)
@@ -101,7 +109,7 @@ internal sealed class DriveOverHosts : IDisposable
     /// <summary>The command on one of the hosts; its output.</summary>
     public string Bfs(int host, params string[] arguments)
     {
-        ProcessStartInfo start = _network.On(host, "dotnet", [_program, .. arguments]);
+        ProcessStartInfo start = Network.On(host, "dotnet", [_program, .. arguments]);
         start.Environment["BFS_HOME"] = _scratch.In("home");
         return ChildProgram.Run(start);
     }
@@ -110,6 +118,6 @@ internal sealed class DriveOverHosts : IDisposable
     {
         // Kills the processes and unmounts; the cluster's state is discarded.
         _scratch.Dispose();
-        _network.Dispose();
+        Network.Dispose();
     }
 }

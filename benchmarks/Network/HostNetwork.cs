@@ -18,17 +18,25 @@ internal sealed class HostNetwork : IDisposable
     private static int s_made;
 
     private readonly string[] _names;
+    private readonly string _switch;
     private readonly IDisposable _later;
     private Wire? _wire;
 
+    /// <param name="isBridged">A bridge joins them. The <see cref="Wire"/> costs more than a fast sender.</param>
     /// <exception cref="BenchException">This machine does not let us.</exception>
-    public HostNetwork(int hosts)
+    public HostNetwork(int hosts, bool isBridged = false)
     {
         string name = $"bfs{Environment.ProcessId % 1_000_000}n{Interlocked.Increment(ref s_made)}";
         _names = [.. Enumerable.Range(1, hosts).Select(i => $"{name}-{i}")];
+        _switch = $"{name}-0";
         _later = CleanUp.Make(() => { }, TakeAway);
         try
         {
+            if (isBridged)
+            {
+                MakeBridge();
+                return;
+            }
             _wire = new Wire([.. _names.Select((n, i) => Make(n, i + 1))]);
         }
         catch (Exception)
@@ -44,7 +52,7 @@ internal sealed class HostNetwork : IDisposable
         : new[] { "ip", "nsenter" }.FirstOrDefault(p => ChildProgram.Find(p) is null) is { } missing
             ? $"{missing} is missing (packages iproute2, util-linux)" : null;
 
-    public Wire Wire => _wire!;
+    public Wire Wire => _wire ?? throw new InvalidOperationException("a bridge joins these hosts");
 
     /// <param name="host">From 0.</param>
     public static string AddressOf(int host) => Prefix + (host + 1).ToString(CultureInfo.InvariantCulture);
@@ -63,6 +71,19 @@ internal sealed class HostNetwork : IDisposable
         In(_names[host], "address", "add", AddressOf(host + Wire.HostsBetweenAddresses) + "/24", "dev", _names[host]);
     }
 
+    private void MakeBridge()
+    {
+        Ip("netns", "add", _switch);
+        In(_switch, "link", "add", "switch", "up", "type", "bridge");
+        for (int i = 0; i < _names.Length; i++)
+        {
+            Ip("netns", "add", _names[i]);
+            In(_switch, "link", "add", $"port{i}", "master", "switch", "up", "type", "veth", "peer", "name", _names[i],
+                "netns", _names[i]);
+            SetUp(_names[i], i + 1);
+        }
+    }
+
     private static TunDevice Make(string name, int number)
     {
         Ip("netns", "add", name);
@@ -76,11 +97,16 @@ internal sealed class HostNetwork : IDisposable
             throw new BenchException($"cannot make a network device: {e.Message}", e);
         }
         Ip("link", "set", name, "netns", name);
+        SetUp(name, number);
+        return device;
+    }
+
+    private static void SetUp(string name, int number)
+    {
         In(name, "link", "set", "lo", "up");
         In(name, "link", "set", name, "mtu", Mtu.ToString(CultureInfo.InvariantCulture), "txqueuelen", "1000", "up");
         In(name, "address", "add", AddressOf(number - 1) + "/24", "dev", name);
         In(name, "address", "add", Address6Of(number - 1) + "/64", "dev", name, "nodad");
-        return device;
     }
 
     private static void In(string name, params string[] arguments) => Ip(["-n", name, .. arguments]);
@@ -92,7 +118,7 @@ internal sealed class HostNetwork : IDisposable
     private void TakeAway()
     {
         _wire?.Dispose();
-        foreach (string name in _names.Where(n => File.Exists("/var/run/netns/" + n)))
+        foreach (string name in _names.Append(_switch).Where(n => File.Exists("/var/run/netns/" + n)))
         {
             Ip("netns", "delete", name);
         }

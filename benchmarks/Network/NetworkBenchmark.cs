@@ -5,12 +5,16 @@ namespace BfsBench;
 
 /// <summary>
 /// Measures a drive on four hosts from a fifth, under packet loss and delay: writes and reads a large file, creates
-/// small files, and counts view changes. It also measures a lossless network without encryption.
+/// small files, and counts view changes. It also measures a lossless network without encryption, a large file
+/// beside the floor, and one bad network beside other systems.
 /// </summary>
 internal static class NetworkBenchmark
 {
     private const int SmallFiles = 500;
-    private const int SmallFileBytes = 4_000;
+    public const int SmallFileBytes = 4_000;
+
+    private const string Large = "large", Lossy = "lossy", Links = "links";
+    private const int LargeMegabytes = 512, LossyMegabytes = 32;
 
     /// <summary>Time for congestion control to adapt to a change of the network.</summary>
     private static readonly TimeSpan s_settleTime = TimeSpan.FromSeconds(2);
@@ -21,14 +25,50 @@ internal static class NetworkBenchmark
         new(0.01, TimeSpan.FromMilliseconds(20)),
     ];
 
-    public static void Run(BenchmarkSettings settings, Results results)
-    {
-        if (HostNetwork.WhyNot() is { } obstacle)
+    public static IReadOnlyList<string> PartNames { get; } = [Large, Lossy, Links];
+
+    public static IReadOnlyList<string> Systems { get; } =
+        [SystemNames.Bfs, SystemNames.BfsLoopback, SystemNames.BfsEarlier, SystemNames.GlusterFs, SystemNames.CephFs];
+
+    public static IReadOnlyList<Action<BenchmarkSettings, Results>> Parts { get; } =
+        [Part(Large, RunLarge), Part(Lossy, RunLossy), Part(Links, RunLinks)];
+
+    private static Action<BenchmarkSettings, Results> Part(string name, Action<BenchmarkSettings, Results> run) =>
+        (settings, results) =>
         {
-            results.Note($"network: left out, as {obstacle}");
-            return;
+            if (HostNetwork.WhyNot() is { } obstacle)
+            {
+                results.Note($"network: left out, as {obstacle}");
+            }
+            else if (settings.Includes(name) && (name == Lossy || settings.Selects(SystemNames.Bfs)))
+            {
+                run(settings, results);
+            }
+        };
+
+    private static void RunLarge(BenchmarkSettings settings, Results results) => FileBenchmark.Run(Large,
+        [new SequentialFiles("hosts", settings.Megabytes ?? (LargeMegabytes / (settings.Quick ? 4 : 1)), once: false)],
+        settings.Runs ?? 1, settings, results,
+        [
+            new DistantDrive(SystemNames.Bfs, Project.BfsProgram, clients: null, quality: null),
+            new BfsDrive(SystemNames.BfsLoopback, [], change: null),
+        ]);
+
+    private static void RunLossy(BenchmarkSettings settings, Results results)
+    {
+        WireQuality quality = Qualities[^1];
+        List<IFileSystemUnderTest> systems = [new DistantDrive(SystemNames.Bfs, Project.BfsProgram, null, quality)];
+        if (settings.EarlierRoot is { } root)
+        {
+            systems.Add(new DistantDrive(SystemNames.BfsEarlier, Project.BfsProgramIn(root), null, quality));
         }
-        int megabytes = settings.Quick ? 20 : 100;
+        FileBenchmark.Run(Lossy, [new LossyLinks(quality, settings.Megabytes ?? LossyMegabytes)], settings.Runs ?? 1,
+            settings, results, [.. systems, new GlusterVolume(quality), new CephVolume(quality)]);
+    }
+
+    private static void RunLinks(BenchmarkSettings settings, Results results)
+    {
+        int megabytes = settings.Megabytes ?? (settings.Quick ? 20 : 100);
         int runs = settings.Runs ?? 1;
         results.Note($"network: {megabytes} MB in one file, {SmallFiles} files of {SmallFileBytes} bytes");
         Output.WithProgress("network", (Qualities.Length + 1) * runs, onDone =>

@@ -26,6 +26,7 @@ internal static class BenchProgram
         root.Subcommands.Add(ReportCommand.Create());
         root.Subcommands.Add(ServeCommand());
         root.Subcommands.Add(AttackCommand());
+        root.Subcommands.Add(WriteFloor.NodeCommand());
         root.Subcommands.Add(Protocols.ProtocolCluster.ServeCommand());
         ParseResult parsed = root.Parse(args);
         if (parsed.Errors.Count > 0)
@@ -50,7 +51,7 @@ internal static class BenchProgram
         {
             // Servers have nothing to clean up, and exit immediately on a signal.
             return parsed.CommandResult.Command.Name is Serve or AttackPart or Protocols.ProtocolCluster.ServeName
-                ? parsed.Invoke(how) : CleanUp.Around(() => parsed.Invoke(how));
+                or WriteFloor.CommandName ? parsed.Invoke(how) : CleanUp.Around(() => parsed.Invoke(how));
         }
         catch (BenchException e)
         {

@@ -8,6 +8,8 @@ internal static class BenchmarkCatalog
     public const int LargeAndrewCopies = 500;
 
     private const int DbenchSeconds = 30;
+    private const int FioSeconds = 10;
+    private const int QuickFioSeconds = 4;
     private const int MaxSyncedFiles = 1000;
     private const int QuickSyncedFiles = 200;
     private const int QuickDbenchSeconds = 12;
@@ -36,16 +38,24 @@ internal static class BenchmarkCatalog
             [AttackBenchmark.Run]),
         new("library", "Callers of InvokeAsync against clients of the engine, 50 of each", BenchmarkOptions.None,
             [LibraryBenchmark.Run]),
-        new("network", "A drive over four hosts whose network loses and delays packets", BenchmarkOptions.None,
-            [NetworkBenchmark.Run]),
+        new("network", "A drive over four hosts whose network loses and delays packets",
+            BenchmarkOptions.Systems | BenchmarkOptions.Megabytes | BenchmarkOptions.Earlier, NetworkBenchmark.Parts)
+        {
+            Systems = NetworkBenchmark.Systems,
+            PartNames = NetworkBenchmark.PartNames,
+        },
         new("andrew", "The modified Andrew benchmark (§8.6.1) on drives and other file systems",
             BenchmarkOptions.Systems | BenchmarkOptions.Copies | BenchmarkOptions.Thesis,
             [(settings, results) => OnFileSystems("andrew", Andrew(settings), settings, results)]),
         new("postmark", "PostMark (§8.6.1), and the time of each of its operations", BenchmarkOptions.Systems
             | BenchmarkOptions.Scale | BenchmarkOptions.Thesis,
             [(settings, results) => OnFileSystems("postmark", PostMark(settings), settings, results)]),
-        new("files", "A tree of small files, files with fsync, one large file, and dbench", BenchmarkOptions.Systems,
-            [(settings, results) => OnFileSystems("files", Files(settings), settings, results)]),
+        new("files", "Trees, files with fsync, a large file beside its floor, fio, dbench, and a sustained write",
+            BenchmarkOptions.Systems | BenchmarkOptions.Megabytes,
+            [(settings, results) => OnFileSystems("files", Files(settings), settings, results), SustainedWrite.Run])
+        {
+            PartNames = [.. Files(new BenchmarkSettings()).Select(workload => workload.Name), SustainedWrite.Name],
+        },
         new("shared", "1, 2 and 8 mounts of one drive, in their own directories and in a common one, on loopback and "
             + "at 10 ms", BenchmarkOptions.Systems | BenchmarkOptions.RoundTrip | BenchmarkOptions.Earlier,
             [SharedBenchmark.Run])
@@ -122,13 +132,16 @@ internal static class BenchmarkCatalog
     private static IFileWorkload[] Files(BenchmarkSettings settings)
     {
         bool once = IsBrief(settings);
-        return
+        IFileWorkload[] all =
         [
             .. Trees(settings),
+            new RealTree(),
             Synced(settings),
-            new SequentialFiles(once),
+            new SequentialFiles("sequential", settings.Megabytes ?? SequentialFiles.UsualMegabytes, once),
+            new FioJobs(settings.Megabytes ?? FioJobs.UsualMegabytes, settings.Quick ? QuickFioSeconds : FioSeconds),
             new DbenchProgram(settings.Quick ? QuickDbenchSeconds : DbenchSeconds, once),
         ];
+        return [.. all.Where(workload => settings.Includes(workload.Name))];
     }
 
     private static TreeOfFiles[] Trees(BenchmarkSettings settings)

@@ -23,6 +23,7 @@ internal static unsafe partial class Posix
     private const int NoHugePages = 15;
     private const int StatBytes = 256;
     private const int OwnProcess = 0;
+    private const int ThreadClock = 3;
 
     /// <exception cref="IOException">With the name of the call and what the system said, as for all below.</exception>
     public static int Open(string path, int flags) => Checked(open(path, flags, 0x1b6), "open", path);
@@ -107,6 +108,13 @@ internal static unsafe partial class Posix
     }
 
     public static double OwnProcessorMicros() => ProcessorMicros(OwnProcess);
+
+    /// <summary>The calling thread's CPU time.</summary>
+    public static double ThreadProcessorNanos()
+    {
+        Checked(clock_gettime(ThreadClock, out Time time), "clock_gettime", "");
+        return (time.Seconds * 1e9) + time.Nanoseconds;
+    }
 
     public static uint UserId => geteuid();
 

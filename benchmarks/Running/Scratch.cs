@@ -24,6 +24,9 @@ internal sealed class Scratch : IDisposable
 
     public string Path { get; private set; } = "";
 
+    /// <summary>Those that have its path among their arguments.</summary>
+    public IEnumerable<int> Processes => ProcessesNaming(Path + '/');
+
     public string In(string name) => System.IO.Path.Combine(Path, name);
 
     /// <summary>A new directory in it.</summary>

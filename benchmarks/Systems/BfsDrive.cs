@@ -29,6 +29,8 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
     /// <summary>The cluster's directory.</summary>
     public string Home => _scratch!.In("home");
 
+    public IEnumerable<int> Processes => _scratch!.Processes;
+
     public Action<string> Kill => Scratch.KillMount;
 
     public string? WhyNot() => WhyNot(program ?? Project.BfsProgram);

@@ -6,8 +6,8 @@ namespace BfsBench;
 /// A GlusterFS volume with three replicas on one host. The daemons run in their own mount namespace, in which their
 /// fixed directories are redirected, so the system's files stay untouched.
 /// </summary>
-/// <param name="roundTrip">Between the mounts and the servers, in network namespaces; zero: on loopback.</param>
-internal sealed class GlusterVolume(TimeSpan roundTrip = default) : IFileSystemUnderTest
+/// <param name="quality">Between the mounts and the servers, in network namespaces; the default: loopback.</param>
+internal sealed class GlusterVolume(WireQuality quality = default) : IFileSystemUnderTest
 {
     private const int ManagementPort = 24_007;
     private const string Volume = "bfs-bench";
@@ -26,7 +26,7 @@ internal sealed class GlusterVolume(TimeSpan roundTrip = default) : IFileSystemU
             || ChildProgram.Find("glusterfs") is null
             ? "it is not installed (packages glusterfs-server, glusterfs-client)"
         : !Posix.IsRoot ? "its daemons need root"
-        : roundTrip != default ? HostNetwork.WhyNot()
+        : quality != default ? HostNetwork.WhyNot()
         : ManagementPortIsTaken()
         ? $"TCP port {ManagementPort} is in use: another glusterd runs here, and is left alone"
         : !HostIsLoopback() ? $"this machine's name, {Dns.GetHostName()}, does not stand for 127.0.0.1 (see "
@@ -36,8 +36,8 @@ internal sealed class GlusterVolume(TimeSpan roundTrip = default) : IFileSystemU
     public string Start()
     {
         _scratch = new Scratch("gluster");
-        _network = roundTrip == default ? null : new HostNetwork(2);
-        _network?.Wire.Quality = new WireQuality(RoundTrip: roundTrip);
+        _network = quality == default ? null : new HostNetwork(2);
+        _network?.Wire.Quality = quality;
         WriteOptions();
         StartDaemon();
         Gluster(["volume", "create", Volume, "replica", "3", .. Enumerable.Range(1, 3)
@@ -46,6 +46,8 @@ internal sealed class GlusterVolume(TimeSpan roundTrip = default) : IFileSystemU
         _started = true;
         return Mount("drive");
     }
+
+    public IEnumerable<int> Processes => _scratch!.Processes;
 
     public Func<int, string> AddMount => index => Mount($"drive{index}");
 

@@ -28,6 +28,12 @@ internal interface IFileSystemUnderTest : IDisposable
     /// <summary>Kills the client that serves a directory from <see cref="AddMount"/>. Null if not measured.</summary>
     Action<string>? Kill => null;
 
+    /// <summary>Its servers and clients, while it runs.</summary>
+    IEnumerable<int> Processes => [];
+
+    /// <summary>The hosts of its replicas and its mount, while it runs; null if all are on this one.</summary>
+    HostNetwork? Network => null;
+
     /// <summary>Adds the system's own figures, before it stops.</summary>
     void Report(Results results);
 }

@@ -38,6 +38,8 @@ internal sealed class PassThroughDrive : IFileSystemUnderTest
         return _mountPoint;
     }
 
+    public IEnumerable<int> Processes => _scratch!.Processes;
+
     public Action Remount => () =>
     {
         // Unmounting also ends the program.

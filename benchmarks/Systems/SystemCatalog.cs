@@ -27,13 +27,15 @@ internal static class SystemCatalog
         new PassThroughDrive(),
         new GlusterVolume(),
         new MooseFsVolume(),
+        new CephVolume(),
     ];
 
     /// <summary>The selected systems that can run here. Warns once about each of the others.</summary>
-    public static IReadOnlyList<IFileSystemUnderTest> Usable(BenchmarkSettings settings, Results results)
+    public static IReadOnlyList<IFileSystemUnderTest> Usable(IEnumerable<IFileSystemUnderTest> candidates,
+        BenchmarkSettings settings, Results results)
     {
         var usable = new List<IFileSystemUnderTest>();
-        foreach (IFileSystemUnderTest system in All(settings.Quick).Where(s => settings.Selects(s.Name)
+        foreach (IFileSystemUnderTest system in candidates.Where(s => settings.Selects(s.Name)
             && (s.Name != SystemNames.BfsNoRings || KernelOffersRings)))
         {
             if (system.WhyNot() is not { } reason)

@@ -16,6 +16,12 @@ internal static class SystemNames
     public const string BfsPr = "BFS-PR";
     public const string BfsPk = "BFS-PK";
     public const string NoRep = "NO-REP";
+
+    /// <summary>The <see cref="WriteFloor"/>, without and with encryption.</summary>
+    public const string Floor = "floor", SealedFloor = "sealed floor";
+
+    /// <summary>BFS on one host, beside one on several.</summary>
+    public const string BfsLoopback = "BFS-loopback";
     public const string Local = "local";
     public const string PassThrough = "pass-through";
     public const string GlusterFs = "GlusterFS";
@@ -26,7 +32,10 @@ internal static class SystemNames
     public static readonly string[] Compared = [Bfs, NoRep, GlusterFs];
 
     private static readonly string[] Order =
-        [Bfs, BfsEarlier, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep, Local, PassThrough, GlusterFs, MooseFs, CephFs];
+    [
+        Bfs, BfsEarlier, BfsLoopback, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep, Floor, SealedFloor, Local, PassThrough,
+        GlusterFs, MooseFs, CephFs,
+    ];
 
     /// <summary>The place of a system among others in tables and plots.</summary>
     public static int Rank(string system) => Array.IndexOf(Order, system) is var rank && rank < 0 ? Order.Length : rank;

@@ -96,6 +96,23 @@ internal static class GoalCatalog
             r.Value("synced-files-20") / r.Value("synced-files-1")),
         AtLeast("reading a large file over NO-REP", "", 0.6, r => r.OverNoRep("sequential-read")),
         AtLeast("writing a large file over NO-REP", "", 0.4, r => r.OverNoRep("sequential-write")),
+        AtMost("written by a replica, over a new file's size", "", 1.15, r => r.Value("sequential-write-written")),
+        AtMost("the same for an overwrite", "", 1.15, r => r.Value("sequential-overwrite-written")),
+        AtLeast("writing a large file over the floor", "", 0.8, r => r.Over(SystemNames.Floor, "sequential-write")),
+        AtMost("its CPU time over the floor's", "", 2.5, r => r.Over(SystemNames.Floor, "sequential-write-cpu")),
+        AtLeast("writing between hosts over the sealed floor", "", 0.7, r =>
+            r.Over(SystemNames.SealedFloor, "hosts-write")),
+        AtMost("its CPU time over the sealed floor's", "", 3, r => r.Over(SystemNames.SealedFloor, "hosts-write-cpu")),
+        AtLeast("reading between hosts over loopback", "", 0.5, r => r.Over(SystemNames.BfsLoopback, "hosts-read")),
+        .. new[] { "write", "read", "copy" }.Select(what => AtLeast(
+            $"1 % loss and 20 ms, {what}, times faster than the earlier build", "", 1,
+            r => r.TimesFasterThan(SystemNames.BfsEarlier, $"lossy-{what}"))),
+        AtLeast("random 4 KB writes with fdatasync over GlusterFS", "", 1, r =>
+            r.Over(SystemNames.GlusterFs, "fio-random-synced")),
+        AtMost("copying /usr/include over a pass-through", "", 1.3, r =>
+            r.Over(SystemNames.PassThrough, "include-copy")),
+        AtMost("longest small synced write beside a sustained one, ms", "", 500, r =>
+            r.Value("sustained-longest-small-write")),
         AtMost("a snapshot holds up a writer on the same mount, many files, ms", "", 50, r =>
             r.Value("snapshots-hold-same-mount-many")),
         AtMost("a snapshot holds up a writer on another mount, many files, ms", "", 50, r =>

@@ -1,0 +1,86 @@
+using System.Text.Json;
+
+namespace BfsBench;
+
+/// <summary>
+/// Writes one very large file to a new drive, while another program makes small synced writes on the same mount.
+/// </summary>
+internal static class SustainedWrite
+{
+    public const string Name = "sustained";
+
+    private const int UsualMegabytes = 10_240, QuickMegabytes = 2048, EarlyMegabytes = 1024, SpareMegabytes = 1024;
+    private const int Replicas = 4;
+
+    private static readonly TimeSpan s_interval = TimeSpan.FromMilliseconds(50);
+
+    public static void Run(BenchmarkSettings settings, Results results)
+    {
+        if (!settings.Includes(Name) || !settings.Selects(SystemNames.Bfs) || settings is { Quick: true, Parts: null })
+        {
+            return;
+        }
+        int megabytes = settings.Megabytes ?? (settings.Quick ? QuickMegabytes : UsualMegabytes);
+        long driveBytes = (megabytes + (megabytes / 16L) + SpareMegabytes) << 20;
+        using var drive = new BfsDrive(SystemNames.Bfs, [], change: null) { SizeBytes = driveBytes };
+        if ((new DriveInfo(Path.GetTempPath()).AvailableFreeSpace < Replicas * driveBytes
+            ? $"it needs {(Replicas * driveBytes) >> 30} GiB in {Path.GetTempPath()}; see --megabytes"
+            : drive.WhyNot()) is { } obstacle)
+        {
+            results.Note($"{Name} was left out: {obstacle}");
+            return;
+        }
+        int early = Math.Min(EarlyMegabytes, (megabytes + 1) / 2);
+        results.Note($"{Name}: one file of {megabytes} MiB; the early memory is that at {early} MiB.");
+        Output.WithProgress(Name, 1, onDone =>
+        {
+            Measure(drive, megabytes, early, results);
+            onDone(Name);
+        });
+    }
+
+    private static void Measure(BfsDrive drive, int megabytes, int early, Results results)
+    {
+        string root = drive.Start();
+        var file = new LargeFile(Path.Combine(root, "large"), megabytes);
+        var meter = new ProcessMeter(drive.Processes);
+        (long views, int transfers) = (ViewChanges(drive), StateTransfers(drive));
+        (long earlyMemory, long memory, double longest, double seconds) = (0, 0, 0, 0);
+        SaveSynced(root);
+        // Memory is the peak so far, because it rises and falls with each checkpoint.
+        SeveralMounts.Beside(s_interval, _ => longest = Math.Max(longest, TreeWorkloads.Time(() => SaveSynced(root))),
+            () => seconds = file.Write(written =>
+            {
+                memory = written % 16 == 0 || written == early ? Math.Max(memory, meter.ReplicaMemoryBytes) : memory;
+                earlyMemory = written == early ? memory : earlyMemory;
+            }));
+        Add("write", "MB/s", file.Bytes / 1e6 / seconds);
+        Add("longest-small-write", "ms", 1000 * longest);
+        Add("memory-early", "MB", earlyMemory / 1e6);
+        Add("memory-end", "MB", memory / 1e6);
+        Add("written", "x", meter.ReadWhenSettled().Values.Max(usage => usage.WrittenBytes) / (double)file.Bytes);
+        Add("view-changes", "views", ViewChanges(drive) - views);
+        Add("state-transfers", "transfers", StateTransfers(drive) - transfers);
+
+        void Add(string what, string unit, double value) => results.Add($"{Name}-{what}", drive.Name, unit, value);
+    }
+
+    private static void SaveSynced(string root)
+    {
+        int file = Posix.Open(Path.Combine(root, "small"), Posix.WriteOnly | Posix.Create);
+        Posix.Write(file, SeveralMounts.Content);
+        Posix.Sync(file);
+        Posix.Close(file);
+    }
+
+    private static long ViewChanges(BfsDrive drive)
+    {
+        using var status = JsonDocument.Parse(drive.Bfs("status", "--json"));
+        return DriveOverHosts.ViewChangesIn(status.RootElement);
+    }
+
+    /// <summary>Those that began, from the replicas' logs: the status shows only one in progress.</summary>
+    private static int StateTransfers(BfsDrive drive) => Directory.GetDirectories(drive.Home, "replica-*")
+        .SelectMany(replica => Directory.GetFiles(replica, "*.log")).SelectMany(File.ReadLines)
+        .Count(line => line.Contains("state transfer: fetching checkpoint", StringComparison.Ordinal));
+}
