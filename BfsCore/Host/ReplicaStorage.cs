@@ -11,7 +11,7 @@ namespace BfsCore.Hosting.Replicas;
 /// process crash loses nothing (pitfall 33); a power failure may lose what was not yet synced. Syncs run on other
 /// threads while the replica continues.
 /// </summary>
-internal sealed class ReplicaStorage : IDisposable
+internal sealed class ReplicaStorage : IPartialSaves, IDisposable
 {
     /// <summary>A failed save is retried with exponential backoff, not at each checkpoint.</summary>
     private const long FirstRetryMillis = 1_000;
@@ -39,6 +39,7 @@ internal sealed class ReplicaStorage : IDisposable
     private VoteLogFile? _votes;
     private Replica? _replica;
     private readonly bool _recovers;
+    private readonly long _maxUnsavedBytes;
     private readonly ILogger _logger;
     private readonly IdleDetector _idle = new();
     private readonly SpaceWatch _space;
@@ -70,6 +71,7 @@ internal sealed class ReplicaStorage : IDisposable
     public ReplicaStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
     {
         (_system, _recovers, _logger, _post) = (host.System, recovers, logger, post);
+        _maxUnsavedBytes = host.MemoryBytes / MemoryPart;
         _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config), new StateFileOptions(
             config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger()));
         Pages.Grower = Grow;
@@ -222,6 +224,27 @@ internal sealed class ReplicaStorage : IDisposable
     /// </summary>
     public bool MustWaitForSave() => _file.IsSaving && _space.NeedsBackpressure;
 
+    /// <summary>A checkpoint on disk is kept while the fetched pages and the copies of what they replace fit.</summary>
+    bool IPartialSaves.IsDue(bool mayReplaceImage) => _space.IsPartialSaveDue && IsTimeToTry
+        && ((_file.IsDisposable && !_file.IsSaving) || _file.IsPartial
+            || (mayReplaceImage && 2 * _file.UnsavedBytes > _maxUnsavedBytes));
+
+    void IPartialSaves.Save()
+    {
+        AwaitSave();
+        if (!_file.IsDisposable)
+        {
+            _logger.LogWarning("the state transfer is too large for the memory, and overwrites the saved checkpoint "
+                + "{Checkpoint}: a quorum of other replicas has a later one", _file.SavedCheckpoint.Value);
+        }
+        Try(() =>
+        {
+            _file.BeginWritingPartial();
+            _post(WriteIncrementally);
+            (_logIsRotating, _idleSince) = (false, null);
+        });
+    }
+
     private bool IsTimeToTry => _system.NowMillis >= _retryMillis;
 
     /// <summary>
@@ -230,7 +253,7 @@ internal sealed class ReplicaStorage : IDisposable
     /// <exception cref="IOException">The unsaved state is too large for that.</exception>
     private void ContinueInMemory()
     {
-        if (_file.UnsavedBytes > GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryPart)
+        if (_file.UnsavedBytes > _maxUnsavedBytes)
         {
             throw new IOException($"the disk is full, and {_file.UnsavedBytes >> 20} MB that are to be saved are too "
                 + "much for the memory: make room on the disk");

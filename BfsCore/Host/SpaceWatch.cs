@@ -1,4 +1,5 @@
 using BfsCore.Hosting.Storage;
+using BfsCore.State;
 
 namespace BfsCore.Hosting.Replicas;
 
@@ -37,6 +38,9 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
 
     /// <summary>It is time to save.</summary>
     public bool IsSaveDue => file.UnsavedBytes + (file.ClearedBytes / ClearedPart) > SaveThresholdBytes || IsLogLong;
+
+    /// <summary>A save's worth of pages waits, beside those of a save in progress.</summary>
+    public bool IsPartialSaveDue => file.State.Dirty.Count * PagedState.PageBytes > SaveThresholdBytes;
 
     /// <summary>It is time to rotate the log.</summary>
     public bool IsLogLong => votes?.Bytes > LongLogFactor * SaveThresholdBytes;

@@ -196,6 +196,13 @@ public sealed class Replica : IServerEngine
         set => _core.Host.UnsavedRoomBytes = value;
     }
 
+    /// <summary>Without it, a state transfer stays in memory until it ends.</summary>
+    internal IPartialSaves? PartialSaves
+    {
+        get => _core.Host.PartialSaves;
+        set => _core.Host.PartialSaves = value;
+    }
+
     /// <summary>The scale of backpressure. Simulations lower it, to reach its limits with little data.</summary>
     internal int CreditUnitBytes
     {

@@ -305,6 +305,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
             CheckpointBecameStable = OnStable,
             HoldsCheckpointsBack = storage.MustWaitForSave,
             UnsavedRoomBytes = storage.UnsavedRoomBytes,
+            PartialSaves = storage,
             CreditUnitBytes = _options.CreditUnitBytes,
             StateDistrusted = storage.OnDistrusted,
             MembersChanged = Disk.KeepMember,
