@@ -5,10 +5,7 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>
-/// The data of one operation: one piece in a Write, several of a file in a WriteParts, or a run of adjoining pieces in
-/// a bulk Write.
-/// </summary>
+/// <summary>The data of one operation: one piece in a Write, or several of a file in a WriteParts.</summary>
 internal sealed class WriteBundle
 {
     /// <summary>Offset and length of one part.</summary>
@@ -22,10 +19,6 @@ internal sealed class WriteBundle
     public OpenFile File => Pieces[0].File;
 
     public bool IsEmpty => Pieces.Count == 0;
-
-    public bool IsBulk => DataBytes > FileLimits.MaxTransferBytes;
-
-    public bool IsOneRange => Pieces.Count == 1 || IsBulk;
 
     /// <summary>In the order of the writes.</summary>
     public List<WritePiece> Pieces { get; } = [];
@@ -45,33 +38,24 @@ internal sealed class WriteBundle
         return true;
     }
 
-    /// <summary>Adds the next piece of a run, which must become <see cref="IsBulk"/>.</summary>
-    public void AddToRun(WritePiece piece)
-    {
-        BfsAssert.That(IsEmpty || piece.Continues(Pieces[^1]));
-        Pieces.Add(piece);
-        DataBytes += piece.DataBytes;
-    }
-
     /// <summary>An upper bound on the arguments after the handle.</summary>
     public int ArgumentBytes => 2 + (Pieces.Count * PartBytes) + DataBytes;
 
     public void WriteArguments(ref WireWriter writer)
     {
-        if (IsOneRange)
+        if (Pieces.Count == 1)
         {
             writer.U64(Pieces[0].Offset);
             writer.U8(Pieces[0].Flags);
+            writer.Bytes(Pieces[0].Data);
+            return;
         }
-        else
+        writer.U8(Pieces[0].Flags);
+        writer.U8((byte)Pieces.Count);
+        foreach (WritePiece piece in Pieces)
         {
-            writer.U8(Pieces[0].Flags);
-            writer.U8((byte)Pieces.Count);
-            foreach (WritePiece piece in Pieces)
-            {
-                writer.U64(piece.Offset);
-                writer.U16((ushort)piece.DataBytes);
-            }
+            writer.U64(piece.Offset);
+            writer.U16((ushort)piece.DataBytes);
         }
         foreach (WritePiece piece in Pieces)
         {
@@ -102,12 +86,6 @@ internal sealed class WriteBundle
             piece.Recycle();
             pool.Push(piece);
         }
-        Clear();
-    }
-
-    /// <summary>Empties the bundle, and leaves the pieces to their owner.</summary>
-    public void Clear()
-    {
         Pieces.Clear();
         DataBytes = 0;
         ReturnBuffer();

@@ -39,9 +39,6 @@ internal sealed class ClientSlot(int n)
     /// <summary>The request goes to all replicas, and the pre-prepare only names it (§5.1.5).</summary>
     public bool IsLarge { get; set; }
 
-    /// <summary>The primary may hold the request for backpressure.</summary>
-    public bool IsPaced => !ReadOnly && OperationBytes >= FlowLimits.LargeBytes;
-
     /// <summary>The request as it stands is signed.</summary>
     public bool Signed { get; set; }
 

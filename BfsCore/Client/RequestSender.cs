@@ -150,10 +150,6 @@ internal sealed class RequestSender
 
     public void OnCompleted(ClientSlot slot, in Digest digest)
     {
-        if (slot.IsPaced)
-        {
-            PostponeQueuedBehind(slot);
-        }
         if (slot.Attempts == 0)
         {
             _timeouts.OnCompleted(slot);
@@ -287,18 +283,6 @@ internal sealed class RequestSender
         for (ulong rest = replicas; rest != 0; rest &= rest - 1)
         {
             _network.SendToReplica(new ReplicaId((ushort)BitOperations.TrailingZeroCount(rest)), message);
-        }
-    }
-
-    /// <summary>Paced requests wait in a queue at the primary, and are not overdue while that moves.</summary>
-    private void PostponeQueuedBehind(ClientSlot completed)
-    {
-        foreach (ClientSlot slot in _slots)
-        {
-            if (slot is { Busy: true, IsPaced: true, AnyReply: false } && slot.SentMicros >= completed.SentMicros)
-            {
-                slot.DeadlineMicros = Math.Max(slot.DeadlineMicros, _timeouts.AfterPause());
-            }
         }
     }
 

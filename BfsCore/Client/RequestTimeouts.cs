@@ -5,10 +5,7 @@ namespace BfsCore.Client;
 /// <summary>The deadlines of a client's requests, from the response times of each kind of request (§5.2).</summary>
 internal sealed class RequestTimeouts(ClusterConfig config, ClientClock clock, IEntropy entropy)
 {
-    private const int PausesAwaited = 3;
-
     private readonly RoundTripEstimate _ordered = new();
-    private readonly RoundTripEstimate _paced = new();
     private readonly RoundTripEstimate _readOnly = new();
     private readonly RoundTripEstimate _durable = new();
     private readonly ResultTimes _results = new(config.N, config.WeakQuorum);
@@ -17,7 +14,7 @@ internal sealed class RequestTimeouts(ClusterConfig config, ClientClock clock, I
     {
         RequestKind.ReadOnly => _readOnly,
         RequestKind.Durable => _durable,
-        _ => slot.IsPaced ? _paced : _ordered,
+        _ => _ordered,
     };
 
     /// <summary>A read's designated replier has sent the result.</summary>
@@ -26,13 +23,9 @@ internal sealed class RequestTimeouts(ClusterConfig config, ClientClock clock, I
     /// <summary>A request has completed without retransmission (Karn's rule).</summary>
     public void OnCompleted(ClientSlot slot) => EstimateFor(slot).Measured(clock.Micros - slot.SentMicros);
 
-    /// <summary>The earliest deadline of a paced request: the primary may pause, and serve others' first.</summary>
-    public long AfterPause() =>
-        clock.Micros + (PausesAwaited * FlowLimits.MaxPauseMicros(config.ViewChangeTimeoutMillis));
-
     /// <param name="toPreferred">Each member of a preferred quorum is needed, so none is awaited for long.</param>
-    public long ForAttempt(ClientSlot slot, bool toPreferred) => Math.Max(slot.IsPaced ? AfterPause() : 0,
-        Deadline(EstimateFor(slot), slot.Attempts, slot.IsLarge, toPreferred));
+    public long ForAttempt(ClientSlot slot, bool toPreferred) =>
+        Deadline(EstimateFor(slot), slot.Attempts, slot.IsLarge, toPreferred);
 
     public long ForRepeatedRead(bool toPreferred) => Deadline(_readOnly, attempts: 0, large: false, toPreferred);
 

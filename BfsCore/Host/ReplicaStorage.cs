@@ -11,7 +11,7 @@ namespace BfsCore.Hosting.Replicas;
 /// process crash loses nothing (pitfall 33); a power failure may lose what was not yet synced. Syncs run on other
 /// threads while the replica continues.
 /// </summary>
-internal sealed class ReplicaStorage : IPartialSaves, IDisposable
+internal sealed class ReplicaStorage : IDisposable
 {
     /// <summary>A failed save is retried with exponential backoff, not at each checkpoint.</summary>
     private const long FirstRetryMillis = 1_000;
@@ -39,7 +39,6 @@ internal sealed class ReplicaStorage : IPartialSaves, IDisposable
     private VoteLogFile? _votes;
     private Replica? _replica;
     private readonly bool _recovers;
-    private readonly long _maxUnsavedBytes;
     private readonly ILogger _logger;
     private readonly IdleDetector _idle = new();
     private readonly SpaceWatch _space;
@@ -71,7 +70,6 @@ internal sealed class ReplicaStorage : IPartialSaves, IDisposable
     public ReplicaStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
     {
         (_system, _recovers, _logger, _post) = (host.System, recovers, logger, post);
-        _maxUnsavedBytes = host.MemoryBytes / MemoryPart;
         _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config), new StateFileOptions(
             config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger()));
         Pages.Grower = Grow;
@@ -213,37 +211,10 @@ internal sealed class ReplicaStorage : IPartialSaves, IDisposable
     }
 
     /// <summary>
-    /// Backpressure: how much more may be written during the save in progress. Without one there is no limit, because
-    /// only further batches lead to the next.
-    /// </summary>
-    public long UnsavedRoomBytes() => _file.IsSaving ? _space.UnsavedRoomBytes : long.MaxValue;
-
-    /// <summary>
-    /// Pacing has not sufficed: so much is unsaved that checkpoints wait for the save in progress. The replicas thus
-    /// order no more than their disks can absorb.
+    /// Backpressure: so much is unsaved that checkpoints wait for the save in progress. The replicas thus order no more
+    /// than their disks can absorb.
     /// </summary>
     public bool MustWaitForSave() => _file.IsSaving && _space.NeedsBackpressure;
-
-    /// <summary>A checkpoint on disk is kept while the fetched pages and the copies of what they replace fit.</summary>
-    bool IPartialSaves.IsDue(bool mayReplaceImage) => _space.IsPartialSaveDue && IsTimeToTry
-        && ((_file.IsDisposable && !_file.IsSaving) || _file.IsPartial
-            || (mayReplaceImage && 2 * _file.UnsavedBytes > _maxUnsavedBytes));
-
-    void IPartialSaves.Save()
-    {
-        AwaitSave();
-        if (!_file.IsDisposable)
-        {
-            _logger.LogWarning("the state transfer is too large for the memory, and overwrites the saved checkpoint "
-                + "{Checkpoint}: a quorum of other replicas has a later one", _file.SavedCheckpoint.Value);
-        }
-        Try(() =>
-        {
-            _file.BeginWritingPartial();
-            _post(WriteIncrementally);
-            (_logIsRotating, _idleSince) = (false, null);
-        });
-    }
 
     private bool IsTimeToTry => _system.NowMillis >= _retryMillis;
 
@@ -253,7 +224,7 @@ internal sealed class ReplicaStorage : IPartialSaves, IDisposable
     /// <exception cref="IOException">The unsaved state is too large for that.</exception>
     private void ContinueInMemory()
     {
-        if (_file.UnsavedBytes > _maxUnsavedBytes)
+        if (_file.UnsavedBytes > GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / MemoryPart)
         {
             throw new IOException($"the disk is full, and {_file.UnsavedBytes >> 20} MB that are to be saved are too "
                 + "much for the memory: make room on the disk");

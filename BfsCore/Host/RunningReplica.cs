@@ -133,8 +133,6 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 {
                     CheckpointBecameStable = _storage.OnStable,
                     HoldsCheckpointsBack = _storage.MustWaitForSave,
-                    UnsavedRoomBytes = _storage.UnsavedRoomBytes,
-                    PartialSaves = _storage,
                     StateTransferred = OnTransferred,
                     DamagedPageFound = OnDamagedPage,
                     StateDistrusted = _storage.OnDistrusted,

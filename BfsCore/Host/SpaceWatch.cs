@@ -1,5 +1,4 @@
 using BfsCore.Hosting.Storage;
-using BfsCore.State;
 
 namespace BfsCore.Hosting.Replicas;
 
@@ -15,9 +14,8 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
 
     private const long MinThresholdBytes = 2 << 20;
 
-    /// <summary>A save starts when 1/n of the free space is unsaved; checkpoints wait at half of it.</summary>
+    /// <summary>A save starts when 1/n of the free space is unsaved; backpressure starts at half of it.</summary>
     private const int UnsavedPart = 16;
-    private const int PacingFactor = 6;
     private const int BackpressureFactor = 8;
     private const int LongLogFactor = 4;
 
@@ -39,15 +37,8 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     /// <summary>It is time to save.</summary>
     public bool IsSaveDue => file.UnsavedBytes + (file.ClearedBytes / ClearedPart) > SaveThresholdBytes || IsLogLong;
 
-    /// <summary>A save's worth of pages waits, beside those of a save in progress.</summary>
-    public bool IsPartialSaveDue => file.State.Dirty.Count * PagedState.PageBytes > SaveThresholdBytes;
-
     /// <summary>It is time to rotate the log.</summary>
     public bool IsLogLong => votes?.Bytes > LongLogFactor * SaveThresholdBytes;
-
-    /// <summary>How much more may be unsaved before large requests slow down for the save in progress.</summary>
-    public long UnsavedRoomBytes =>
-        (PacingFactor * SaveThresholdBytes) - Math.Max(file.UnsavedBytes, votes?.Bytes ?? 0);
 
     /// <summary>So much is unsaved that checkpoints must wait for the save in progress.</summary>
     public bool NeedsBackpressure =>

@@ -38,8 +38,7 @@ internal sealed class StateConfig(ClusterDirectory directory, ReplicaId id)
                 ?? files.FirstMismatch(config);
         }
         if (ContradictionOfCopy(config, copy) is { } problem
-            // Even where nobody lies, one other replica may be a blank one with the same mistake.
-            && Confirmations(config, await AskAsync(config).ConfigureAwait(false)) <= config.F)
+            && !OthersConfirm(config, await AskAsync(config).ConfigureAwait(false)))
         {
             return problem;
         }
@@ -139,14 +138,14 @@ internal sealed class StateConfig(ClusterDirectory directory, ReplicaId id)
                 .Select(r => (r.Index, r.Item!.Fixed))];
     }
 
-    private static int Confirmations(ClusterConfig config,
+    private static bool OthersConfirm(ClusterConfig config,
         (int Id, IReadOnlyDictionary<string, string> Fields)[] others) =>
-        others.Count(other => !Differing(SettingsReport.Of(config).Fixed, other.Fields).Any());
+        others.Count(other => !Differing(SettingsReport.Of(config).Fixed, other.Fields).Any()) >= config.WeakQuorum;
 
     private string? ContradictionOfOthers(ClusterConfig config,
         (int Id, IReadOnlyDictionary<string, string> Fields)[] others)
     {
-        if (Confirmations(config, others) >= config.WeakQuorum)
+        if (others.Length < config.WeakQuorum || OthersConfirm(config, others))
         {
             return null;
         }

@@ -6,9 +6,6 @@ namespace BfsCore.Hosting.Storage;
 internal sealed record StorageHost(IStorageSystem System, string Directory, Func<long> FreeBytes,
     long SaveAfterBytes = StateFile.LargeBytes)
 {
-    /// <summary>The memory that this process may use.</summary>
-    public long MemoryBytes { get; init; } = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-
     /// <summary>The replica's directory on this machine.</summary>
     public static StorageHost Of(ClusterDirectory directory, ClusterConfig config, ReplicaId id) =>
         new(SystemStorage.Instance, directory.Replica(id), () => new HostSpace(directory, config, id).FreeBytes);

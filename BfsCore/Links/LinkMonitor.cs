@@ -27,9 +27,8 @@ internal interface ILinkMonitor
     long MicrosSinceDelivery(ReplicaId replica, int slot);
 }
 
-/// <summary>What holds for the links to f+1 replicas: f that lie, or are slow or down, cannot cause it.</summary>
-/// <param name="blocking">f+1: every quorum includes one of so many.</param>
-internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int blocking)
+/// <summary>What holds for the links to f+1 replicas, and so for a correct one: f liars cannot cause it.</summary>
+internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
 {
     /// <summary>64 KB at 1 Mbit/s.</summary>
     private const long SlowestTransferMicros = 500_000;
@@ -41,13 +40,13 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int blocking)
 
     /// <returns>Null if the network monitors no links.</returns>
     public static LinkSurvey? Of(INetwork network, ClusterConfig config) =>
-        network is ILinkMonitor { MonitorsLinks: true } monitor ? new(monitor, config.N, config.F + 1) : null;
+        network is ILinkMonitor { MonitorsLinks: true } monitor ? new(monitor, config.N, config.WeakQuorum) : null;
 
     public LinkState this[int replica] => monitor.StateOf(new ReplicaId(replica));
 
-    public bool AreBacklogged => Count(static link => link.BacklogBytes > 0) >= blocking;
+    public bool AreBacklogged => Count(static link => link.BacklogBytes > 0) >= weakQuorum;
 
-    public bool AreQueueing => Count(static link => link.IsQueueing) >= blocking;
+    public bool AreQueueing => Count(static link => link.IsQueueing) >= weakQuorum;
 
     /// <summary>The least time that 64 KB take from f+1 replicas; zero while fewer have sent large messages.</summary>
     public long TransferMicros
@@ -59,7 +58,7 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int blocking)
                 _values[i] = this[i].TransferMicros;
             }
             Array.Sort(_values);
-            return _values[n - blocking];
+            return _values[n - weakQuorum];
         }
     }
 
@@ -84,7 +83,7 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int blocking)
             _values[i] = MicrosSinceDelivery(i, slot);
         }
         Array.Sort(_values);
-        return _values[blocking - 1];
+        return _values[weakQuorum - 1];
     }
 
     private int Count(Func<LinkState, bool> condition)

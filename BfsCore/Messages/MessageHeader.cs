@@ -58,9 +58,6 @@ public enum MessageTag : ushort
 
     /// <summary>A client reports what it has seen replicas do wrong.</summary>
     Report = 27,
-
-    /// <summary>How many more bytes of large requests the sender can take.</summary>
-    Credit = 28,
 }
 
 /// <summary>

@@ -27,14 +27,9 @@ internal sealed class ReplicaComponents
 
         // Requests
         PendingRequests pending = Pending = new(core);
-        RequestRelay relay = Relay = new(core, pending);
+        var relay = new RequestRelay(core, pending);
         var replies = new ReplySender(core, machine);
         Authenticator = new(core, pending, replies);
-
-        // Flow
-        var traffic = new LargeTraffic(config);
-        Credits = new(core, traffic);
-        var pacer = new Pacer(core, traffic, Credits);
 
         // Ordering
         var time = new AgreedTime(core.Peers);
@@ -42,7 +37,7 @@ internal sealed class ReplicaComponents
         AwaitingKeys = new(core, Authenticator);
         Bodies = new(core, machine);
         Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies);
-        Proposer = new(core, machine, pending, Authenticator, time, Agreement, pacer);
+        Proposer = new(core, machine, pending, Authenticator, time, Agreement);
         var reproposals = new Reproposals(core, machine, pending, Authenticator, sets, oldBatches, Proposer);
         Decided = new(core, oldBatches, batches, Agreement);
 
@@ -57,7 +52,6 @@ internal sealed class ReplicaComponents
         var diskReports = new DiskReports(core, disk);
         Durable = new(core, machine, leases, replies, disk, Mark, diskReports);
         Sync = new(core, machine, disk, Mark, diskReports, Durable);
-        CreditSender = new(core, machine, disk, traffic, Credits, pacer);
 
         // SystemOperations
         var systemRequests = new SystemRequests(core, pending, relay);
@@ -88,9 +82,8 @@ internal sealed class ReplicaComponents
         Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer);
 
         // Execution
-        var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system, Credits);
-        Executor = new(core, pages, machine, retained, batches, disk, Mark, reads, requests, Checkpoints, Scrubber,
-            Credits);
+        var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system);
+        Executor = new(core, pages, machine, retained, batches, disk, Mark, reads, requests, Checkpoints, Scrubber);
         CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor);
 
         // ViewChange
@@ -133,7 +126,7 @@ internal sealed class ReplicaComponents
             new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender));
         PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, sender);
         StatusTimer = new(core, machine, relay, Decided, Backlog, Schedule, Status, Transfers, OwnViewChange,
-            pendingStatus, Bodies);
+            pendingStatus);
     }
 
     // The components that inputs reach, or that the facade reports on.
@@ -142,11 +135,8 @@ internal sealed class ReplicaComponents
     public Members Members { get; }
     public StateMachine Machine { get; }
     public PendingRequests Pending { get; }
-    public RequestRelay Relay { get; }
     public RequestAuthenticator Authenticator { get; }
     public RequestsAwaitingKeys AwaitingKeys { get; }
-    public Credits Credits { get; }
-    public CreditSender CreditSender { get; }
     public MissingBodies Bodies { get; }
     public Agreement Agreement { get; }
     public Proposer Proposer { get; }

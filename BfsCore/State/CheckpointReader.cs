@@ -75,36 +75,22 @@ internal sealed unsafe class CheckpointReader(PageMemory memory, PartitionTree t
         return memory.Image!.TryRead(page, content) && PartitionTree.PageDigest(content) == digest;
     }
 
-    /// <summary>
-    /// The index of the first damaged page among at most <see cref="PageDigests.Batch"/>, or -1. Skips pages that are
-    /// cleared lazily: they would have to be read from the disk, and are about to become holes.
-    /// </summary>
+    /// <summary>The index of the first damaged page among at most <see cref="PageDigests.Batch"/>, or -1.</summary>
     public int FirstDamaged(ReadOnlySpan<long> pages)
     {
-        Span<long> unmodified = stackalloc long[PageDigests.Batch];
-        int count = 0;
         for (int i = 0; i < pages.Length; i++)
         {
-            if (unsaved.IsCleared(pages[i]))
-            {
-                continue;
-            }
             verifier?.Verify(pages[i]);
             if (memory.HasDamageIn(pages[i], 1))
             {
                 return i;
             }
-            if (!epoch.IsModified(pages[i]))
-            {
-                unmodified[count++] = pages[i];
-            }
         }
         Span<Digest> digests = stackalloc Digest[PageDigests.Batch];
-        PageDigests.Of(in *memory.Start, unmodified[..count], digests[..count]);
-        for (int i = 0, next = 0; i < pages.Length; i++)
+        PageDigests.Of(in *memory.Start, pages, digests[..pages.Length]);
+        for (int i = 0; i < pages.Length; i++)
         {
-            if (!unsaved.IsCleared(pages[i]) && (epoch.IsModified(pages[i])
-                ? !IsIntact(pages[i]) : digests[next++] != tree[tree.PageLevel, pages[i]]))
+            if (epoch.IsModified(pages[i]) ? !IsIntact(pages[i]) : digests[i] != tree[tree.PageLevel, pages[i]])
             {
                 return i;
             }

@@ -353,9 +353,6 @@ public sealed unsafe class PagedState : IDisposable
         _epoch.SetDigest(page, digest);
     }
 
-    /// <inheritdoc cref="StateRepair.KeepInstalled"/>
-    internal void KeepInstalled() => _repair.KeepInstalled();
-
     /// <summary>The digest of a page's current content, which must be known.</summary>
     internal Digest CurrentPageDigest(long page)
     {

@@ -35,19 +35,6 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
         return IsTrusted;
     }
 
-    /// <summary>
-    /// Makes the pages that a transfer has installed so far part of the newest checkpoint, which can then be saved but
-    /// not trusted. What they replaced is released.
-    /// </summary>
-    public void KeepInstalled()
-    {
-        checkpoints.FinishPinnedRead();
-        checkpoints.DiscardBefore(LastCheckpoint);
-        hasher.HashModified(checkpoints.Newest);
-        checkpoints.AmendNewest();
-        IsTrusted = false;
-    }
-
     /// <returns>How many pages did not match their digests.</returns>
     public long RehashAll()
     {
@@ -79,8 +66,6 @@ internal sealed class StateRepair(PageMemory memory, PartitionTree tree, TreeHas
         unsaved.Materialize(page);
         IsTrusted = false;
         hasher.RehashPath(page);
-        // Its digest on disk is another.
-        unsaved.Dirty.Add(page);
     }
 
     public void RehashDamaged()

@@ -45,36 +45,18 @@ public sealed unsafe partial class StateFile
     internal void BeginWriting(SeqNum stable, bool cleanStop = false)
     {
         // Saving a damaged state would give it a valid digest.
-        BfsAssert.That(State.IsTrusted && stable >= SavedCheckpoint);
-        BeginWriting(stable, cleanStop, isPartial: false);
-    }
-
-    /// <summary>
-    /// The same for what a state transfer has installed so far (<see cref="PagedState.KeepInstalled"/>). From now on
-    /// the image holds no checkpoint, and a start discards it, until a checkpoint has been saved.
-    /// </summary>
-    internal void BeginWritingPartial() => BeginWriting(State.LastCheckpoint, cleanStop: false, isPartial: true);
-
-    private void BeginWriting(SeqNum stable, bool cleanStop, bool isPartial)
-    {
-        BfsAssert.That(!IsSaving && State.HasCheckpoint(stable));
+        BfsAssert.That(State.IsTrusted && !IsSaving);
+        BfsAssert.That(State.HasCheckpoint(stable) && stable >= SavedCheckpoint);
         StateMeta target = _meta with
         {
             Checkpoint = stable,
             Root = State.CheckpointDigest(stable),
             CleanStop = cleanStop,
             Used = State.EndOfUse(stable),
-            IsPartial = isPartial,
         };
         try
         {
             FinishPending();
-            if (isPartial)
-            {
-                // Before the journal, which a start would replay as if it led to a checkpoint.
-                SpendReserve(null, () => WriteMeta(_meta with { IsPartial = true }));
-                _meta = _meta with { IsPartial = true };
-            }
         }
         catch (IOException e)
         {

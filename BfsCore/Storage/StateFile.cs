@@ -93,13 +93,7 @@ public sealed unsafe partial class StateFile : IDisposable
     public long PagesChecked { get; private set; }
 
     /// <summary>The checkpoint that the image on disk holds.</summary>
-    public SeqNum SavedCheckpoint => _meta.IsPartial ? default : _meta.Checkpoint;
-
-    /// <inheritdoc cref="StateMeta.IsPartial"/>
-    internal bool IsPartial => _meta.IsPartial;
-
-    /// <summary>The image holds the initial state or a part of a state transfer: nothing that could be lost.</summary>
-    internal bool IsDisposable => _meta.IsPartial || (_meta.Checkpoint.Value == 0 && _meta == _written);
+    public SeqNum SavedCheckpoint => _meta.Checkpoint;
 
     /// <summary>Bytes modified in memory since the last completed save.</summary>
     public long UnsavedBytes => (State.Dirty.Count + State.Saving.Count - State.ClearedPages) * PagedState.PageBytes;
@@ -151,14 +145,9 @@ public sealed unsafe partial class StateFile : IDisposable
     {
         BfsAssert.That(sizeBytes > 0 && sizeBytes % PagedState.PageBytes == 0);
         byte[] metaBytes = disk.ReadMeta();
-        RefuseLaterVersion(metaBytes);
-        if (StateMeta.MarksPartial(metaBytes))
-        {
-            DiscardPartial(disk);
-            metaBytes = [];
-        }
         StateMeta? written = StateMeta.Decode(metaBytes);
         StateMeta? found = written;
+        RefuseLaterVersion(metaBytes);
         RefuseForeignState(found, sizeBytes, options.Cluster);
         TreeLayout layout = found?.Layout ?? GuessLayout(disk, sizeBytes);
         long pages = layout.Pages;
@@ -238,17 +227,6 @@ public sealed unsafe partial class StateFile : IDisposable
             throw new StateFileException($"the saved state is of version {version}, and this release of BFS reads up "
                 + $"to {StateMeta.Version}: start the replica with the release that saved it, or a later one");
         }
-    }
-
-    /// <summary>Empties the files of an interrupted state transfer; state.meta, which marks them, last.</summary>
-    private static void DiscardPartial(IStateDisk disk)
-    {
-        foreach (StatePart part in (ReadOnlySpan<StatePart>)[StatePart.Journal, StatePart.Digests, StatePart.Image])
-        {
-            disk.Resize(part, 0);
-            disk.Sync(part);
-        }
-        disk.ReplaceMeta([]);
     }
 
     /// <summary>Refuses intact files of another size or cluster, without touching them.</summary>

@@ -26,7 +26,6 @@ internal readonly record struct StateMeta(
     private const int UsedOffset = 96;
     private const int GrownFromOffset = 104;
     private const int ChecksumBytes = 32;
-    private const uint PartialFlags = 2;
     private const int FormatWithCluster = 2;
     private const int FormatWithUsed = 3;
     private const int FormatWithGrowth = 4;
@@ -42,11 +41,6 @@ internal readonly record struct StateMeta(
 
     public TreeLayout Layout => new(Pages, FoundingPages);
 
-    /// <summary>
-    /// The image holds a part of a state transfer, and no checkpoint. Such metadata does not decode, in any release.
-    /// </summary>
-    public bool IsPartial { get; init; }
-
     /// <summary>Zero unless the state has grown.</summary>
     private long GrownFrom { get; init; }
 
@@ -61,7 +55,7 @@ internal readonly record struct StateMeta(
         var bytes = new byte[SizesBytes[format - 1]];
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, Magic);
         BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(8), (uint)format);
-        BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(12), IsPartial ? PartialFlags : CleanStop ? 1u : 0u);
+        BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(12), CleanStop ? 1u : 0u);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(16), Pages);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(24), Checkpoint.Value);
         Root.Write(bytes.AsSpan(32));
@@ -90,11 +84,6 @@ internal readonly record struct StateMeta(
         return checksum.SequenceEqual(bytes[^ChecksumBytes..])
             ? BinaryPrimitives.ReadUInt32LittleEndian(bytes[8..]) : 0;
     }
-
-    /// <summary>Whether the bytes are intact metadata with <see cref="IsPartial"/>.</summary>
-    public static bool MarksPartial(ReadOnlySpan<byte> bytes) =>
-        VersionOf(bytes) != 0 && bytes.Length >= 16 + ChecksumBytes
-        && BinaryPrimitives.ReadUInt32LittleEndian(bytes[12..]) == PartialFlags;
 
     /// <summary>Null if the bytes are not metadata that this build understands.</summary>
     public static StateMeta? Decode(ReadOnlySpan<byte> bytes)

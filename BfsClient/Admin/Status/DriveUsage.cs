@@ -13,13 +13,12 @@ internal sealed record DriveUsage(long SizeBytes, long UsedBytes, long Available
     public long FreeBytes => SizeBytes - UsedBytes;
 
     /// <summary>
-    /// Each figure is the lowest after ignoring as many as may lie: a correct replica claims at most that, and in a
-    /// quorum one claims at least that.
+    /// Each figure is the (f+1)-th lowest: a correct replica claims at most that, and of 2f+1 one claims at least that.
     /// </summary>
-    /// <returns>Null if all claims may be lies.</returns>
-    public static DriveUsage? Of(IReadOnlyList<ServiceUsage> claims, int liars)
+    /// <returns>Null with at most f claims.</returns>
+    public static DriveUsage? Of(IReadOnlyList<ServiceUsage> claims, int f)
     {
-        if (claims.Count <= liars)
+        if (claims.Count <= f)
         {
             return null;
         }
@@ -29,6 +28,6 @@ internal sealed record DriveUsage(long SizeBytes, long UsedBytes, long Available
             inodes - Agreed(u => u.FreeInodes, inodes));
 
         long Agreed(Func<ServiceUsage, long> figure, long max) =>
-            Math.Clamp(claims.Select(figure).Order().ElementAt(liars), 0, max);
+            Math.Clamp(claims.Select(figure).Order().ElementAt(f), 0, max);
     }
 }

@@ -34,7 +34,6 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
     private const int GiveUpTimeouts = 60;
 
     private readonly FetchSources _sources = new(core.N);
-    private readonly PartialStates _partial = new(core, pages, machine);
     private readonly long[] _answeredMicros = new long[core.N];
     private StateTransfer? _transfer;
     private long _startMicros;
@@ -55,9 +54,6 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
     public bool IsOvertakenBy(SeqNum checkpoint, in Digest digest) => _transfer is null
         || checkpoint > _transfer.Checkpoint || (checkpoint == _transfer.Checkpoint && digest != _transfer.Root)
         || (checkpoint < _transfer.Checkpoint && IsStalled);
-
-    /// <summary>The state was damaged or wrong before the transfer, not just old.</summary>
-    public bool IsRepair => _partial.IsRepair;
 
     /// <summary>Pages that were fetched so far.</summary>
     public long Pages => _transfer?.PagesInstalled ?? 0;
@@ -89,7 +85,6 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
     private void Begin(StateTransfer transfer)
     {
         _transfer = transfer;
-        transfer.TrySave = () => _partial.TrySave(_holders);
         machine.BeginReplacement();
         _holders = 0;
         _sources.Reset();
@@ -231,8 +226,7 @@ internal sealed class StateFetch(ReplicaCore core, PagedState pages, StateMachin
         _transfer = null;
         DeadlineMicros = long.MaxValue;
         report = new StateTransferReport(transfer.Checkpoint, transfer.PagesInstalled, transfer.PagesCleared,
-            Repaired: IsRepair, core.NowMicros - _startMicros);
-        _partial.OnTransferEnded();
+            Repaired: machine.Diverged, core.NowMicros - _startMicros);
         core.Counters.PagesFetched += transfer.PagesInstalled;
         core.Counters.PagesCleared += transfer.PagesCleared;
         return true;

@@ -105,9 +105,6 @@ public sealed class StateTransfer
     public StateTransfer Again() =>
         new(_pages, Checkpoint, Root) { PagesInstalled = PagesInstalled, PagesCleared = PagesCleared };
 
-    /// <summary>Called after each page; true if it has called <see cref="PagedState.KeepInstalled"/>.</summary>
-    internal Func<bool>? TrySave { get; set; }
-
     public SeqNum Checkpoint { get; }
     public Digest Root { get; }
 
@@ -308,11 +305,6 @@ public sealed class StateTransfer
     private void Install(long page, ReadOnlySpan<byte> content, in Digest digest)
     {
         _pages.InstallPage(page, content, digest);
-        if (TrySave?.Invoke() == true)
-        {
-            _above.Clear();
-            return;
-        }
         long index = page;
         for (int depth = _pageDepth - 1; depth >= TopDepth; depth--)
         {

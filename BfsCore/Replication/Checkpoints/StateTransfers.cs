@@ -37,7 +37,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
         {
             Prepare();
         }
-        core.Events.StateTransferStarted(seq, repair: fetch.IsRepair);
+        core.Events.StateTransferStarted(seq, repair: machine.Diverged);
         fetch.Begin(seq, digest);
         InstallIfComplete();
     }

@@ -14,8 +14,5 @@ internal sealed class HostCallbacks
     public Action? StateDistrusted { get; set; }
     public Action<MemberChange>? MembersChanged { get; set; }
     public Func<bool> HoldsCheckpointsBack { get; set; } = () => false;
-    public Func<long> UnsavedRoomBytes { get; set; } = () => long.MaxValue;
-    public IPartialSaves? PartialSaves { get; set; }
-    public int CreditUnitBytes { get; set; } = FlowLimits.UnitBytes;
     public bool ServiceGrows { get; set; } = true;
 }

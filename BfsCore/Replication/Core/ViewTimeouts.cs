@@ -86,7 +86,7 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     /// The timeout, derived from measured response times: between a quarter and all of the configured timeout, and
     /// doubled for each view without progress.
     /// </summary>
-    public long TimeoutMicros
+    private long TimeoutMicros
     {
         get
         {
@@ -104,9 +104,6 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
 
     /// <summary>Records the execution of an ordered request.</summary>
     public void Executed(int client, int operationBytes) => _watch.Executed(operationBytes, client);
-
-    /// <inheritdoc cref="PrimaryWatch.Paced"/>
-    public void Paced(long bytes) => _watch.Paced(bytes);
 
     /// <summary>Records a client's complaint, and how long this replica saw its request wait for the primary.</summary>
     public void Complained(int client, long nowMicros, long waitedMicros) =>

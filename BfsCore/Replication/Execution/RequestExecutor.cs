@@ -4,7 +4,7 @@ namespace BfsCore.Replication;
 
 /// <summary>Executes one request of a batch, exactly once, and replies (§2.3.3).</summary>
 internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, LeaseTable leases,
-    PendingRequests pending, ReplySender replies, DurableReplies durable, SystemOperations system, Credits credits)
+    PendingRequests pending, ReplySender replies, DurableReplies durable, SystemOperations system)
 {
     public void Execute(LogEntry entry, int requester, in Request request, long timeNanos, bool tentative)
     {
@@ -62,14 +62,13 @@ internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, Le
 
     /// <summary>
     /// A retransmission counts against the primary if the request spent most of its time waiting for a proposal that
-    /// the window and the credits allowed.
+    /// the window allowed.
     /// </summary>
     private void NoteComplaint(LogEntry entry, StoredRequest request)
     {
         long windowOpenMicros = core.Log.Find(entry.Seq - core.Settings.WindowSize)?.ExecutedMicros ?? 0;
         long waited = entry.PrePreparedMicros - Math.Max(request.ArrivedMicros, windowOpenMicros);
-        if (waited > 2 * (core.NowMicros - entry.PrePreparedMicros)
-            && !(LargeTraffic.IsLarge(request) && credits.WasQuorumShort))
+        if (waited > 2 * (core.NowMicros - entry.PrePreparedMicros))
         {
             core.Timeouts.Complained(request.ClientIndex, core.NowMicros, waited);
         }

@@ -15,15 +15,7 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     private const long LongWaitMicros = 64_000;
     private const int LongWaitPartOfLog = 8;
 
-    /// <summary>A backup that keeps executing lags only by what is queued for it, up to half of the log.</summary>
-    private const int LaggingPartOfLog = 2;
-
     public long DeadlineMicros { get; private set; } = long.MaxValue;
-
-    /// <summary>The next batch to execute lacks a request that is probably queued for this replica.</summary>
-    public bool IsNextOnItsWay =>
-        core.EntryInView(machine.LastExecuted.Next) is { HasPrePrepare: true, Complete: false } entry
-        && OthersProceed(entry);
 
     public void Watch(LogEntry entry)
     {
@@ -68,11 +60,6 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     /// <summary>The batch prepares without this replica, whose path from the client is slower.</summary>
     private bool OthersProceed(LogEntry entry) =>
         entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary) >= core.Quorums.Prepares(entry.Anew)
-        && (IsRecent(entry, entry.MissingSinceMicros, LongWaitPartOfLog)
-            || (core.Log.Find(machine.LastExecuted) is { } last
-                && IsRecent(entry, last.ExecutedMicros, LaggingPartOfLog)));
-
-    private bool IsRecent(LogEntry entry, long sinceMicros, int partOfLog) =>
-        core.NowMicros < sinceMicros + LongWaitMicros
-        && core.Log.Find(entry.Seq + (core.Config.LogSize / partOfLog)) is not { HasPrePrepare: true };
+        && core.NowMicros < entry.MissingSinceMicros + LongWaitMicros
+        && core.Log.Find(entry.Seq + (core.Config.LogSize / LongWaitPartOfLog)) is not { HasPrePrepare: true };
 }

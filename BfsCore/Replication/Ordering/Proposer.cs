@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 
 /// <summary>The primary's side of ordering: puts waiting requests into batches and proposes them (§5.1.4).</summary>
 internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRequests pending,
-    RequestAuthenticator authenticator, AgreedTime time, Agreement agreement, Pacer pacer)
+    RequestAuthenticator authenticator, AgreedTime time, Agreement agreement)
 {
     /// <summary>Most bytes of separately transmitted requests in one batch; bounds what the log holds.</summary>
     private const int MaxSeparateBytes = 512 * 1024;
@@ -21,20 +21,6 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
     private readonly int[] _itemsOfClient = new int[core.Config.RequesterCount];
     private readonly BatchDigest _digest = new(core.Config);
     private int _separateBytes = MaxSeparateBytes;
-
-    /// <summary>The last batch of large requests took signed ones first.</summary>
-    private bool _preferredSigned;
-
-    /// <summary>When the large request arrived that was ordered last.</summary>
-    private long _largeArrivedMicros;
-
-    /// <summary>Which large requests the next batch may take.</summary>
-    private enum Admitted
-    {
-        None,
-        Signed,
-        All,
-    }
 
     /// <summary>Through this number the primary proposes null batches, though no backup insists.</summary>
     private SeqNum _nullOffered;
@@ -143,7 +129,6 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
                 continue;
             }
             long due = request.OrderableMicros == 0 ? 0 : request.OrderableMicros + MissingBodies.WaitMicros;
-            due = due <= core.NowMicros && LargeTraffic.IsLarge(request) ? pacer.NextDueMicros() : due;
             if (due <= core.NowMicros)
             {
                 return true;
@@ -164,13 +149,12 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         BatchBuilder batch = BeginNext();
         int max = core.Config.MaxBatchRequests, share = Math.Max(1, max / ShareOfBatch);
         Array.Clear(_itemsOfClient);
-        Admitted large = AdmitLarge();
-        Fill(ref batch, pending.Suspects, share, int.MaxValue, ShareOfBatch, large);
+        Fill(ref batch, pending.Suspects, share, int.MaxValue, ShareOfBatch);
         if (pending.Queue.UnorderedCount > max - batch.Entry.ItemCount)
         {
-            Fill(ref batch, pending.Queue, max, share, 1, large);
+            Fill(ref batch, pending.Queue, max, share, 1);
         }
-        Fill(ref batch, pending.Queue, max, int.MaxValue, 1, large);
+        Fill(ref batch, pending.Queue, max, int.MaxValue, 1);
         if (batch.Entry.ItemCount == 0)
         {
             // None of the waiting requests may be ordered.
@@ -180,44 +164,17 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         Send(ref batch, PrePrepareFlags.None);
     }
 
-    /// <summary>
-    /// Backups time a signed request, however long the queue before it. So while large requests are paced, every other
-    /// batch of them takes only signed ones.
-    /// </summary>
-    private Admitted AdmitLarge()
-    {
-        bool waits = false, signed = false;
-        for (int i = 0; i < 2; i++)
-        {
-            for (StoredRequest? request = (i == 0 ? pending.Queue : pending.Suspects).FirstUnordered;
-                request is not null; request = request.Next)
-            {
-                bool counts =
-                    !request.Ordered && LargeTraffic.IsLarge(request) && request.OrderableMicros <= core.NowMicros;
-                (waits, signed) = (waits || counts, signed || (counts && request.Signed));
-            }
-        }
-        if (!waits || pacer.NextDueMicros() > core.NowMicros)
-        {
-            return Admitted.None;
-        }
-        _preferredSigned = signed && !_preferredSigned && pacer.HasHeld;
-        return _preferredSigned ? Admitted.Signed : Admitted.All;
-    }
-
     /// <summary>Adds requests in order of arrival while there is room. One always fits an empty batch.</summary>
     /// <param name="maxOfClient">Skips the requests of a client that has so many in the batch.</param>
     /// <param name="part">Fills at most one part in so many of the bytes.</param>
-    private void Fill(ref BatchBuilder batch, RequestQueue queue, int maxItems, int maxOfClient, int part,
-        Admitted large)
+    private void Fill(ref BatchBuilder batch, RequestQueue queue, int maxItems, int maxOfClient, int part)
     {
         StoredRequest? next = queue.FirstUnordered;
         while (next is { } request && batch.Entry.ItemCount < maxItems)
         {
             next = request.Next;
             if (request.Ordered || _itemsOfClient[request.ClientIndex] >= maxOfClient
-                || request.OrderableMicros > core.NowMicros
-                || (LargeTraffic.IsLarge(request) && large < (request.Signed ? Admitted.Signed : Admitted.All)))
+                || request.OrderableMicros > core.NowMicros)
             {
                 continue;
             }
@@ -235,7 +192,6 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
                 return;
             }
             _itemsOfClient[request.ClientIndex]++;
-            _largeArrivedMicros = LargeTraffic.IsLarge(request) ? request.ArrivedMicros : _largeArrivedMicros;
             Add(ref batch, request);
             queue.MarkOrdered(request);
         }
@@ -262,7 +218,6 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         entry.SetPrePrepare(size, digest, timeNanos);
         (entry.Anew, entry.PrePrepared) = (flags == PrePrepareFlags.Anew, true);
         core.Outbox.Authenticate(message[..size], PrePrepare.HeaderBytes);
-        pacer.OnProposed(entry, _largeArrivedMicros);
         core.Voter.Cast(Ballot.Proposal, entry);
         agreement.Advance(entry);
     }

@@ -24,7 +24,7 @@ internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, PendingR
         ViewChangeReason reason = core.Timeouts.Tick(progress, core.NowMicros, _firstIsProven, out bool anotherFirst);
         if (anotherFirst)
         {
-            relay.OnAnotherFirst();
+            relay.SendFirst();
         }
         if (reason != ViewChangeReason.None)
         {

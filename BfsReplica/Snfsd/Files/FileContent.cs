@@ -1,4 +1,3 @@
-using BfsCore.FileProtocol;
 using BfsCore.State;
 
 namespace BfsReplica.Snfsd;
@@ -104,14 +103,12 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
         }
         MoveToBlocks(ref inode);
         inode.Size = Math.Max(inode.Size, end);
-        bool replaces = data.Length > FileLimits.MaxTransferBytes && HasSpaceToReplace(inode, data.Length);
         while (data.Length > 0)
         {
             int within = (int)(offset % Volume.BlockBytes);
             int length = Math.Min(Volume.BlockBytes - within, data.Length);
-            long index = (long)(offset / Volume.BlockBytes);
-            long block = replaces && length == Volume.BlockBytes ? MapOf(inode).Replace(ref inode, index)
-                : MapOf(inode).FindOrAdd(ref inode, index, clear: length < Volume.BlockBytes);
+            long block = MapOf(inode).FindOrAdd(ref inode, (long)(offset / Volume.BlockBytes),
+                clear: length < Volume.BlockBytes);
             if (length == Volume.BlockBytes)
             {
                 volume.SetBlock(block, data[..length]);
@@ -123,17 +120,6 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
             data = data[length..];
             offset += (ulong)length;
         }
-    }
-
-    /// <summary>
-    /// Whether all blocks of a bulk write could be new without touching a reserve. On the replicas' disks too, which
-    /// keep a freed block until the next save.
-    /// </summary>
-    private bool HasSpaceToReplace(in Inode inode, int length)
-    {
-        long blocks = (length / Volume.BlockBytes) + (2 * BlockMap.MaxIndirect) + 2;
-        return volume.Space.BlocksAvailable >= blocks && volume.Zones.FreeInNext(MapOf(inode).Reach)
-            >= blocks + Volume.ReservedBlocks + volume.Space.BlocksForNames;
     }
 
     /// <summary>Copies one target block at a time. A hole stays where the source has one too.</summary>

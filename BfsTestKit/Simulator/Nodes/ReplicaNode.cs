@@ -304,9 +304,6 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         {
             CheckpointBecameStable = OnStable,
             HoldsCheckpointsBack = storage.MustWaitForSave,
-            UnsavedRoomBytes = storage.UnsavedRoomBytes,
-            PartialSaves = storage,
-            CreditUnitBytes = _options.CreditUnitBytes,
             StateDistrusted = storage.OnDistrusted,
             MembersChanged = Disk.KeepMember,
             DamagedPageFound = page =>

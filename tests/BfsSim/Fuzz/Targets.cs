@@ -31,7 +31,6 @@ internal static class Parsers
             }
         }
         sum += Vote.TryParse(m, MessageTag.Prepare, config.Format, out Vote vote) ? vote.Authenticator.Length : 0;
-        sum += Credit.TryParse(m, config.Format, out Credit credit) ? credit.Authenticator.Length : 0;
         sum += Checkpoint.TryParse(m, config.Format, out Checkpoint checkpoint) ? checkpoint.Authenticator.Length : 0;
         sum += StatusActive.TryParse(m, config.LogSize, config.Format, out StatusActive status)
             ? Walk(status, config) : 0;
@@ -117,7 +116,7 @@ internal sealed class TransportTarget(SimRandom random)
         if (Fragment.Is(datagram))
         {
             ReadOnlySpan<byte> whole = _reassembler.Add(datagram, new SourceAddress((ulong)source));
-            SimulationException.Require(whole.Length <= BulkLimits.MaxMessageBytes, "too long when reassembled");
+            SimulationException.Require(whole.Length <= Limits.MaxMessageBytes, "a reassembled message is too long");
         }
         if (Bundle.Is(datagram))
         {

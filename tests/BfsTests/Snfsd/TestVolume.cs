@@ -1,4 +1,3 @@
-using System.Buffers;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.State;
@@ -115,8 +114,7 @@ internal sealed class TestVolume : IDisposable
     /// <summary>The bytes of an operation.</summary>
     public static byte[] Operation(FileOp op, WriteArguments write, uint uid = 0, uint gid = 0, params uint[] groups)
     {
-        byte[] buffer = ArrayPool<byte>.Shared.Rent(BulkLimits.MaxMessageBytes);
-        buffer.AsSpan(0, Limits.MaxOperationBytes).Clear();
+        byte[] buffer = new byte[Limits.MaxOperationBytes];
         var writer = new WireWriter(buffer);
         writer.U16((ushort)op);
         writer.U16((ushort)groups.Length);
@@ -127,9 +125,7 @@ internal sealed class TestVolume : IDisposable
             writer.U32(group);
         }
         write(ref writer);
-        byte[] operation = buffer[..writer.Length];
-        ArrayPool<byte>.Shared.Return(buffer);
-        return operation;
+        return buffer[..writer.Length];
     }
 
     public Reply Execute(ReadOnlySpan<byte> operation)
