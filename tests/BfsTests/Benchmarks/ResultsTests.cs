@@ -124,10 +124,10 @@ public sealed class ResultsTests
     [Fact]
     public void Dbench_and_the_large_file_can_be_had_once_where_they_are_compared()
     {
-        IFileWorkload[] quick = [new DbenchProgram(20, once: true), new SequentialFiles(once: true)];
+        IFileWorkload[] quick = [new DbenchProgram(20, once: true), new SequentialFiles("large", 1, once: true)];
         Assert.All(quick, w => Assert.Equal((true, true, false, false),
             (w.TakesPart("BFS", 0), w.TakesPart("GlusterFS", 0), w.TakesPart("BFS", 1), w.TakesPart("BFS-PK", 0))));
-        IFileWorkload[] usual = [new DbenchProgram(30, once: false), new SequentialFiles(once: false)];
+        IFileWorkload[] usual = [new DbenchProgram(30, once: false), new SequentialFiles("large", 1, once: false)];
         Assert.All(usual, w => Assert.True(w.TakesPart("BFS-PK", 2)));
         Assert.True(new AndrewBenchmark("andrew", 2).TakesPart("BFS-PK", 1));
     }
