@@ -112,6 +112,7 @@ internal sealed class ReplicaScheduler
             ended |= sync.TryEnd();
             _parts.Checkpoints.AnnounceSynced();
         }
+        _parts.Checkpoints.Poll();
         return ended;
     }
 
