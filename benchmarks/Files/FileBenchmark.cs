@@ -7,15 +7,16 @@ namespace BfsBench;
 /// </summary>
 internal static class FileBenchmark
 {
+    /// <param name="offered">Null for those of the catalog.</param>
     public static void Run(string title, IReadOnlyList<IFileWorkload> workloads, int runs, BenchmarkSettings settings,
-        Results results)
+        Results results, IReadOnlyList<IFileSystemUnderTest>? offered = null)
     {
         List<IFileWorkload> usable = [.. workloads.Where(w => IsUsable(w, results))];
         if (usable.Count == 0)
         {
             return;
         }
-        IReadOnlyList<IFileSystemUnderTest> systems = SystemCatalog.Usable(settings, results);
+        IReadOnlyList<IFileSystemUnderTest> systems = SystemCatalog.Usable(settings, results, offered);
         usable.ForEach(w => results.Note(w.Description));
         var failed = new HashSet<string>();
         (int Run, IFileSystemUnderTest[] Systems)[] turns = [.. Turns(systems, s => s.Name, runs).Where(t => t.Run == 0
@@ -47,7 +48,8 @@ internal static class FileBenchmark
     }
 
     private static bool RunsBesideBfs(string system) =>
-        system is SystemNames.BfsNoRings or SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local;
+        system is SystemNames.BfsNoRings or SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local
+            or SystemNames.CrashOnly or SystemNames.BfsMemory or SystemNames.CrashOnlyMemory;
 
     /// <summary>These systems are close in speed. For the others, one turn is enough in quick runs.</summary>
     private static bool IsClose(string system) => system is SystemNames.Bfs or SystemNames.NoRep;

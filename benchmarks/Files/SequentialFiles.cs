@@ -10,9 +10,6 @@ namespace BfsBench;
 /// <param name="once">Run once, and only on the main systems.</param>
 internal sealed class SequentialFiles(bool once) : IFileWorkload
 {
-    /// <summary>Also in quick runs: NO-REP would save most of a smaller file after the measurement.</summary>
-    private const long FileBytes = 1L << 30;
-
     private const int BlockBytes = 1 << 20;
     private const int KeptBytes = 8 << 20;
 
@@ -22,6 +19,9 @@ internal sealed class SequentialFiles(bool once) : IFileWorkload
     private const int WarmUpPart = 4;
 
     private readonly byte[] _buffer = NewBuffer();
+
+    /// <summary>Beside NO-REP also in quick runs: it would save most of a smaller file after the measurement.</summary>
+    public long FileBytes { get; init; } = 1L << 30;
 
     public string Name => "sequential";
 

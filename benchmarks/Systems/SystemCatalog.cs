@@ -30,10 +30,11 @@ internal static class SystemCatalog
     ];
 
     /// <summary>The selected systems that can run here. Warns once about each of the others.</summary>
-    public static IReadOnlyList<IFileSystemUnderTest> Usable(BenchmarkSettings settings, Results results)
+    public static IReadOnlyList<IFileSystemUnderTest> Usable(BenchmarkSettings settings, Results results,
+        IReadOnlyList<IFileSystemUnderTest>? offered = null)
     {
         var usable = new List<IFileSystemUnderTest>();
-        foreach (IFileSystemUnderTest system in All(settings.Quick).Where(s => settings.Selects(s.Name)
+        foreach (IFileSystemUnderTest system in (offered ?? All(settings.Quick)).Where(s => settings.Selects(s.Name)
             && (s.Name != SystemNames.BfsNoRings || KernelOffersRings)))
         {
             if (system.WhyNot() is not { } reason)

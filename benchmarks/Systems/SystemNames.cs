@@ -13,6 +13,13 @@ internal static class SystemNames
 
     /// <summary>Another build of BFS.</summary>
     public const string BfsEarlier = "BFS-earlier";
+
+    /// <summary>BFS on three replicas that only crash.</summary>
+    public const string CrashOnly = "crash-only";
+
+    /// <summary>These two have "durability": "memory".</summary>
+    public const string BfsMemory = "BFS-memory", CrashOnlyMemory = "crash-only-memory";
+
     public const string BfsPr = "BFS-PR";
     public const string BfsPk = "BFS-PK";
     public const string NoRep = "NO-REP";
@@ -26,7 +33,10 @@ internal static class SystemNames
     public static readonly string[] Compared = [Bfs, NoRep, GlusterFs];
 
     private static readonly string[] Order =
-        [Bfs, BfsEarlier, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep, Local, PassThrough, GlusterFs, MooseFs, CephFs];
+    [
+        Bfs, CrashOnly, BfsMemory, CrashOnlyMemory, BfsEarlier, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep, Local,
+        PassThrough, GlusterFs, MooseFs, CephFs,
+    ];
 
     /// <summary>The place of a system among others in tables and plots.</summary>
     public static int Rank(string system) => Array.IndexOf(Order, system) is var rank && rank < 0 ? Order.Length : rank;
