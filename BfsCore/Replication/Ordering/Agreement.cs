@@ -107,6 +107,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         {
             if (FindIncomplete(seq) is { } entry && TrySupply(entry, request, requester, authentic))
             {
+                bodies.NoteSupplied();
                 PrepareIfAuthentic(entry);
             }
         }

@@ -15,8 +15,12 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     private const long LongWaitMicros = 64_000;
     private const int LongWaitPartOfLog = 8;
 
-    /// <summary>A backup that keeps executing lags only by what is queued for it, up to half of the log.</summary>
+    /// <summary>The same while other missing requests keep arriving: this one is probably queued behind them.</summary>
+    private const long LaggingWaitMicros = 500_000;
     private const int LaggingPartOfLog = 2;
+
+    /// <summary>Until then requests count as arriving.</summary>
+    private long _arrivingUntilMicros;
 
     public long DeadlineMicros { get; private set; } = long.MaxValue;
 
@@ -33,6 +37,9 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
             DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + WaitMicros);
         }
     }
+
+    /// <summary>A request has arrived that a batch lacked.</summary>
+    public void NoteSupplied() => _arrivingUntilMicros = core.NowMicros + LongWaitMicros;
 
     public bool MayStillArrive(LogEntry entry) => OthersProceed(entry) || MayBeQueued(entry);
 
@@ -68,11 +75,10 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     /// <summary>The batch prepares without this replica, whose path from the client is slower.</summary>
     private bool OthersProceed(LogEntry entry) =>
         entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary) >= core.Quorums.Prepares(entry.Anew)
-        && (IsRecent(entry, entry.MissingSinceMicros, LongWaitPartOfLog)
-            || (core.Log.Find(machine.LastExecuted) is { } last
-                && IsRecent(entry, last.ExecutedMicros, LaggingPartOfLog)));
+        && (IsRecent(entry, LongWaitMicros, LongWaitPartOfLog)
+            || (core.NowMicros < _arrivingUntilMicros && IsRecent(entry, LaggingWaitMicros, LaggingPartOfLog)));
 
-    private bool IsRecent(LogEntry entry, long sinceMicros, int partOfLog) =>
-        core.NowMicros < sinceMicros + LongWaitMicros
+    private bool IsRecent(LogEntry entry, long waitMicros, int partOfLog) =>
+        core.NowMicros < entry.MissingSinceMicros + waitMicros
         && core.Log.Find(entry.Seq + (core.Config.LogSize / partOfLog)) is not { HasPrePrepare: true };
 }

@@ -42,6 +42,7 @@ public sealed class BackpressureTests
 
     [Theory]
     [InlineData(0, 14_000, 2_000)]
+    [InlineData(3, 14_000, 2_000)]
     [InlineData(3, 10_000, 14_000)]
     public void A_somewhat_slower_replica_sets_the_pace(int slow, long processorMicros, long diskMicros)
     {
