@@ -36,6 +36,8 @@ public sealed class CommandTests : IDisposable
     [InlineData("--quick and --thesis say different sizes", "andrew", "--quick", "--thesis")]
     [InlineData("unknown option '--thesis'", "micro", "--thesis")]
     [InlineData("--runs must be from 1", "files", "--runs", "-1")]
+    [InlineData("--parts: there is no 'idel'; there are writer, listed", "shared", "--parts", "idel")]
+    [InlineData("--megabytes must be from 1", "files", "--megabytes", "0")]
     [InlineData("--scale must be above 0", "postmark", "--scale", "0")]
     [InlineData("there is no 'NFS'; there are BFS, NO-REP", "andrew", "--systems", "local,NFS")]
     [InlineData("--json: cannot write /nowhere/x.json", "checkpoint", "--json", "/nowhere/x.json")]
