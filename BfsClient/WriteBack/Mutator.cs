@@ -78,7 +78,8 @@ internal sealed class Mutator
     private async ValueTask<Errno> MutateAfterAsync(Latch grant, Mutation mutation, CallToken? call)
     {
         await grant.WaitAsync();
-        return await BeginAsync(mutation, call);
+        // A killed caller has had its reply, so the name may by now be another file's.
+        return call is { Interrupted: true } ? Errno.EINTR : await BeginAsync(mutation, call);
     }
 
     private ValueTask<Errno> BeginAsync(Mutation mutation, CallToken? call)

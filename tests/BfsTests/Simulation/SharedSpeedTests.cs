@@ -65,6 +65,24 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         Assert.Equal(1, waits);
     });
 
+    /// <summary>Once the kernel has the reply, another file can get that name.</summary>
+    [Fact]
+    public void A_removal_whose_caller_is_killed_while_it_waits_for_a_grant_is_dropped() => Run(2, async cluster =>
+    {
+        MountNode mount = cluster.Mounts[0];
+        await ForEachAsync(1, directory => MkdirAsync(mount, directory), file => SaveAsync(mount, file),
+            _ => Task.CompletedTask);
+        await ListAsync(cluster.Mounts[1], "a/tree/0");
+        await cluster.Scheduler.SleepAsync(200 * Millisecond);
+        KernelThread killed = mount.Kernel.NewThread(2);
+        Task<Outcome<ulong>> removal = mount.Kernel.Paths.RemoveAsync(killed, "a/tree/0/100");
+        await cluster.Scheduler.SleepAsync(5 * Millisecond);
+        killed.Signal(kills: true);
+        Assert.Equal(Errno.EINTR, (await removal).Error);
+        await cluster.Scheduler.SleepAsync(Second);
+        Assert.Contains("100", await ListAsync(cluster.Mounts[1], "a/tree/0"));
+    });
+
     [Fact]
     public void A_holder_that_dies_delays_nobody_in_other_directories() => Run(3, async cluster =>
     {
