@@ -17,6 +17,19 @@ public enum ClusterMode
     BftPk,
 }
 
+/// <summary>The faults that a cluster tolerates in f of its replicas.</summary>
+public enum FaultModel
+{
+    /// <summary>Any behavior, including lies: 3f+1 replicas.</summary>
+    Byzantine,
+
+    /// <summary>
+    /// Crashes, power failures and damaged disks: 2f+1 replicas, which run Viewstamped Replication. One replica that
+    /// lies can corrupt the state.
+    /// </summary>
+    Crashes,
+}
+
 /// <summary>A replica as the cluster file names it.</summary>
 /// <param name="PublicKey">P-256 point, uncompressed, 65 bytes: verifies signatures and wraps session keys.</param>
 public sealed record ReplicaInfo(ReplicaId Id, string Host, int Port, ReadOnlyMemory<byte> PublicKey)
@@ -93,10 +106,15 @@ public sealed partial record ClusterConfig
     /// <summary>RFC 1035.</summary>
     private const int MaxHostLength = 253;
 
+    private const int FirstCrashOnlyVersion = 8;
+
     public required IReadOnlyList<ReplicaInfo> Replicas { get; init; }
     public required IReadOnlyList<ClientInfo> Clients { get; init; }
 
     public ClusterMode Mode { get; init; } = ClusterMode.Bft;
+
+    /// <summary>The faults that the cluster tolerates. Only <see cref="ClusterMode.Bft"/> has a choice.</summary>
+    public FaultModel Tolerates { get; init; } = FaultModel.Byzantine;
 
     /// <summary>Whether network traffic is encrypted.</summary>
     public Encryption Encryption { get; init; } = Encryption.Auto;
@@ -177,9 +195,14 @@ public sealed partial record ClusterConfig
 
     /// <summary>
     /// The protocol version that the cluster begins with. Raising a version takes all replicas, so where changes need a
-    /// later one, a replica that is faulty or lost from the start could prevent its own replacement.
+    /// later one, a replica that is faulty or lost from the start could prevent its own replacement. No earlier
+    /// release runs a crash-only cluster, so that always begins with version 8 or later.
     /// </summary>
-    internal int FirstVersion { get; init; }
+    internal int FirstVersion
+    {
+        get => Tolerates == FaultModel.Crashes ? Math.Max(field, FirstCrashOnlyVersion) : field;
+        init;
+    }
 
     /// <summary>
     /// The initial view-change timeout (§2.3.5), milliseconds. Measured response times shorten it, down to a quarter.
@@ -216,19 +239,21 @@ public sealed partial record ClusterConfig
     /// <summary>Whether keys are changed and replicas recovered (BFT-PR, chapter 4).</summary>
     public bool CanRecover => Mode == ClusterMode.Bft;
 
-    /// <summary>How many replicas may be faulty: n = 3f+1.</summary>
-    public int F => (N - 1) / 3;
+    /// <summary>How many replicas may be faulty: n = 3f+1, or 2f+1 if they only crash.</summary>
+    public int F => (N - 1) / ReplicasPerFault;
 
-    /// <summary>2f+1: any two such sets share a correct replica.</summary>
+    /// <summary>n - f: any two such sets share a replica that does not lie.</summary>
     public int Quorum => Mode == ClusterMode.NoRep ? 1 : Quorums.Quorum;
 
-    /// <summary>f+1: at least one correct replica.</summary>
+    /// <summary>At least one replica that does not lie: f+1, or 1 if replicas only crash.</summary>
     public int WeakQuorum => Quorums.Weak;
 
-    internal Quorums Quorums => Quorums.Byzantine(F);
+    internal Quorums Quorums => Tolerates == FaultModel.Crashes ? Quorums.CrashOnly(F) : Quorums.Byzantine(F);
+
+    private int ReplicasPerFault => Tolerates == FaultModel.Crashes ? 2 : 3;
 
     /// <summary>
-    /// Identifies the cluster: a digest of its replicas' initial public keys, and of whether it signs (§2.3).
+    /// Identifies the cluster: a digest of its replicas' initial public keys, and of the algorithm that they run.
     /// </summary>
     public Digest Identity()
     {
@@ -243,6 +268,10 @@ public sealed partial record ClusterConfig
         {
             // Its vote logs are of no use to the other mode.
             hash.AppendData("bft-pk"u8);
+        }
+        if (Tolerates == FaultModel.Crashes)
+        {
+            hash.AppendData("crash-only"u8);
         }
         return Digest.Read(hash.GetHashAndReset());
     }
@@ -284,10 +313,15 @@ public sealed partial record ClusterConfig
     /// <summary>The first thing that is wrong with the values or their relations, or null.</summary>
     public string? FirstProblem()
     {
-        if (Mode == ClusterMode.NoRep ? N != 1 : N < 4 || N % 3 != 1 || N > Limits.MaxReplicas)
+        if (Tolerates == FaultModel.Crashes && Mode != ClusterMode.Bft)
         {
-            return Mode == ClusterMode.NoRep
-                ? "an unreplicated cluster has exactly one server"
+            return "only a cluster with mode \"bft\" can be crash-only";
+        }
+        if (Mode == ClusterMode.NoRep ? N != 1 : F < 1 || N % ReplicasPerFault != 1 || N > Limits.MaxReplicas)
+        {
+            return Mode == ClusterMode.NoRep ? "an unreplicated cluster has exactly one server"
+                : Tolerates == FaultModel.Crashes
+                ? $"a crash-only cluster has 2f+1 replicas (3, 5, 7, ... up to {Limits.MaxReplicas}), not {N}"
                 : $"a cluster has 3f+1 replicas (4, 7, 10, ... up to {Limits.MaxReplicas}), not {N}";
         }
         for (int i = 0; i < N; i++)

@@ -11,6 +11,9 @@ internal readonly record struct Quorums(int Missing, int Lying)
     /// <summary>Every faulty replica may lie: n = 3f + 1.</summary>
     public static Quorums Byzantine(int f) => new(f, f);
 
+    /// <summary>Replicas only crash: n = 2f + 1.</summary>
+    public static Quorums CrashOnly(int f) => new(f, 0);
+
     /// <summary>n - u: so many always answer, and any two such sets share a replica that does not lie.</summary>
     public int Quorum => Missing + Lying + 1;
 
