@@ -89,8 +89,8 @@ internal static class AdministratorCommands
         };
         Option<bool> operators = new("--operators")
         {
-            Description = "If administrators' keys are lost or stolen: have 2f+1 replicas' keys sign instead, each on "
-                + "its machine",
+            Description = "If administrators' keys are lost or stolen: have the keys of a quorum of replicas (three "
+                + "of four, or two of three) sign instead, each on its machine",
         };
         GuardOptions guard = new();
         Command command = new Command("set", "Name the administrators, and how many must sign a change. Those who are "

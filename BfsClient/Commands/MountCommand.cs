@@ -219,7 +219,7 @@ internal static class MountCommand
     {
         BuildReport?[] builds = MonitorClient.AskBuildsAsync(config, StatusSample.Interval).GetAwaiter().GetResult();
         int spoken = builds.Min(b => b?.Speaks ?? 0);
-        return builds.Count(b => b?.InForce < spoken) > config.F;
+        return builds.Count(b => b?.InForce < spoken) >= config.WeakQuorum;
     }
 
     /// <returns>False after a timeout: a faulty replica can prevent the upgrade, and the drive works anyway.</returns>

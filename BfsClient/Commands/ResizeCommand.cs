@@ -46,7 +46,7 @@ internal static class ResizeCommand
             .Select(disk => $"{ByteSize.Text(Math.Max(0, disk.Left))} at replica {disk.Id}")];
         return small.Length == 0 ? null
             : $"warning: a full drive needs {ByteSize.Text(needed)} more on each replica's disk, but there is room for "
-                + $"{string.Join(", ", small)}. The drive takes no more data once {status.Config.WeakQuorum} disks are "
+                + $"{string.Join(", ", small)}. The drive takes no more data once {status.Config.F + 1} disks are "
                 + "full";
     }
 

@@ -88,7 +88,7 @@ internal sealed record WaitExplainer(ClusterConfig Members, ClientId Self)
             return (WaitCause.NoQuorum,
                 $"no quorum: {working} of {Members.N} replicas can take part, and {Members.Quorum} must{which}");
         }
-        return Replicas.Count(answer => answer is { ViewChanging: true }) >= Members.WeakQuorum
+        return Replicas.Count(answer => answer is { ViewChanging: true }) > Members.F
             ? (WaitCause.ViewChange, $"a view change: the replicas are replacing their primary{which}") : null;
     }
 

@@ -4,7 +4,7 @@ namespace BfsCore.Hosting.Clients;
 
 /// <summary>
 /// Detects that a client's key has signed something later than this process has: on another machine, or before this one
-/// was restored from a snapshot. The replicas then ignore this process for good. That takes the word of f+1 of them.
+/// was restored from a snapshot. The replicas then ignore this process for good. That takes a weak certificate.
 /// </summary>
 /// <param name="superseded">Called once, on the loop, with the counter that a new session has to exceed.</param>
 internal sealed class KeyWatch(EventLoop loop, BftClient client, Action<ulong> superseded)

@@ -28,11 +28,11 @@ internal sealed class MemberSurvey(ClusterDirectory directory, ClusterConfig con
     /// <summary>The replicas that answered in the last round.</summary>
     public IReadOnlyList<ReplicaId> Answered { get; private set; } = [];
 
-    /// <summary>The first followed change that 2f+1 replicas lacked in the last round.</summary>
+    /// <summary>The first followed change that a quorum lacked in the last round.</summary>
     public MemberChange? FirstUndone => Members.Changes.FirstOrDefault(change =>
         _vouched.Count(s => s.Number < change.Number) >= Members.Quorum);
 
-    /// <summary>Whether the chain of 2f+1 replicas ended just before this change in the last round.</summary>
+    /// <summary>Whether the chain of a quorum ended just before this change in the last round.</summary>
     public bool IsNext(MemberChange change) => _vouched.Count(s => s.Last == change.Previous) >= Members.Quorum;
 
     /// <summary>How many of those asked in the last round vouched for this change, or for a later one.</summary>

@@ -65,7 +65,7 @@ public static class MembershipClient
     }
 
     /// <summary>
-    /// Submits a change, and returns when 2f+1 replicas vouch that it is durable. Every cold restart then includes a
+    /// Submits a change, and returns when a quorum vouches that it is durable. Every cold restart then includes a
     /// correct replica that knows it.
     /// </summary>
     /// <param name="config">As <see cref="RefreshAsync"/> returned it.</param>

@@ -6,7 +6,7 @@ namespace BfsCore;
 /// </summary>
 /// <param name="Cluster">The cluster's identity.</param>
 /// <param name="Term">The digest of the change that named the administrators; zero for the founders.</param>
-/// <param name="Operators">The replicas' keys, 2f+1 of which can name other administrators.</param>
+/// <param name="Operators">The replicas' keys, a quorum of which can name other administrators.</param>
 /// <param name="Invitations">Those that are neither used nor withdrawn. They may have expired.</param>
 internal sealed record Authority(Digest Cluster, Administrators Administrators, Digest Term, Signers Operators,
     IReadOnlyList<MemberChange> Invitations)

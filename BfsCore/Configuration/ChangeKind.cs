@@ -43,7 +43,7 @@ internal static class ChangeOf
     public static MemberChange Settings(IReadOnlyList<Setting> settings) =>
         Draft(ChangeKind.Settings, NoPrincipal) with { Settings = settings };
 
-    /// <param name="byOperators">It is to be signed with 2f+1 replica keys, not by the present administrators.</param>
+    /// <param name="byOperators">It is to be signed by a quorum of replicas, not by the present administrators.</param>
     public static MemberChange Administrators(Administrators successors, bool byOperators = false) =>
         Draft(ChangeKind.Administrators, NoPrincipal) with { Administrators = successors, ByOperators = byOperators };
 

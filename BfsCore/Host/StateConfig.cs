@@ -38,7 +38,8 @@ internal sealed class StateConfig(ClusterDirectory directory, ReplicaId id)
                 ?? files.FirstMismatch(config);
         }
         if (ContradictionOfCopy(config, copy) is { } problem
-            && !OthersConfirm(config, await AskAsync(config).ConfigureAwait(false)))
+            // Even where nobody lies, one other replica may be a blank one with the same mistake.
+            && Confirmations(config, await AskAsync(config).ConfigureAwait(false)) <= config.F)
         {
             return problem;
         }
@@ -138,14 +139,14 @@ internal sealed class StateConfig(ClusterDirectory directory, ReplicaId id)
                 .Select(r => (r.Index, r.Item!.Fixed))];
     }
 
-    private static bool OthersConfirm(ClusterConfig config,
+    private static int Confirmations(ClusterConfig config,
         (int Id, IReadOnlyDictionary<string, string> Fields)[] others) =>
-        others.Count(other => !Differing(SettingsReport.Of(config).Fixed, other.Fields).Any()) >= config.WeakQuorum;
+        others.Count(other => !Differing(SettingsReport.Of(config).Fixed, other.Fields).Any());
 
     private string? ContradictionOfOthers(ClusterConfig config,
         (int Id, IReadOnlyDictionary<string, string> Fields)[] others)
     {
-        if (others.Length < config.WeakQuorum || OthersConfirm(config, others))
+        if (Confirmations(config, others) >= config.WeakQuorum)
         {
             return null;
         }

@@ -27,8 +27,9 @@ internal interface ILinkMonitor
     long MicrosSinceDelivery(ReplicaId replica, int slot);
 }
 
-/// <summary>What holds for the links to f+1 replicas, and so for a correct one: f liars cannot cause it.</summary>
-internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
+/// <summary>What holds for the links to f+1 replicas: f that lie, or are slow or down, cannot cause it.</summary>
+/// <param name="blocking">f+1: every quorum includes one of so many.</param>
+internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int blocking)
 {
     /// <summary>64 KB at 1 Mbit/s.</summary>
     private const long SlowestTransferMicros = 500_000;
@@ -40,13 +41,13 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
 
     /// <returns>Null if the network monitors no links.</returns>
     public static LinkSurvey? Of(INetwork network, ClusterConfig config) =>
-        network is ILinkMonitor { MonitorsLinks: true } monitor ? new(monitor, config.N, config.WeakQuorum) : null;
+        network is ILinkMonitor { MonitorsLinks: true } monitor ? new(monitor, config.N, config.F + 1) : null;
 
     public LinkState this[int replica] => monitor.StateOf(new ReplicaId(replica));
 
-    public bool AreBacklogged => Count(static link => link.BacklogBytes > 0) >= weakQuorum;
+    public bool AreBacklogged => Count(static link => link.BacklogBytes > 0) >= blocking;
 
-    public bool AreQueueing => Count(static link => link.IsQueueing) >= weakQuorum;
+    public bool AreQueueing => Count(static link => link.IsQueueing) >= blocking;
 
     /// <summary>The least time that 64 KB take from f+1 replicas; zero while fewer have sent large messages.</summary>
     public long TransferMicros
@@ -58,7 +59,7 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
                 _values[i] = this[i].TransferMicros;
             }
             Array.Sort(_values);
-            return _values[n - weakQuorum];
+            return _values[n - blocking];
         }
     }
 
@@ -83,7 +84,7 @@ internal sealed class LinkSurvey(ILinkMonitor monitor, int n, int weakQuorum)
             _values[i] = MicrosSinceDelivery(i, slot);
         }
         Array.Sort(_values);
-        return _values[weakQuorum - 1];
+        return _values[blocking - 1];
     }
 
     private int Count(Func<LinkState, bool> condition)

@@ -3,7 +3,8 @@ namespace BfsCore.Misbehavior;
 /// <summary>
 /// Weighs the witnesses' accusations. A charge is confirmed only by authenticated evidence that f+1 replicas, or one of
 /// the operator's own mounts, have seen themselves. So f faulty replicas and any number of faulty clients can get a
-/// correct replica accused, but never confirmed; nor can they retract or shorten what correct witnesses say.
+/// correct replica accused, but never confirmed; nor can they retract or shorten what correct witnesses say. In a
+/// crash-only cluster, one replica's word counts as that of f+1.
 /// </summary>
 internal sealed class Verdict
 {

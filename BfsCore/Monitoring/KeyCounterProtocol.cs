@@ -20,14 +20,14 @@ internal static class KeyCounterProtocol
     private const ushort Query = 18;
     private const ushort Answer = 19;
 
-    /// <summary>The highest counter above <paramref name="own"/> that f+1 replicas have reached; 0 if none.</summary>
+    /// <summary>The highest counter above <paramref name="own"/> that a correct replica has; 0 if none.</summary>
     public static async Task<ulong> FindLaterAsync(ClusterConfig config, ClientId client, ulong own, TimeSpan timeout)
     {
         ulong[] counters = await Task.WhenAll(config.Replicas.Select(replica => MonitorClient.ExchangeAsync(replica,
             SizeBytes, timeout, (message, _) => Write(message, Query, replica.Id, client, own),
             (ReadOnlySpan<byte> message, ulong _, out ulong counter) =>
                 (counter = ReadAnswer(message, replica, client)) > own))).ConfigureAwait(false);
-        return counters.OrderDescending().ElementAt(config.F);
+        return counters.OrderDescending().ElementAt(config.Quorums.Lying);
     }
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ClientId client, out ulong counter)

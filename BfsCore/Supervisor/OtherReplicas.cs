@@ -4,7 +4,7 @@ using BfsCore.Replication;
 namespace BfsCore.Hosting.Recovery;
 
 /// <summary>
-/// Decides whether a replica may recover now. A recovering replica uses up the tolerance of n = 3f+1, so all others
+/// Decides whether a replica may recover now. A recovering replica counts as one of the f faults, so all others
 /// must participate (pitfall 40).
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]

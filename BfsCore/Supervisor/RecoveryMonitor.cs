@@ -120,7 +120,7 @@ internal sealed class RecoveryMonitor : IDisposable
             }
             if (vote && File.Exists(_directory.RecoveryMark(_id)))
             {
-                // A recovering replica supplies no state before 2f others have one, and this may be the last copy.
+                // A recovering replica supplies no state before the others have one, and this may be the last copy.
                 RemoveMark();
                 say(new MonitorLine { Text = $"replica {_id.Value} drops its interrupted recovery in order to vote" });
             }
@@ -255,15 +255,17 @@ internal sealed class RecoveryMonitor : IDisposable
     }
 
     /// <summary>
-    /// Whether the watchdog stops waiting for a missing replica. A recovery needs 2f others to end. When a refusal is
-    /// lifted all replicas are overdue, so each first gives the others the time of one turn.
+    /// Whether the watchdog stops waiting for a missing replica. A recovery needs the rest of a quorum to end. If
+    /// nobody lies, no replica feigns absence to prevent it, and it is not worth stopping the drive for. When a refusal
+    /// is lifted all replicas are overdue, so each first gives the others the time of one turn.
     /// </summary>
     private bool Insists(MonitorAnswer?[] answers)
     {
         (DateTime now, ClusterConfig settings) = (DateTime.UtcNow, _settings.Read());
+        int needed = _config.Quorums.Lying > 0 || _replica.Pid is null ? _config.Quorum - 1 : _config.Quorum;
         return WatchdogSchedule.Insists(settings, now - Stopwatch.GetElapsedTime(_lastStart), now)
             && Stopwatch.GetElapsedTime(_waitingSince).TotalSeconds >= (double)settings.WatchdogSeconds / _config.N
-            && OtherReplicas.CountHealthy(answers, _id) >= 2 * _config.F;
+            && OtherReplicas.CountHealthy(answers, _id) >= needed;
     }
 
     /// <summary>Runs the watchdog until the monitor exits.</summary>

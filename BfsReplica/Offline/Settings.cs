@@ -102,9 +102,10 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
     /// <summary>The layout of a logged batch gives the number of replicas, and the mode.</summary>
     private static ClusterConfig WithReplicas(ClusterConfig config, SavedLog log)
     {
-        ClusterConfig With(ClusterMode mode, int n) => config with
+        ClusterConfig With(ClusterMode mode, int n, FaultModel faults = FaultModel.Byzantine) => config with
         {
             Mode = mode,
+            Tolerates = faults,
             Replicas = [.. Enumerable.Range(0, n).Select(i => new ReplicaInfo(new ReplicaId(i), "", 0, default))],
         };
 
@@ -117,6 +118,8 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
             && record.Kind is VoteRecordKind.PrePrepared or VoteRecordKind.OldBatch);
         return Enumerable.Range(1, (Limits.MaxReplicas - 1) / 3).Select(f => (3 * f) + 1)
             .SelectMany(n => new[] { With(ClusterMode.Bft, n), With(ClusterMode.BftPk, n) })
+            .Concat(Enumerable.Range(1, (Limits.MaxReplicas - 1) / 2)
+                .Select(f => With(ClusterMode.Bft, (2 * f) + 1, FaultModel.Crashes)))
             .FirstOrDefault(candidate => VoteRecord.TryParse(batch, out VoteRecord record)
                 && new OldBatches(candidate).TryKeep(record.Seq, record.Digest, record.Parts))
             ?? With(ClusterMode.Bft, 4);

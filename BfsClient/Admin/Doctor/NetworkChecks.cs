@@ -36,7 +36,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
         }
         if (!Alone)
         {
-            yield return Loss(links.GetAwaiter().GetResult(), config.F);
+            yield return Loss(links.GetAwaiter().GetResult(), config.Quorums.Lying);
         }
     }
 
@@ -91,12 +91,12 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
                 $"bfs replica start {replica.Id.Value} --cluster {directory.Path}");
     }
 
-    /// <summary>Leaves out the f best reports: a liar could dilute the others' losses with invented packets.</summary>
-    public static Finding Loss(LinkReport[]?[] links, int f)
+    /// <summary>Leaves out the best reports: liars could dilute the others' losses with invented packets.</summary>
+    public static Finding Loss(LinkReport[]?[] links, int liars)
     {
         LinkReport[] all = [.. links.OfType<LinkReport[]>()
             .OrderByDescending(sent => sent.Sum(link => link.Sent - ((double)link.SentAgain * TolerableLoss)))
-            .Skip(f).SelectMany(sent => sent)];
+            .Skip(liars).SelectMany(sent => sent)];
         (double sent, double again) = (all.Sum(link => (double)link.Sent), all.Sum(link => (double)link.SentAgain));
         string found = FormattableString.Invariant($"{again:F0} of {sent:F0} packets between replicas were sent again");
         return again * TolerableLoss <= sent ? Finding.Well("packets", found)

@@ -31,6 +31,10 @@ internal sealed class ChargeText(ClusterConfig config, long nowNanos, TimeZoneIn
         {
             { State: ChargeState.Probation } => $"nothing yet: this ends at {Clock(charge.EndsNanos)} unless it "
                 + $"happens again. If it does, replace replica {id} (bfs replica invite {id} --host HOST)",
+            { IsConfirmed: true } when config.Tolerates == FaultModel.Crashes => "this cluster does not mask wrong "
+                + $"answers, so check the files written since {Clock(charge.FirstNanos)}. Its machine is damaged or "
+                + $"compromised: run {recover} there. If it happens again, replace it (bfs replica invite {id} "
+                + "--host HOST)",
             { IsConfirmed: true } => $"the others outvoted it, so no file was harmed. Its machine is damaged or "
                 + $"compromised: run {recover} there. If it happens again, replace it (bfs replica invite {id} "
                 + "--host HOST)",

@@ -35,6 +35,8 @@ internal static class ClusterMetrics
         }
         metrics.Gauge("bfs_replicas", "Replicas of the cluster.").Add(status.Config.N);
         metrics.Gauge("bfs_faults_tolerated", "Further failures that the drive survives.").Add(status.FaultsTolerated);
+        metrics.Gauge("bfs_liars_tolerated", "Replicas that may lie without harm; 0 in a crash-only cluster.")
+            .Add(status.Liars);
         metrics.Gauge("bfs_view", "The view; it grows when the primary is replaced.").Add(status.View);
         metrics.Gauge("bfs_clock_skew_seconds", "Between the earliest and the latest replica.")
             .Add(status.Clocks.SpreadSeconds);
@@ -62,7 +64,7 @@ internal static class ClusterMetrics
             faulty.Add(status.Misbehavior.Faulty.Contains(id), id);
         }
         MetricFamily confirmed = metrics.Gauge("bfs_misbehavior_confirmed",
-            "Offenses that f+1 replicas, or a mount of this machine, have seen.", "replica", "kind");
+            "Offenses that a correct replica, or a mount of this machine, have seen.", "replica", "kind");
         MetricFamily claimed =
             metrics.Gauge("bfs_misbehavior_claimed", "Offenses that are not confirmed.", "replica", "kind");
         foreach (Charge charge in status.Misbehavior.Charges.Where(charge => charge.State != ChargeState.Ended))

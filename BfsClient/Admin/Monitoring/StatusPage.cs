@@ -25,7 +25,8 @@ internal static class StatusPage
         ClusterStatus status = sample.Status;
         string level = status.Checks.MaxBy(check => check.Level)!.LevelName;
         Html summary = Html.Section("summary", Html.Element("h1", StatusText.Headline(status).RemoveMarkup(), level),
-            sample.Problem is { } problem ? Html.Element("p", problem) : "");
+            sample.Problem is { } problem ? Html.Element("p", problem) : "",
+            FaultModelText.Caveat(status.Config) is { } caveat ? Html.Element("p", caveat) : "");
         return $"""
             <!doctype html>
             <html lang="en">

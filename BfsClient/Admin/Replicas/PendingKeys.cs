@@ -8,7 +8,7 @@ namespace BfsClient.Admin.Replicas;
 
 /// <summary>
 /// Private keys whose change may still happen. A new key is NAME.made-N-X until change N puts it in force, and the key
-/// that it displaces is NAME.retired-N-X. Either is deleted only when 2f+1 replicas have change N on disk and it is not
+/// that it displaces is NAME.retired-N-X. Either is deleted only when a quorum has change N on disk and it is not
 /// in force, so a timeout, Ctrl-C, a lost race or a crash at any point loses no key.
 /// </summary>
 internal static partial class PendingKeys
@@ -34,7 +34,7 @@ internal static partial class PendingKeys
         return installed;
     }
 
-    /// <summary>The same after 2f+1 replicas have confirmed the last change of <paramref name="members"/>.</summary>
+    /// <summary>The same after a quorum has confirmed the last change of <paramref name="members"/>.</summary>
     public static void SettleConfirmed(ClusterDirectory directory, ClusterConfig members) =>
         Settle(directory, members, new Lazy<bool>(() => true));
 
@@ -120,7 +120,7 @@ internal static partial class PendingKeys
         members.Founding.Replicas.Any(r => r.PublicKey.Span.SequenceEqual(key))
         || members.Changes.Any(c => c.IsOfReplica && c.PublicKey.Span.SequenceEqual(key));
 
-    /// <summary>With fewer than 2f+1 witnesses, a power failure could still undo the last change.</summary>
+    /// <summary>Without a quorum of witnesses, a power failure could still undo the last change.</summary>
     private static bool IsDurable(ClusterDirectory directory, ClusterConfig members)
     {
         var survey = new MemberSurvey(directory, members, AnswerTimeout);

@@ -27,16 +27,16 @@ internal sealed class QuorumCheck(ClusterConfig members, IReadOnlyList<MonitorAn
 
     /// <summary>
     /// Too few replicas vote, and nothing has committed between the samples. A replica that ignores queries still
-    /// counts while 2f others hear it, or all that answer do: silence alone proves nothing.
+    /// counts while the rest of a quorum hears it, or all that answer do: silence alone proves nothing.
     /// </summary>
     public bool HasStopped => Ids.Count(MayVote) < members.Quorum
-        && Ids.Count(i => answers[i]?.LastCommitted > earlier[i]?.LastCommitted) <= members.F;
+        && Ids.Count(i => answers[i]?.LastCommitted > earlier[i]?.LastCommitted) < members.WeakQuorum;
 
     private IEnumerable<int> Ids => Enumerable.Range(0, members.N);
 
     /// <summary>A batch that at least one correct replica had committed at the first sample.</summary>
     private long Committed =>
-        earlier.Select(a => a?.LastCommitted ?? 0).OrderDescending().ElementAt(members.F);
+        earlier.Select(a => a?.LastCommitted ?? 0).OrderDescending().ElementAt(members.Quorums.Lying);
 
     /// <summary>Samples until the drive can spare the replica, or waiting will not help.</summary>
     public static QuorumCheck Ask(ClusterConfig members, ReplicaId spared) => Busy.While("asking the replicas", () =>

@@ -55,15 +55,16 @@ internal sealed class ClockSkew(ClusterConfig config, IReadOnlyList<ClockReport?
 
     /// <summary>
     /// How far a clock is ahead of f+1 others, or behind if negative; null within the tolerance. A liar could move the
-    /// median towards a wrong clock, and so hide it.
+    /// median towards a wrong clock, and so hide it. If nobody lies, all others that answer are enough.
     /// </summary>
     private double? Deviation(ReplicaId id)
     {
         double[] ahead = [.. reports.Where((_, i) => i != id.Value)
             .Select(other => OffsetSeconds(id) - other?.OffsetSeconds).OfType<double>().OrderDescending()];
-        return ahead.Length <= config.F ? null
-            : ahead[config.F] > ToleranceSeconds ? ahead[config.F]
-            : ahead[^(config.F + 1)] < -ToleranceSeconds ? ahead[^(config.F + 1)] : null;
+        int witnesses = Math.Clamp(ahead.Length, config.WeakQuorum, config.F + 1);
+        return ahead.Length < witnesses ? null
+            : ahead[witnesses - 1] > ToleranceSeconds ? ahead[witnesses - 1]
+            : ahead[^witnesses] < -ToleranceSeconds ? ahead[^witnesses] : null;
     }
 
     private static string Text(double aheadSeconds) =>

@@ -37,7 +37,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     /// <summary>Null if the replicas were not watched; then the checks go by <see cref="Answers"/> alone.</summary>
     public Progress? Progress { get; init; }
 
-    /// <summary>The replicas that, while this status was taken, f+1 others knew to restart for a recovery.</summary>
+    /// <summary>The replicas that, while this status was taken, a correct one knew to restart for a recovery.</summary>
     public IReadOnlyList<int> Restarting { get; init; } = [];
 
     /// <summary>One result for each of <see cref="CheckNames.All"/>.</summary>
@@ -49,13 +49,13 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         ReplicaChecks.Versions(this),
     ];
 
-    /// <summary>According to the replicas that are up to date; null if at most f of them report it.</summary>
+    /// <summary>According to the replicas that are up to date; null if no correct one is sure to report it.</summary>
     public DriveUsage? Usage => DriveUsage.Of(
-        [.. Answering.Where(IsInService).Select(i => Reports[i]?.Usage).OfType<ServiceUsage>()], Config.F);
+        [.. Answering.Where(IsInService).Select(i => Reports[i]?.Usage).OfType<ServiceUsage>()], Liars);
 
-    /// <summary>The protocol version in force according to f+1 replicas; null if fewer report one.</summary>
+    /// <summary>The protocol version in force according to a correct replica; null if too few report one.</summary>
     public int? Version => Builds.Select(b => b?.InForce).OfType<int>().OrderDescending().Cast<int?>()
-        .ElementAtOrDefault(Config.F);
+        .ElementAtOrDefault(Liars);
 
     /// <summary>The worst value of <see cref="Health"/>.</summary>
     public const int DoesNotWork = (int)HealthLevel.Critical;
@@ -70,11 +70,11 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     public IReadOnlyList<int> Answering => [.. Enumerable.Range(0, Config.N).Where(i => Answers[i] is not null)];
 
     /// <summary>
-    /// Replicas whose recovery is overdue, according to themselves, their monitors, or more than f others.
+    /// Replicas whose recovery is overdue, according to themselves, their monitors, or a correct other one.
     /// </summary>
     public IEnumerable<int> Alarms => Enumerable.Range(0, Config.N).Where(i => Answers[i] is { RecoveryAlarm: true }
         || (Monitors.TryGetValue(i, out MonitorLine? monitor) && monitor.Alarm)
-        || Answers.Count(a => a is { } known && (known.SlowRecoveries >> i & 1) != 0) > Config.F);
+        || Answers.Count(a => a is { } known && (known.SlowRecoveries >> i & 1) != 0) > Liars);
 
     /// <summary>The state to show for a replica that does not answer.</summary>
     public string Unreachable(ReplicaId id) => this.IsRecovering(id.Value) ? "recovering: restarts" : "unreachable";
@@ -103,11 +103,14 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
 
     public ReplicaId Primary => new View(View).Primary(Config.N);
 
-    /// <summary>A view that f+1 replicas have reached: at least one correct one among them.</summary>
-    public long View => ByCorrect(a => a.View);
+    /// <summary>A view that f+1 replicas have reached. Fewer may lie, or be ahead while the rest works.</summary>
+    public long View => Reached(a => a.View, ignored: Config.F);
 
     /// <summary>A batch that at least one correct replica knows to have committed.</summary>
-    public long CommittedByCorrect => ByCorrect(a => a.LastCommitted);
+    public long CommittedByCorrect => Reached(a => a.LastCommitted, ignored: Liars);
+
+    /// <summary>How many answers may be false: f, or none if replicas only crash.</summary>
+    public int Liars => Config.Quorums.Lying;
 
     /// <summary>The replica is neither changing views nor fetching or repairing its state.</summary>
     public static bool TakesPart(MonitorAnswer answer) =>
@@ -136,7 +139,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
     public ClusterStatus Noting(IReadOnlyList<HealthReport?> reports) => this with
     {
         Restarting = [.. Restarting.Union(Enumerable.Range(0, Config.N)
-            .Where(i => reports.Count(report => report?.Peers[i].IsRestarting == true) > Config.F))],
+            .Where(i => reports.Count(report => report?.Peers[i].IsRestarting == true) > Liars))],
     };
 
     public bool IsPrimary(ReplicaId id) => Primary == id;
@@ -172,7 +175,7 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         };
     }
 
-    private bool IsBehind(MonitorAnswer answer) => answer.LastExecuted < ByCorrect(a => a.StableCheckpoint);
+    private bool IsBehind(MonitorAnswer answer) => answer.LastExecuted < Reached(a => a.StableCheckpoint, Liars);
 
     private static string Phase(RecoveryPhase phase) => phase switch
     {
@@ -221,15 +224,15 @@ internal sealed record ClusterStatus(ClusterConfig Config, IReadOnlyList<Monitor
         ViewChangeReason.AnotherLeft => "another replica had left it alone and was stuck",
         ViewChangeReason.Forgotten => "too many replicas had forgotten their votes",
         ViewChangeReason.Timeout => "a request had waited too long",
-        ViewChangeReason.OthersLeft => "more than f other replicas had left it",
+        ViewChangeReason.OthersLeft => "other replicas had left it",
         ViewChangeReason.BadNewView => "the new primary decided wrongly or too late",
         _ => $"of {reason}",
     };
 
-    /// <summary>The highest value that f+1 replicas claim or exceed; with fewer answers, the lowest.</summary>
-    private long ByCorrect(Func<MonitorAnswer, long> value)
+    /// <summary>The highest claim after ignoring so many; with too few answers, the lowest.</summary>
+    private long Reached(Func<MonitorAnswer, long> value, int ignored)
     {
         long[] claims = [.. Answers.OfType<MonitorAnswer>().Select(value).OrderDescending()];
-        return Math.Max(0, claims.Length > Config.F ? claims[Config.F] : claims.LastOrDefault());
+        return Math.Max(0, claims.Length > ignored ? claims[ignored] : claims.LastOrDefault());
     }
 }

@@ -13,12 +13,13 @@ internal sealed record DriveUsage(long SizeBytes, long UsedBytes, long Available
     public long FreeBytes => SizeBytes - UsedBytes;
 
     /// <summary>
-    /// Each figure is the (f+1)-th lowest: a correct replica claims at most that, and of 2f+1 one claims at least that.
+    /// Each figure is the lowest after ignoring as many as may lie: a correct replica claims at most that, and in a
+    /// quorum one claims at least that.
     /// </summary>
-    /// <returns>Null with at most f claims.</returns>
-    public static DriveUsage? Of(IReadOnlyList<ServiceUsage> claims, int f)
+    /// <returns>Null if all claims may be lies.</returns>
+    public static DriveUsage? Of(IReadOnlyList<ServiceUsage> claims, int liars)
     {
-        if (claims.Count <= f)
+        if (claims.Count <= liars)
         {
             return null;
         }
@@ -28,6 +29,6 @@ internal sealed record DriveUsage(long SizeBytes, long UsedBytes, long Available
             inodes - Agreed(u => u.FreeInodes, inodes));
 
         long Agreed(Func<ServiceUsage, long> figure, long max) =>
-            Math.Clamp(claims.Select(figure).Order().ElementAt(f), 0, max);
+            Math.Clamp(claims.Select(figure).Order().ElementAt(liars), 0, max);
     }
 }

@@ -9,10 +9,10 @@ internal sealed record Progress(TimeSpan BeganAt, TimeSpan? ExecutedAt, ulong La
     /// <summary>Since when a probe has waited; null if none does.</summary>
     public TimeSpan? WaitingSince { get; init; }
 
-    /// <summary>For how long, by this process's clock or the word of 2f+1 replicas.</summary>
+    /// <summary>For how long, by this process's clock or the word of a quorum.</summary>
     public TimeSpan Waited { get; init; }
 
-    /// <summary>Replicas whose key counter is below one that f+1 others had accepted before, one bit each.</summary>
+    /// <summary>Replicas with a key counter below one that a correct peer had accepted before, one bit each.</summary>
     public ulong Restored { get; init; }
 
     /// <summary>The batch that replicas had to reach.</summary>

@@ -117,5 +117,5 @@ internal sealed class ProgressWatch
     /// <summary>A counter never decreases, so the others' word must be older than the replica's own.</summary>
     private bool IsRestored(ClusterStatus sample, int replica) => sample.Reports[replica] is { } own
         && _first.Reports.Where((report, i) => i != replica
-            && report?.Peers[replica].KeyCounter > own.Peers[replica].KeyCounter).Count() > sample.Config.F;
+            && report?.Peers[replica].KeyCounter > own.Peers[replica].KeyCounter).Count() > sample.Liars;
 }

@@ -101,7 +101,7 @@ internal static class ReplicaChecks
             found.Warn("the versions are mixed: " + string.Join(", ", groups.Select(group =>
                     $"{(group.Key is { } version ? $"protocol version {version}" : "an early release")} on "
                     + Findings.Replicas([.. group]))),
-                latest.Count() > status.Config.F ? upgrade
+                latest.Count() > status.Liars ? upgrade
                 : $"if you have upgraded {Findings.Replicas([.. latest])}, {upgrade}");
         }
         return found.Or(groups is [{ Key: { } spoken }] ? $"all speak protocol version {spoken}" : "not reported");

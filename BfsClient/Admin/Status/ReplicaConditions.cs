@@ -3,7 +3,7 @@ using BfsCore.Replication;
 
 namespace BfsClient.Admin.Status;
 
-/// <summary>What a status says of one replica: by its own word, its monitor's, or that of f+1 others.</summary>
+/// <summary>What a status says of one replica: by its own word, its monitor's, or that of a correct other.</summary>
 internal static class ReplicaConditions
 {
     /// <summary>It counts towards the faults that the drive tolerates.</summary>

@@ -63,8 +63,8 @@ internal static class SpaceChecks
         DriveUsage? usage = status.Usage;
         (int Id, long Left)[] disks = [.. status.Answering.Where(i => status.Answers[i]?.SpaceLeftBytes is not null)
             .Select(i => (i, status.Answers[i]!.Value.SpaceLeftBytes!.Value))];
-        // Without the agreed figure, f of the replicas that claim a full disk may lie, and f full disks do no harm.
-        if (usage is null ? disks.Count(disk => disk.Left < FullBytes) > 2 * status.Config.F
+        // Without the agreed figure, some of the replicas that claim a full disk may lie, and f full disks do no harm.
+        if (usage is null ? disks.Count(disk => disk.Left < FullBytes) > status.Liars + status.Config.F
             : IsFull(usage.AvailableBytes, usage) && !IsFull(usage.FreeBytes, usage))
         {
             found.Fail("the replicas' disks are full, and the drive takes no more data", "remove files from the drive");

@@ -1,5 +1,6 @@
 using System.Text;
 using System.Text.Json;
+using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
@@ -21,6 +22,9 @@ internal static class StatusJson
             json.WriteStartObject();
             json.WriteNumber("n", status.Config.N);
             json.WriteNumber("f", status.Config.F);
+            json.WriteString("tolerates",
+                status.Config.Mode == ClusterMode.NoRep ? null : status.Config.Tolerates.Name());
+            json.WriteString("caveat", FaultModelText.Caveat(status.Config));
             json.WriteString("durability",
                 JsonNamingPolicy.CamelCase.ConvertName(status.Config.Durability.ToString()));
             json.WriteNumber("view", status.View);

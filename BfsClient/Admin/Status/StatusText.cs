@@ -142,7 +142,10 @@ internal static class StatusText
 
     /// <summary>What is worth knowing besides the checks.</summary>
     public static IEnumerable<string> Notes(ClusterStatus status) =>
-        [.. status.Misbehavior.Notes.Select(UserText.Markup), .. ViewChanges(status), .. Network(status)];
+    [
+        .. FaultModelText.Caveat(status.Config) is { } caveat ? [caveat] : Array.Empty<string>(),
+        .. status.Misbehavior.Notes.Select(UserText.Markup), .. ViewChanges(status), .. Network(status),
+    ];
 
     public static string Durability(ClusterConfig config) => config.Durability == BfsCore.Durability.Disk
         ? "fsync returns when the data is on disks"

@@ -1,29 +1,33 @@
 namespace BfsCore.Sessions;
 
-/// <summary>Who uses the drive, as f+1 replicas say.</summary>
-/// <param name="Answers">How many replicas have answered. With 2f+1, liars can neither add nor hide anything.</param>
+/// <summary>Who uses the drive, as the replicas say.</summary>
+/// <param name="Answers">How many have answered. With a quorum, liars can neither add nor hide anything.</param>
 /// <param name="Clients">Those that have not unmounted or hold something, by id.</param>
 /// <param name="Locks">Empty without a key. At most <see cref="SessionReport.MaxLocks"/>.</param>
 internal sealed record DriveSessions(int Answers, IReadOnlyList<ClientSession> Clients,
     IReadOnlyList<SessionLock> Locks)
 {
-    /// <summary>Keeps what f+1 reports have in common; null if there are fewer.</summary>
-    public static DriveSessions? Merge(IReadOnlyList<SessionReport> reports, int weakQuorum)
+    /// <summary>
+    /// Keeps what enough reports have in common to outnumber those that may be false or stale; null if there are too
+    /// few. At most f are, and a replica that does not answer is among the f.
+    /// </summary>
+    public static DriveSessions? Merge(IReadOnlyList<SessionReport> reports, Quorums quorums)
     {
-        if (reports.Count < weakQuorum)
+        int needed = Math.Clamp(reports.Count - quorums.Missing, quorums.Weak, quorums.Missing + 1);
+        if (reports.Count < needed)
         {
             return null;
         }
         IEnumerable<ClientSession> clients = reports.SelectMany(report => report.Clients.DistinctBy(c => c.Client))
-            .GroupBy(client => client.Client).Where(claims => claims.Count() >= weakQuorum)
+            .GroupBy(client => client.Client).Where(claims => claims.Count() >= needed)
             .Select(claims => new ClientSession(claims.Key)
             {
-                IsMounted = claims.Count(c => c.IsMounted) >= weakQuorum,
+                IsMounted = claims.Count(c => c.IsMounted) >= needed,
                 HeardAgoMillis = claims.Select(c => c.HeardAgoMillis).Where(ago => ago is not null).Order()
-                    .ElementAtOrDefault(weakQuorum - 1),
+                    .ElementAtOrDefault(needed - 1),
                 Locks = AtLeast(claims.Select(c => c.Locks)),
-                HasDelegation = claims.Count(c => c.HasDelegation) >= weakQuorum,
-                HoldsDrive = claims.Count(c => c.HoldsDrive) >= weakQuorum,
+                HasDelegation = claims.Count(c => c.HasDelegation) >= needed,
+                HoldsDrive = claims.Count(c => c.HoldsDrive) >= needed,
                 DelegatedChanges = AtLeast(claims.Select(c => c.DelegatedChanges)),
                 Recalls = AtLeast(claims.Select(c => c.Recalls)),
                 Orphans = AtLeast(claims.Select(c => c.Orphans)),
@@ -32,16 +36,16 @@ internal sealed record DriveSessions(int Answers, IReadOnlyList<ClientSession> C
                 MountPoint = Agreed(claims.Select(c => c.MountPoint)),
             });
         IEnumerable<SessionLock> locks = reports.SelectMany(report => report.Locks.DistinctBy(WithoutPath))
-            .GroupBy(WithoutPath).Where(claims => claims.Count() >= weakQuorum)
+            .GroupBy(WithoutPath).Where(claims => claims.Count() >= needed)
             .Select(claims => claims.Key with { Path = Agreed(claims.Select(held => held.Path)) });
         return new DriveSessions(reports.Count, [.. clients.OrderBy(client => client.Client.Value)],
             [.. locks.OrderBy(held => held.Path, StringComparer.Ordinal)
                 .ThenBy(held => (held.Inode, held.First, held.Client.Value, held.IsFlock))]);
 
-        int AtLeast(IEnumerable<int> counts) => counts.OrderDescending().ElementAt(weakQuorum - 1);
+        int AtLeast(IEnumerable<int> counts) => counts.OrderDescending().ElementAt(needed - 1);
 
         string? Agreed(IEnumerable<string?> texts) => texts.OfType<string>().CountBy(text => text)
-            .Where(claim => claim.Value >= weakQuorum).OrderBy(claim => claim.Key, StringComparer.Ordinal)
+            .Where(claim => claim.Value >= needed).OrderBy(claim => claim.Key, StringComparer.Ordinal)
             .Select(claim => claim.Key).FirstOrDefault();
 
         static SessionLock WithoutPath(SessionLock held) => held with { Path = null };

@@ -17,14 +17,14 @@ internal static class SessionQuery
 
     /// <param name="timeout">How long to wait for a replica that does not answer.</param>
     /// <param name="ticket">Without one, the answer has no locks, hosts or addresses.</param>
-    /// <returns>Null if fewer than f+1 replicas have answered.</returns>
+    /// <returns>Null if no correct replica is sure to have answered.</returns>
     public static async Task<DriveSessions?> AskAsync(ClusterConfig config, TimeSpan timeout,
         SessionTicket? ticket = null)
     {
         int maxBytes = SessionCipher.OverheadBytes + SessionReport.MaxBytes(config.Clients.Count, ticket is not null);
         SessionReport?[] reports = await Task.WhenAll(
             config.Replicas.Select(replica => AskAsync(replica, timeout, ticket, maxBytes))).ConfigureAwait(false);
-        return DriveSessions.Merge([.. reports.OfType<SessionReport>()], config.WeakQuorum);
+        return DriveSessions.Merge([.. reports.OfType<SessionReport>()], config.Quorums);
     }
 
     private static async Task<SessionReport?> AskAsync(ReplicaInfo replica, TimeSpan timeout, SessionTicket? ticket,

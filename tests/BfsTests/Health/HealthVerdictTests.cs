@@ -105,6 +105,38 @@ public sealed class HealthVerdictTests
 
     [Theory]
     [MemberData(nameof(Conditions))]
+    public void A_crash_only_cluster_shows_each_condition_also_with_f_replicas_down(string name)
+    {
+        Condition condition = s_conditions[name];
+        foreach ((int n, int down) in new[] { (3, 0), (3, 1), (5, 0), (5, 2) })
+        {
+            var cluster = new ModelCluster(n, FaultModel.Crashes);
+            condition.Bring(cluster);
+            Func<int, Claims, Claims> running = cluster.Change;
+            // That condition has f down already.
+            cluster.Change = (i, claims) => i < n - down || name == "f down" ? running(i, claims) : s_down;
+            ClusterStatus status = cluster.Take();
+            HealthCheck found = status.Checks.Single(check => check.Name == condition.Check);
+            // With f down, no probe commits while another is down or behind.
+            bool stalls = down > 0 && name is ("down" or "behind" or "restored");
+            Assert.True(found.Level == condition.Level && found.Cause.Contains(condition.Cause,
+                StringComparison.Ordinal), $"{n} replicas, {down} down: {found}");
+            Assert.Equal(condition.Level == Critical || stalls, status.Health == ClusterStatus.DoesNotWork);
+            Assert.Contains("one lying replica can corrupt", StatusJson.Write(status), StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public void A_crash_only_replica_that_is_alone_in_a_later_view_does_not_speak_for_the_others()
+    {
+        var cluster = new ModelCluster(3, FaultModel.Crashes);
+        Answer(cluster, answer => answer with { View = 5, ViewChanging = true });
+        ClusterStatus status = cluster.Take();
+        Assert.Equal((0, false, 1), (status.View, status.ViewChanging, status.Health));
+    }
+
+    [Theory]
+    [MemberData(nameof(Conditions))]
     public void A_continuous_watch_sees_each_condition_come_and_go(string name)
     {
         Condition condition = s_conditions[name];
@@ -192,8 +224,8 @@ public sealed class HealthVerdictTests
     public void A_liar_cannot_dilute_the_packet_loss_that_the_doctor_finds()
     {
         LinkReport[] lossy = [new(1000, 100, 0)], good = [new(1000, 1, 0)], invented = [new(long.MaxValue, 0, 0)];
-        Assert.NotNull(NetworkChecks.Loss([lossy, good, good, invented], f: 1).ToDo);
-        Assert.Null(NetworkChecks.Loss([good, good, good, invented], f: 1).ToDo);
+        Assert.NotNull(NetworkChecks.Loss([lossy, good, good, invented], liars: 1).ToDo);
+        Assert.Null(NetworkChecks.Loss([good, good, good, invented], liars: 1).ToDo);
     }
 
     private static void AtZero(ModelCluster cluster, Func<Claims, Claims> change) =>

@@ -11,7 +11,7 @@ internal sealed record Claims(MonitorAnswer? Answer, HealthReport? Report, Build
     ReplicaTestimony? Testimony = null);
 
 /// <summary>Replicas as the status queries see them, in virtual time; healthy unless a test changes that.</summary>
-internal sealed class ModelCluster(int n = 4)
+internal sealed class ModelCluster(int n = 4, FaultModel faults = FaultModel.Byzantine)
 {
     public const long Second = 1_000_000;
     public const long Gigabyte = 1L << 30;
@@ -26,6 +26,7 @@ internal sealed class ModelCluster(int n = 4)
     {
         Replicas = [.. Enumerable.Range(0, n).Select(i => new ReplicaInfo(new ReplicaId(i), $"h{i}", 7000, default))],
         Clients = [],
+        Tolerates = faults,
     };
 
     public TimeSpan Now { get; set; } = TimeSpan.FromMinutes(5);

@@ -11,10 +11,10 @@ public sealed class PublicTypeTests
     private const string Offered = """
         BfsAssertException BftClient ClientId ClientInfo ClientLease ClusterConfig ClusterDirectory ClusterFile
         ClusterFileException ClusterFounder ClusterMode ClusterPlan DamagedStateException Digest DropReason Durability
-        Encryption EventLoop ExecutionContext FileSigner FileStableStore IClientHandler IEntropy IKeyExchange
-        ILoopClient IMessageHandler INetwork IReplicaObserver IServerEngine IService ISigner IStableStore IVoteLog
-        Instant KeyExchange KeyHolderException Limits LinkReport LocalCluster LogRecordHandler MacKey MemberChange
-        MembershipException MessageFormat NewKey OperationContext PagedState ProtocolVersion RecoveryPhase
+        Encryption EventLoop ExecutionContext FaultModel FileSigner FileStableStore IClientHandler IEntropy
+        IKeyExchange ILoopClient IMessageHandler INetwork IReplicaObserver IServerEngine IService ISigner IStableStore
+        IVoteLog Instant KeyExchange KeyHolderException Limits LinkReport LocalCluster LogRecordHandler MacKey
+        MemberChange MembershipException MessageFormat NewKey OperationContext PagedState ProtocolVersion RecoveryPhase
         RecoveryReport Replica ReplicaCounters ReplicaHost ReplicaId ReplicaInfo ReplicaProgram ReplicaStartException
         ReplicatedService RequestKind ResultPages SeqNum ServiceClient ServiceDefinition ServiceUsage SourceAddress
         StateCollections StateDictionary StateFileException StateLog StateRegion StateTransferReport SystemEntropy

@@ -41,11 +41,19 @@ public sealed class SessionTests
         ];
         foreach (SessionReport lie in lies)
         {
-            DriveSessions merged = DriveSessions.Merge([lie, s_truth, s_truth], weakQuorum: 2)!;
+            DriveSessions merged = DriveSessions.Merge([lie, s_truth, s_truth], Quorums.Byzantine(1))!;
             Assert.Equal(s_truth.Clients, merged.Clients);
             Assert.Equal(s_truth.Locks, merged.Locks);
         }
-        Assert.Null(DriveSessions.Merge([s_truth], weakQuorum: 2));
+        Assert.Null(DriveSessions.Merge([s_truth], Quorums.Byzantine(1)));
+    }
+
+    [Fact]
+    public void Where_nobody_lies_one_report_is_enough_and_a_stale_one_is_outnumbered()
+    {
+        var released = new SessionReport([s_session], []);
+        Assert.Equal([s_lock], DriveSessions.Merge([s_truth], Quorums.CrashOnly(1))!.Locks);
+        Assert.Empty(DriveSessions.Merge([s_truth, released, released], Quorums.CrashOnly(1))!.Locks);
     }
 
     [Fact]
