@@ -49,6 +49,16 @@ small durability durable      VIEWS=2 VARIANT=WHOLE_Q
 full  durability holds        VIEWS=3 PROGRESS=2 VARIANT=NO_FAST_PATH
 small durability can_continue VIEWS=3 FAILURES=EACH_VIEW PROGRESS=2
 small durability can_continue VIEWS=2 FAILURES=SUBSETS PROGRESS=2
+quick crashes    holds        VIEWS=3 FAILURES=2
+small crashes    holds        VIEWS=3 FAILURES=3 BLANKS=1
+full  crashes    holds        VIEWS=4 FAILURES=3
+small crashes    holds        VIEWS=3 PATIENT=1
+quick crashes    one_batch    VIEWS=2 VARIANT=VOTES_AT_ONCE
+quick crashes    durable      VIEWS=3 VARIANT=VIEW_NOT_STORED
+small crashes    durable      VIEWS=2 BLANKS=1 VARIANT=BLANKS_COUNT
+small crashes    durable      VIEWS=4 VARIANT=DISKS_OF_ANY_VIEW
+small crashes    durable      VIEWS=2 VARIANT=NEVER_UNDONE
+small crashes    holds        VIEWS=3 VARIANT=SYNC_EACH_VOTE
 quick members    holds        BATCHES=2
 small members    holds        BATCHES=2 UPGRADED=1
 full  members    holds        BATCHES=3
@@ -146,7 +156,8 @@ case "${1:-}" in
   "") ;;
   --quick) mode=quick; shift ;;
   --only | --trace)
-    [ -f "$BFS_ROOT/models/${2:-}.pml" ] || misused "$1 needs a model: durability, members, chain, delegations or waivers"
+    [ -f "$BFS_ROOT/models/${2:-}.pml" ] ||
+      misused "$1 needs a model: durability, crashes, members, chain, delegations or waivers"
     mode=${1#--} chosen=$2
     shift 2
     ;;

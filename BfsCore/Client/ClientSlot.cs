@@ -164,16 +164,16 @@ internal sealed class ClientSlot(int n)
 
     /// <summary>
     /// Whose replies to a durable request show that no power failure can undo it: in one view, a quorum knows that, or
-    /// all have it on their own disks (docs/protocol.md, "What is on the disks"). Zero while they do not.
+    /// enough have it on their own disks (docs/protocol.md, "What is on the disks"). Zero while they do not.
     /// </summary>
-    public ulong WhoProvesDurable(in Digest digest, int quorum)
+    public ulong WhoProvesDurable(in Digest digest, Quorums quorums)
     {
         ulong said = WhoSaid(digest) & _final;
         for (ulong rest = said; rest != 0; rest &= rest - 1)
         {
             ulong alike = said & LikeThatOf(BitOperations.TrailingZeroCount(rest));
-            if (BitOperations.PopCount(alike & ~_onOwnDisk) >= quorum
-                || BitOperations.PopCount(alike) == _digests.Length)
+            if (BitOperations.PopCount(alike & ~_onOwnDisk) >= quorums.Quorum
+                || BitOperations.PopCount(alike) >= quorums.SufficientDisks)
             {
                 return alike;
             }

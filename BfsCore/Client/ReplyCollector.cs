@@ -9,6 +9,7 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
     IClientHandler handler)
 {
     private readonly ClusterConfig _config = client.Config;
+    private readonly Quorums _quorums = client.Config.Quorums;
     private readonly MessageFormat _format = client.Config.Format;
     private readonly ClientClock _clock = client.Clock;
     private readonly ClientSlot[] _slots = client.Slots.All;
@@ -34,7 +35,7 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
     /// <summary>
     /// f+1 replicas have executed later requests in this client's name than it has made, and will refuse its own.
     /// </summary>
-    public bool IsOvertaken => BitOperations.PopCount(_overtakenAt) >= _config.WeakQuorum;
+    public bool IsOvertaken => BitOperations.PopCount(_overtakenAt) >= _quorums.Confirming;
 
     public void OnNewKeys()
     {
@@ -70,7 +71,8 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
         }
         requests.OnReply(slot, reply);
         // A replica with damaged memory may name the right digest beside a wrong result; its digest still counts.
-        bool wantsResult = reply.HasResult && !slot.HasResult(reply.Digest) && slot.Prefers(reply, _config.WeakQuorum);
+        bool wantsResult = reply.HasResult && !slot.HasResult(reply.Digest)
+            && slot.Prefers(reply, _quorums.Confirming);
         slot.Add(reply, withResult: wantsResult && (_config.Mode == ClusterMode.NoRep || ResultIsRight(reply)));
         if (wantsResult && !slot.HasResult(reply.Digest))
         {
@@ -137,7 +139,7 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
     {
         if (slot.Kind == RequestKind.Durable && _config.Durability == Durability.Disk)
         {
-            return slot.WhoProvesDurable(digest, _config.Quorum);
+            return slot.WhoProvesDurable(digest, _quorums);
         }
         ulong agreeing = slot.WhoAgrees(digest);
         if (BitOperations.PopCount(agreeing) >= _config.Quorum)
@@ -145,7 +147,7 @@ internal sealed class ReplyCollector(ClientContext client, RequestSender request
             return agreeing;
         }
         ulong final = _config.ReadOnlyOptimization ? 0 : slot.WhoSaidFinally(digest);
-        return BitOperations.PopCount(final) >= _config.WeakQuorum ? final : 0;
+        return BitOperations.PopCount(final) >= _quorums.Confirming ? final : 0;
     }
 
     /// <summary>Holds a complete certificate back if the replicas that made it may have been replaced.</summary>

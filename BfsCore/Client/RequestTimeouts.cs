@@ -8,7 +8,7 @@ internal sealed class RequestTimeouts(ClusterConfig config, ClientClock clock, I
     private readonly RoundTripEstimate _ordered = new();
     private readonly RoundTripEstimate _readOnly = new();
     private readonly RoundTripEstimate _durable = new();
-    private readonly ResultTimes _results = new(config.N, config.WeakQuorum);
+    private readonly ResultTimes _results = new(config.N, config.Quorums.Blocking);
 
     public RoundTripEstimate EstimateFor(ClientSlot slot) => slot.Kind switch
     {

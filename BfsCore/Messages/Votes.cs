@@ -56,7 +56,7 @@ public readonly ref struct Vote
 }
 
 /// <summary>
-/// CHECKPOINT (§2.3.4, §3.2.3).
+/// CHECKPOINT (§2.3.4, §3.2.3). In a crash-only cluster, flag 1 makes it a notice that the checkpoint is stable.
 ///
 ///      0 tag, flags, size   8 seq i64   16 digest of the state (32)
 ///     48 replica u16, zero u16, zero u32  56 n tags
@@ -65,6 +65,8 @@ public readonly ref struct Vote
 public readonly ref struct Checkpoint
 {
     public const int HeaderBytes = 56;
+
+    private const ushort NoticeFlag = 1;
 
     public readonly ReadOnlySpan<byte> Message;
 
@@ -78,11 +80,18 @@ public readonly ref struct Checkpoint
 
     public static int SizeFor(MessageFormat format) => HeaderBytes + format.AuthenticatorBytes;
 
-    public static bool TryParse(ReadOnlySpan<byte> message, MessageFormat format, out Checkpoint checkpoint)
+    public static bool TryParse(ReadOnlySpan<byte> message, MessageFormat format, out Checkpoint checkpoint) =>
+        TryParse(message, format, flags: 0, out checkpoint);
+
+    internal static bool TryParseNotice(ReadOnlySpan<byte> message, MessageFormat format, out Checkpoint checkpoint) =>
+        TryParse(message, format, NoticeFlag, out checkpoint);
+
+    private static bool TryParse(ReadOnlySpan<byte> message, MessageFormat format, ushort flags,
+        out Checkpoint checkpoint)
     {
         checkpoint = default;
-        if (!Is(message, MessageTag.Checkpoint, HeaderBytes) || message.Length != SizeFor(format)
-            || !IsNumber(message, 8, 0)
+        if (!Is(message, MessageTag.Checkpoint, HeaderBytes, flags) || U16(message, 2) != flags
+            || message.Length != SizeFor(format) || !IsNumber(message, 8, 0)
             || U16(message, 48) >= format.N || U16(message, 50) != 0 || U32(message, 52) != 0)
         {
             return false;
@@ -93,9 +102,16 @@ public readonly ref struct Checkpoint
 
     /// <summary>Writes everything but the authenticator; returns the total size.</summary>
     public static int Write(Span<byte> buffer, MessageFormat format, SeqNum seq, in Digest digest, ReplicaId replica)
+        => Write(buffer, format, flags: 0, seq, digest, replica);
+
+    internal static int WriteNotice(Span<byte> buffer, MessageFormat format, SeqNum seq, in Digest digest,
+        ReplicaId replica) => Write(buffer, format, NoticeFlag, seq, digest, replica);
+
+    private static int Write(Span<byte> buffer, MessageFormat format, ushort flags, SeqNum seq, in Digest digest,
+        ReplicaId replica)
     {
         int size = SizeFor(format);
-        MessageHeader.Write(buffer, MessageTag.Checkpoint, 0, size);
+        MessageHeader.Write(buffer, MessageTag.Checkpoint, flags, size);
         I64(buffer, 8, seq.Value);
         digest.Write(buffer[16..]);
         U64(buffer, 48, (ulong)replica.Value);

@@ -20,6 +20,21 @@ internal readonly record struct Quorums(int Missing, int Lying)
     /// <summary>r + 1, a weak certificate: at least one of its replicas does not lie.</summary>
     public int Weak => Lying + 1;
 
+    /// <summary>
+    /// So many equal results are believed: a weak certificate, and at least two, since a replica's state may be damaged
+    /// without its knowledge.
+    /// </summary>
+    public int Confirming => Math.Min(Math.Max(Weak, 2), Quorum);
+
+    /// <summary>u + 1: no quorum can do without all of them.</summary>
+    public int Blocking => Missing + 1;
+
+    /// <summary>u + 2r + 1: of what so many disks have, every quorum has a weak certificate.</summary>
+    public int SufficientDisks => Quorum + Lying;
+
+    /// <summary>Whether a quorum of disks suffices only with a durability mark.</summary>
+    public bool NeedsMark => SufficientDisks > Quorum;
+
     /// <summary>What a quorum needs beside one replica that is counted already.</summary>
     public int RestOfQuorum => Quorum - 1;
 
@@ -27,7 +42,8 @@ internal readonly record struct Quorums(int Missing, int Lying)
     public int RestOfWeak => Weak - 1;
 
     /// <summary>VIEW-CHANGE-ACKs that make a quorum with the sender and the new primary (§3.2.4).</summary>
-    public int ViewChangeAcks => Quorum - 2;
+    /// <remarks>They guard against a sender that tells each replica something else.</remarks>
+    public int ViewChangeAcks => Lying == 0 ? 0 : Quorum - 2;
 
     /// <summary>
     /// PREPAREs that make a quorum with the PRE-PREPARE. A primary that re-proposes has voted for two batches, so its

@@ -4,7 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Builds the components of one replica, lowest layer first: a component is given only what was built before it.
-/// docs/architecture.md describes the layers.
+/// docs/architecture.md describes the layers. This is also the one place where the algorithm is chosen: PBFT, or
+/// Viewstamped Replication for a crash-only cluster.
 /// </summary>
 internal sealed class ReplicaComponents
 {
@@ -12,12 +13,14 @@ internal sealed class ReplicaComponents
     public ReplicaComponents(ReplicaId id, ClusterConfig config, PagedState pages, IService service, ReplicaPorts ports,
         int supported)
     {
+        T Choose<T>(T byzantine, T crashOnly) => config.Tolerates == FaultModel.Crashes ? crashOnly : byzantine;
+
         ReplicaCore core = Core = new(id, config, ports, pages.LastCheckpoint);
         var sets = new ViewChangeSets(config.F);
         OldBatches oldBatches = OldBatches = new(config);
         var retained = new RetainedBatches();
         var checkpointVotes = new CheckpointVotes(config);
-        var certificates = new StableCertificates(core.Format, core.Marks);
+        var certificates = new StableCertificates(core.Format, core.Marks, keepsDigests: Choose(false, true));
 
         // StateMachine
         Members = new(config);
@@ -36,9 +39,11 @@ internal sealed class ReplicaComponents
         var batches = new BatchReader(core, pending, Authenticator, oldBatches);
         AwaitingKeys = new(core, Authenticator);
         Bodies = new(core, machine);
-        Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies);
+        ICommitRule commitRule = Choose<ICommitRule>(new ThreePhases(core, machine), new TwoPhases(core));
+        Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies, commitRule);
         Proposer = new(core, machine, pending, Authenticator, time, Agreement);
-        var reproposals = new Reproposals(core, machine, pending, Authenticator, sets, oldBatches, Proposer);
+        var reproposals = new Reproposals(core, machine, pending, Authenticator, sets, oldBatches, Proposer,
+            commitRule);
         Decided = new(core, oldBatches, batches, Agreement);
 
         // Status
@@ -47,7 +52,7 @@ internal sealed class ReplicaComponents
         Status = new(core, machine, certificates, checkpointVotes, Bodies, Agreement);
 
         // Durability
-        var disk = new DiskProgress(id, config, ports.Log);
+        var disk = new DiskProgress(id, config, ports.Log, core.Mode);
         Mark = new(core, machine, disk);
         var diskReports = new DiskReports(core, disk);
         Durable = new(core, machine, leases, replies, disk, Mark, diskReports);
@@ -72,45 +77,57 @@ internal sealed class ReplicaComponents
         // Checkpoints
         FetchAnswers = new(core, pages, machine);
         Fetch = new(core, pages, machine, checkpointVotes);
-        var provisional = new ProvisionalCheckpoint(core, machine, Sync);
+        var durableCheckpoints = new DurableCheckpoints(core, pages, machine, checkpointVotes, disk, diskReports);
+        ICheckpointRule checkpointRule =
+            Choose<ICheckpointRule>(new VotedCheckpoints(core, checkpointVotes), durableCheckpoints);
+        var provisional = new ProvisionalCheckpoint(core, machine, Sync, checkpointRule);
         var stable = new StableCheckpoints(core, pages, machine, checkpointVotes, certificates, sets, oldBatches,
             reproposals, Decided, Status, provisional, FetchAnswers);
-        Checkpoints = new(core, pages, machine, checkpointVotes, certificates, Sync, stable);
+        Checkpoints = new(core, pages, machine, checkpointVotes, certificates, Sync, stable, checkpointRule);
         Scrubber = new(core, pages, machine, Schedule, Status);
         var installer = new StateInstaller(core, machine, pending, Proposer, Agreement, Durable, Sync, Recoveries,
             Leases, provisional, stable);
-        Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer);
+        Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer, checkpointRule);
 
         // Execution
         var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system);
         Executor = new(core, pages, machine, retained, batches, disk, Mark, reads, requests, Checkpoints, Scrubber);
-        CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor);
+        CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor,
+            Choose<IClaimRule>(new MatchingClaims(core), new ClaimsOfView(core)));
 
         // ViewChange
         var proofs = new ViewChangeProofs(core);
         ViewChangeStore store = ViewChanges = new(core, proofs);
-        var history = new VoteHistory(core, machine, sets, oldBatches, retained, batches, reproposals, Mark);
-        OwnViewChange = new(core, pages, machine, sets, retained, certificates, Sync, store);
+        IVoteHistory history = Choose<IVoteHistory>(
+            new VoteHistory(core, machine, sets, oldBatches, retained, batches, reproposals, Mark),
+            new AcceptedHistory(core, pages, machine, sets, oldBatches, retained, certificates, batches));
+        OwnViewChange = new(core, pages, machine, sets, retained, certificates, Sync, store, history);
         ViewChangeReport = new(core);
         var pendingStatus = new ViewChangeStatus(core, Decided, Status, store);
         ViewExit = new(core, certificates, Agreement, Decided, Schedule, Sync, proofs, store, history, OwnViewChange,
             pendingStatus, ViewChangeReport);
         var rollback = new HistoryRollback(core, pages, machine, leases, sets, checkpointVotes, Mark, Sync, provisional,
             Executor, CatchUp.Claims);
-        var start = new ViewStart(core, pages, machine, retained, checkpointVotes, Sync, provisional, Transfers,
-            CatchUp, store, rollback);
+        IViewStart start = Choose<IViewStart>(
+            new ViewStart(core, pages, machine, retained, checkpointVotes, Sync, provisional, Transfers, CatchUp, store,
+                rollback),
+            new StableViewStart(core, pages, machine, retained, durableCheckpoints, Sync, Transfers, CatchUp,
+                rollback));
         var entry = new ViewEntry(core, machine, sets, pending, relay, Agreement, Proposer, Decided, Schedule, Sync,
             store, pendingStatus, ViewChangeReport, rollback, start);
-        NewViews = new(core, oldBatches, Decided, proofs, store, pendingStatus, start, entry);
+        NewViews = new(core, oldBatches, Decided, proofs, store, pendingStatus, start, entry, commitRule,
+            Choose<INewViewRule>(core.Format.Signed ? new CertificatesRule() : new ClaimsRule(config.F),
+                new LatestLogRule()));
         ViewTimer = new(core, machine, pending, Authenticator, relay, Proposer, CatchUp, store);
 
         // Recovery
         Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
-        Queries = new(core, pages, machine, sets, retained, Proposer);
+        IRejoinRule rejoinRule = Choose<IRejoinRule>(new ByzantineRejoin(core), new CrashRejoin(core));
+        Queries = new(core, pages, machine, sets, retained, Proposer, rejoinRule);
         var request = new OwnRecoveryRequest(core, machine, systemRequests, Router);
-        Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request);
+        Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request, rejoinRule);
         var forced = new ForcedRejoin(core, machine, retained, CatchUp);
-        Rejoin = new(core, machine, Agreement, Durable, OwnViewChange, Queries, request, Recovery, forced);
+        Rejoin = new(core, machine, Agreement, Durable, OwnViewChange, Queries, request, Recovery, forced, rejoinRule);
 
         // Restart
         Rotation = new(core, pages, machine, Members, oldBatches, retained, certificates, batches, reproposals, Mark,
@@ -122,9 +139,9 @@ internal sealed class ReplicaComponents
 
         // Retransmission
         var sender = new BatchSender(core);
-        ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, forced,
+        ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, ViewExit, forced,
             new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender));
-        PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, sender);
+        PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, NewViews, sender);
         StatusTimer = new(core, machine, relay, Decided, Backlog, Schedule, Status, Transfers, OwnViewChange,
             pendingStatus);
     }

@@ -109,6 +109,7 @@ internal sealed class ReplicaScheduler
             ended |= sync.TryEnd();
             _parts.Checkpoints.AnnounceSynced();
         }
+        _parts.Checkpoints.Poll();
         return ended;
     }
 

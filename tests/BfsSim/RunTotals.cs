@@ -46,7 +46,7 @@ internal sealed class RunTotals(Func<long, string?> profileOf)
             {
                 _failures[seed] = failure;
             }
-            if (result is Combined.CombinedResult { Occurred: var occurred })
+            if (result is Combined.CombinedResult { HasEveryFeature: true, Occurred: var occurred })
             {
                 _pairs.Add(occurred);
             }

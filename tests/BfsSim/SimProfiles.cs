@@ -1,3 +1,4 @@
+using BfsCore;
 using BfsSim.Attacks;
 using BfsSim.Byzantine;
 using BfsSim.Services;
@@ -18,16 +19,17 @@ internal static class SimProfiles
         LateMountName = "late-mount", FullName = "full", ReplacedName = "replaced",
         RelabellerName = "relabeller", UndoneName = "undone", HopperName = "hopper", UpgradedName = "upgraded",
         NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined", MountsName = "mounts",
-        SlowLinksName = "slow-links";
+        SlowLinksName = "slow-links", CrashOnlyName = "crash-only";
 
     /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
-    public static IEnumerable<string> Names => [.. All.Keys, CombinedName, SlowLinksName, MountsName];
+    public static IEnumerable<string> Names => [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName];
 
     /// <param name="profile">One of <see cref="Names"/>; null for the common mix.</param>
     internal static ISimulation Create(long seed, string? profile) => profile switch
     {
         CombinedName => new Combined.CombinedSimulation(seed),
         SlowLinksName => new Combined.CombinedSimulation(seed, slowLinks: true),
+        CrashOnlyName => new Combined.CombinedSimulation(seed, tolerates: FaultModel.Crashes),
         MountsName => new Mounts.MountSimulation(seed),
         _ => Simulate(seed, profile is null ? null : All[profile]),
     };

@@ -5,7 +5,8 @@ namespace BfsCore.Replication;
 
 /// <summary>Takes and announces checkpoints, and counts the announcements of others (§2.3.4, §3.2.3).</summary>
 internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, StateMachine machine,
-    CheckpointVotes votes, StableCertificates certificates, LogSync sync, StableCheckpoints stable)
+    CheckpointVotes votes, StableCertificates certificates, LogSync sync, StableCheckpoints stable,
+    ICheckpointRule rule)
 {
     private readonly CheckpointAuditor _auditor = new(core, votes);
 
@@ -32,6 +33,15 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
         }
     }
 
+    /// <summary>After each input: checks the checkpoints that wait for more than votes.</summary>
+    public void Poll()
+    {
+        for (int i = rule.Poll() ? pages.CheckpointCount - 1 : -1; i >= 0; i = Math.Min(i, pages.CheckpointCount) - 1)
+        {
+            CheckStable(pages.CheckpointAt(i));
+        }
+    }
+
     /// <summary>During a replay the vote is only counted: an earlier process has sent it.</summary>
     public void Announce(SeqNum seq)
     {
@@ -55,6 +65,7 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
     /// <summary>Retransmits the announcements above a replica's stable checkpoint.</summary>
     public void Resend(ReplicaId to, SeqNum above)
     {
+        rule.Resend(to, above);
         SeqNum last = SeqNum.Min(SeqNum.Min(sync.Own, machine.LastCommitted),
             SeqNum.Max(sync.Announced, core.Marks.Stable));
         for (int i = 0; i < pages.CheckpointCount; i++)
@@ -74,7 +85,11 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
     /// <returns>False if the message was dropped.</returns>
     public bool TryCount(ReadOnlySpan<byte> message, out SeqNum seq, out bool proved)
     {
-        (seq, proved) = (default, false);
+        proved = false;
+        if (rule.TryTakeNotice(message, out seq))
+        {
+            return seq.Value > 0;
+        }
         if (!Checkpoint.TryParse(message, core.Format, out Checkpoint vote) || !core.Marks.IsCheckpoint(vote.Seq))
         {
             core.Inbox.Drop(DropReason.Malformed);
@@ -96,10 +111,7 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
         return true;
     }
 
-    /// <summary>
-    /// A quorum of equal votes, this replica's own among them, makes a checkpoint stable. A weak certificate is not
-    /// enough, because MACs cannot be shown to others (§3.2.3).
-    /// </summary>
+    /// <summary>Makes a checkpoint of this replica stable, or its state diverged, if the rule says so.</summary>
     public void CheckStable(SeqNum seq)
     {
         if (seq <= core.Marks.Stable || seq > machine.LastCommitted || !pages.HasCheckpoint(seq))
@@ -107,13 +119,12 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
             return;
         }
         Digest own = pages.CheckpointDigest(seq);
-        if (votes.Count(seq, own) >= core.Quorums.Quorum)
+        if (rule.IsStable(seq, own))
         {
             _auditor.OnStable(seq, own);
             stable.MakeStable(seq);
         }
-        else if (votes.AnotherHasQuorum(seq, own, core.Mode.IsProvisional ? core.Quorums.Weak : core.Quorums.Quorum)
-            && !machine.Diverged)
+        else if (rule.IsContradicted(seq, own) && !machine.Diverged)
         {
             machine.MarkDiverged();
             core.Events.StateDiverged(seq);

@@ -7,7 +7,7 @@ namespace BfsCore.Replication;
 /// decided by others, may begin before it. Such a checkpoint is provisional, and nobody is told what it contains, until
 /// a quorum has it stable (docs/protocol.md, "After a power failure").
 /// </summary>
-internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machine, LogSync sync)
+internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machine, LogSync sync, ICheckpointRule rule)
 {
     /// <summary>The other replicas that report it or a later one stable; one bit each.</summary>
     private ulong _stableAt;
@@ -17,7 +17,7 @@ internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machi
     /// <summary>A state that f+1 replicas vouch for is about to become this replica's.</summary>
     public void Adopt(SeqNum checkpoint)
     {
-        if (core.Mode.MayHaveLostVotes && checkpoint > Seq && !core.Format.Signed)
+        if (core.Mode.MayHaveLostVotes && checkpoint > Seq && !rule.FetchesAreFinal)
         {
             Set(checkpoint);
         }

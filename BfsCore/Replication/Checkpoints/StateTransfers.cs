@@ -5,7 +5,8 @@ namespace BfsCore.Replication;
 
 /// <summary>Decides when a state is fetched, and when that is abandoned (§5.3.2).</summary>
 internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMachine machine, CheckpointVotes votes,
-    StateFetch fetch, ProvisionalCheckpoint provisional, Scrubber scrubber, StateInstaller installer)
+    StateFetch fetch, ProvisionalCheckpoint provisional, Scrubber scrubber, StateInstaller installer,
+    ICheckpointRule rule)
 {
     /// <summary>
     /// Where the last new view starts. f+1 replicas named it, so it is right whatever they say later.
@@ -24,7 +25,7 @@ internal sealed class StateTransfers(ReplicaCore core, PagedState pages, StateMa
         bool needed = machine.Diverged || core.Marks.Floor > machine.LastCommitted;
         SeqNum beyond = needed ? new(Math.Max(core.Marks.Low.Value - 1, 0))
             : stuck ? machine.LastCommitted : core.Marks.High;
-        bool found = votes.TryFindAhead(beyond, core.Mode.Believable, out SeqNum seq, out Digest digest);
+        bool found = rule.TryFindTarget(beyond, out SeqNum seq, out Digest digest);
         if (_viewStart.Seq > seq)
         {
             (found, seq, digest) = (true, _viewStart.Seq, _viewStart.Digest);

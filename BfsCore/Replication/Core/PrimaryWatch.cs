@@ -78,6 +78,9 @@ public sealed class PrimaryWatch(int n)
     /// </summary>
     public Func<ReplicaId, long> RoundTripMicros { get; init; } = _ => 0;
 
+    /// <summary>f.</summary>
+    internal int MaxFaulty { get; init; } = (n - 1) / 3;
+
     /// <summary>
     /// The window length for a response time. Bounded, so that a slow primary cannot stretch it at will.
     /// </summary>
@@ -171,7 +174,7 @@ public sealed class PrimaryWatch(int n)
             return false;
         }
         _slowPrimaries |= 1UL << _view.Primary(n).Value;
-        if (BitOperations.PopCount(_slowPrimaries) <= (n - 1) / 3)
+        if (BitOperations.PopCount(_slowPrimaries) <= MaxFaulty)
         {
             return true;
         }

@@ -17,6 +17,6 @@ internal sealed class RoundTrips(ReplicaId id, ClusterConfig config, INetwork ne
             _micros[i] = replica == id || replica == primary ? long.MaxValue : network.RoundTripMicros(replica);
         }
         Array.Sort(_micros);
-        return _micros[config.Quorums.RestOfWeak - 1];
+        return _micros[config.Quorums.Missing - 1];
     }
 }

@@ -2,8 +2,9 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>BFT-PK (§2.3.4): the signed votes that prove stable checkpoints to others. Idle with MACs.</summary>
-internal sealed class StableCertificates(MessageFormat format, WaterMarks marks)
+/// <summary>BFT-PK (§2.3.4): the signed votes that prove stable checkpoints to others.</summary>
+/// <param name="keepsDigests">Without liars, the digest of a stable checkpoint is all the proof that it needs.</param>
+internal sealed class StableCertificates(MessageFormat format, WaterMarks marks, bool keepsDigests)
 {
     private readonly SortedDictionary<long, (Digest Digest, byte[] Certificate)> _certificates = [];
 
@@ -16,13 +17,9 @@ internal sealed class StableCertificates(MessageFormat format, WaterMarks marks)
     /// <summary>Makes the certificate of a checkpoint, if the votes suffice.</summary>
     public void Certify(SeqNum seq, in Digest digest, CheckpointVotes votes)
     {
-        if (!format.Signed)
-        {
-            return;
-        }
-        byte[] certificate = new byte[Certificate.CheckpointBytes(format)];
-        if (!_certificates.ContainsKey(seq.Value)
-            && votes.TryProve(seq, digest, Certificate.CheckpointVotes(format), certificate))
+        byte[] certificate = format.Signed ? new byte[Certificate.CheckpointBytes(format)] : [];
+        if (keepsDigests || (format.Signed && !_certificates.ContainsKey(seq.Value)
+            && votes.TryProve(seq, digest, Certificate.CheckpointVotes(format), certificate)))
         {
             _certificates[seq.Value] = (digest, certificate);
         }
@@ -48,6 +45,10 @@ internal sealed class StableCertificates(MessageFormat format, WaterMarks marks)
 
     public void Replay(in VoteRecord record)
     {
+        if (keepsDigests && !record.Digest.IsZero)
+        {
+            _certificates[record.Seq.Value] = (record.Digest, []);
+        }
         if (format.Signed && record.Proof(Certificate.CheckpointBytes(format)) is { Length: > 0 } certificate)
         {
             _certificates[record.Seq.Value] = (record.Digest, certificate);

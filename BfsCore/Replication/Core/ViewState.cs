@@ -31,6 +31,9 @@ internal sealed class ViewState(ReplicaId id, ClusterConfig config)
     /// <summary>The current view's NEW-VIEW; while the view is changing, it is not verified yet.</summary>
     public byte[]? NewViewMessage { get; private set; }
 
+    /// <summary>The checkpoint that the last entered view started from.</summary>
+    public SeqNum Start { get; private set; }
+
     /// <summary>The last number that the NEW-VIEW of the last entered view decided.</summary>
     public SeqNum DecidedThrough { get; private set; }
 
@@ -60,9 +63,11 @@ internal sealed class ViewState(ReplicaId id, ClusterConfig config)
         (Status, LastEntered) = (ViewStatus.Active, Current);
     }
 
-    public void TakeOver(in NewView newView) => DecidedThrough = newView.Checkpoint + newView.BatchCount;
+    public void TakeOver(in NewView newView) =>
+        (Start, DecidedThrough) = (newView.Checkpoint, newView.Checkpoint + newView.BatchCount);
 
-    public void RestoreLastEntered(View view) => LastEntered = view;
+    public void RestoreLastEntered(View view, SeqNum decidedThrough = default) =>
+        (LastEntered, DecidedThrough) = (view, decidedThrough);
 
     /// <summary>Goes back to an earlier view, whose NEW-VIEW has to arrive again; the first view needs none.</summary>
     public void RetreatTo(View view)

@@ -48,7 +48,8 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     private const int CooldownTimeouts = 32;
 
     private readonly FailureDetector _detector = new(id, config.N, config.Quorums);
-    private readonly PrimaryWatch _watch = new(config.N) { RoundTripMicros = roundTrips.ToBackups };
+    private readonly PrimaryWatch _watch =
+        new(config.N) { RoundTripMicros = roundTrips.ToBackups, MaxFaulty = config.F };
     private long _deadlineMicros = long.MaxValue;
     private Wait _batchWait;
     private Wait _requestWait;

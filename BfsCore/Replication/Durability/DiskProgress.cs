@@ -3,14 +3,15 @@ namespace BfsCore.Replication;
 /// <summary>
 /// Tracks what each replica has on disk. Batches on 2f+1 disks survive a power failure of all replicas; but afterwards
 /// a replica can rely on that only if it logged a durability mark, or if all replicas had them (docs/protocol.md, "What
-/// is on the disks").
+/// is on the disks"). In a crash-only cluster a quorum of disks suffices without a mark.
 /// </summary>
-internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLog log)
+internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLog log, ReplicaMode mode)
 {
     /// <summary>Each replica's reported disk progress in this view.</summary>
     private readonly SeqNum[] _claims = new SeqNum[config.N];
 
     private readonly bool _syncsToDisk = config.Durability == Durability.Disk;
+    private readonly Quorums _quorums = config.Quorums;
 
     /// <summary>The log sync in flight, and what will be on disk when it completes.</summary>
     private (long Number, SeqNum Committed, SeqNum Marked, bool HasView)? _sync;
@@ -20,6 +21,12 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
 
     /// <summary>All batches committed through this number are on this replica's disk.</summary>
     public SeqNum Own { get; private set; }
+
+    /// <summary>
+    /// How much of that counts towards durability. Without marks, this disk may be the only one that the next view
+    /// hears of: it must have the view too, and its replica must take part.
+    /// </summary>
+    public SeqNum Vouched => _quorums.NeedsMark || (HasView && mode.IsVoting) ? Own : default;
 
     /// <summary>The durability mark on this replica's disk: 2f+1 replicas have synced through this number.</summary>
     public SeqNum Marked { get; private set; }
@@ -138,7 +145,8 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
 
     private void UpdateDurable()
     {
-        SeqNum all = Nth(_claims.Length);
+        _claims[self.Value] = Vouched;
+        SeqNum all = Nth(_quorums.SufficientDisks);
         SeqNum durable = !_syncsToDisk ? Own : all > Marked ? all : Marked;
         durable = durable > Own ? Own : durable;
         Durable = durable > Durable ? durable : Durable;

@@ -37,6 +37,10 @@ internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, Dis
     /// <param name="awaited">The lowest number that somebody waits for.</param>
     public void Advance(SeqNum? awaited)
     {
+        if (!core.Quorums.NeedsMark)
+        {
+            return;
+        }
         // Only for batches that are known here can it be told later whether a new view has kept them.
         SeqNum quorum = SeqNum.Min(disk.Quorum, machine.LastCommitted);
         SeqNum next = awaited ?? quorum.Next;

@@ -64,7 +64,7 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
             {
                 _waiting.Remove(place);
             }
-            else if (seq <= disk.Own && repliedMicros == 0)
+            else if (seq <= disk.Vouched && repliedMicros == 0)
             {
                 _waiting[place] = (seq, core.NowMicros);
                 _reportDeadlineMicros = Math.Min(_reportDeadlineMicros, core.NowMicros + DurabilityMark.LaggardMicros);

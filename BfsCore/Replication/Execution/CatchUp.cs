@@ -8,7 +8,7 @@ namespace BfsCore.Replication;
 /// its own log.
 /// </summary>
 internal sealed class CatchUp(ReplicaCore core, StateMachine machine, OldBatches oldBatches, BatchReader batches,
-    Proposer proposer, StatusSender status, BatchExecutor executor)
+    Proposer proposer, StatusSender status, BatchExecutor executor, IClaimRule rule)
 {
     /// <summary>The last batch that was executed because this replica's own log says that it committed.</summary>
     private SeqNum _executedFromLog;
@@ -100,5 +100,5 @@ internal sealed class CatchUp(ReplicaCore core, StateMachine machine, OldBatches
     }
 
     private bool IsClaimed(SeqNum seq, out Digest digest) =>
-        Claims.TryFind(seq, core.Mode.Believable, out digest) && seq > machine.LastCommitted && seq <= core.Marks.High;
+        rule.TryFind(Claims, seq, out digest) && seq > machine.LastCommitted && seq <= core.Marks.High;
 }

@@ -71,6 +71,22 @@ public sealed class CommittedClaims
         return count;
     }
 
+    /// <summary>The batch that any replica claimed while this was the last view that it had entered.</summary>
+    internal bool TryFindIn(View view, SeqNum seq, out Digest digest)
+    {
+        Row row = _rows[seq.Value % _rows.Length];
+        foreach ((Digest Digest, View View)? latest in row.Latest)
+        {
+            if (row.Seq == seq && latest is { } claim && claim.View == view)
+            {
+                digest = claim.Digest;
+                return true;
+            }
+        }
+        digest = default;
+        return false;
+    }
+
     public void Clear()
     {
         foreach (Row row in _rows)

@@ -3,10 +3,10 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The three phases (§2.3.3, §3.2.2): accepts PRE-PREPAREs, counts votes, and completes certificates.
+/// Agreement on a batch (§2.3.3, §3.2.2): accepts PRE-PREPAREs and counts votes. The rule says when they suffice.
 /// </summary>
 internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestAuthenticator authenticator,
-    BatchReader batches, AgreedTime time, RequestsAwaitingKeys awaitingKeys, MissingBodies bodies)
+    BatchReader batches, AgreedTime time, RequestsAwaitingKeys awaitingKeys, MissingBodies bodies, ICommitRule rule)
 {
     /// <summary>
     /// The largest batch that is voted for. It must fit one message in a later view, even with signed copies of its
@@ -83,22 +83,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     }
 
     /// <summary>Completes the certificates that an entry's votes allow.</summary>
-    public void Advance(LogEntry entry)
-    {
-        if (entry.PrePrepared && !entry.Prepared && !entry.Unconfirmed
-            && entry.Prepares.Count(entry.Digest) >= core.Quorums.Prepares(entry.Anew))
-        {
-            entry.Certificate = core.Format.Signed ? PreparedCertificates.Make(core, entry) : entry.Certificate;
-            entry.Prepared = true;
-            machine.NotePrepared(entry.Seq);
-            core.Voter.Cast(Ballot.Commit, entry);
-        }
-        if (entry.Prepared && !entry.Committed && entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum)
-        {
-            entry.Committed = true;
-            core.Observations.CheckCommits(entry);
-        }
-    }
+    public void Advance(LogEntry entry) => rule.Advance(entry);
 
     /// <summary>Gives a request to the batches that lack it, or its authentication (condition 3 of §3.2.2).</summary>
     public void Supply(in Request request, int requester, bool authentic)

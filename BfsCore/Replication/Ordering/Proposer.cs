@@ -111,7 +111,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
                     continue;
                 }
                 item.MissedBy |= 1UL << by.Value;
-                if (BitOperations.PopCount(item.MissedBy) >= core.Quorums.Weak)
+                if (BitOperations.PopCount(item.MissedBy) >= core.Quorums.Blocking)
                 {
                     authenticator.PenaltyOf(item.ClientIndex).NoteLate(body.ArrivedMicros, core.NowMicros);
                 }

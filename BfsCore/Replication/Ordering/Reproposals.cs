@@ -11,7 +11,8 @@ namespace BfsCore.Replication;
 /// so both prepare only if more than f backups vote twice. The first proposal stays in the primary's Q.
 /// </summary>
 internal sealed class Reproposals(ReplicaCore core, StateMachine machine, PendingRequests pending,
-    RequestAuthenticator authenticator, ViewChangeSets sets, OldBatches oldBatches, Proposer proposer)
+    RequestAuthenticator authenticator, ViewChangeSets sets, OldBatches oldBatches, Proposer proposer,
+    ICommitRule rule)
 {
     /// <summary>How long a client has to sign once a quorum cannot authenticate its request.</summary>
     private const long GraceMicros = 30_000;
@@ -82,7 +83,7 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
         {
             backups |= entry.Items[i].DoubtedBy;
         }
-        if (BitOperations.PopCount(backups) < core.Quorums.Prepares(reproposed: true))
+        if (rule.ProposalIsFinal || BitOperations.PopCount(backups) < core.Quorums.Prepares(reproposed: true))
         {
             return;
         }

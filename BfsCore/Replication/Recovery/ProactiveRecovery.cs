@@ -11,7 +11,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, ViewChangeSets sets,
     Agreement agreement, StatusSchedule schedule, OwnViewChange ownViewChange, ViewExit exit, StableQueries queries,
-    OwnRecoveryRequest request)
+    OwnRecoveryRequest request, IRejoinRule rule)
 {
     private const long RetryMicros = 100_000;
 
@@ -140,7 +140,10 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
             RequestMicros = Enter(RecoveryPhase.CheckAndFetch),
         };
         DeadlineMicros = long.MaxValue;
-        ValidateView(seq);
+        if (rule.ExpectsLies)
+        {
+            ValidateView(seq);
+        }
         schedule.Reset();
     }
 

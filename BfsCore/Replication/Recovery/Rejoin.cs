@@ -6,8 +6,11 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement agreement, DurableReplies durable,
     OwnViewChange ownViewChange, StableQueries queries, OwnRecoveryRequest request, ProactiveRecovery recovery,
-    ForcedRejoin forced)
+    ForcedRejoin forced, IRejoinRule rule)
 {
+    /// <summary>The cluster starts for the first time, and this replica is about to vote.</summary>
+    private bool _isFounding;
+
     /// <summary>A batch has prepared here, as far as it remembers.</summary>
     public bool HasHistory => queries.OwnProgress().Prepared.Value > 0;
 
@@ -41,6 +44,10 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
             }
             return;
         }
+        if (_isFounding)
+        {
+            BeginFirstView();
+        }
         if (!core.Mode.IsEstimating)
         {
             ResumeIfSafe();
@@ -49,7 +56,8 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
         {
             return;
         }
-        if (!core.Mode.IsVoting && !core.Mode.IsEstimating && !queries.HasBound && queries.HasBackedOffFully)
+        if (!core.Mode.IsVoting && !core.Mode.IsEstimating && !queries.HasBound && queries.HasBackedOffFully
+            && rule.ExpectsLies)
         {
             FindBoundByRequest();
         }
@@ -66,8 +74,7 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
         {
             OnQuorumLost(others);
         }
-        else if (!queries.HasBound && (core.Mode.IsVoting || others.MostRemember)
-            && others.TryFind(out SeqNum checkpoint))
+        else if (!queries.HasBound && rule.TryFindCheckpoint(others, out SeqNum checkpoint))
         {
             queries.Pause();
             if (core.Mode.IsEstimating)
@@ -76,6 +83,7 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
             }
             if (!core.Mode.IsVoting)
             {
+                rule.OnBoundFound(others);
                 OnBoundFound(SeqNum.Max(checkpoint, core.Marks.Low) + core.Config.LogSize);
             }
         }
@@ -89,23 +97,34 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
         IsColdRestart(others) || (others.NoneHasHistory && !(HasHistory && others.AnyIsBlank));
 
     /// <summary>Even without any history left, they may have voted in this view.</summary>
-    private bool IsColdRestart(StableEstimate others) => !core.Mode.IsBlank && others.MostMayHaveLostVotes;
+    private bool IsColdRestart(StableEstimate others) => !core.Mode.IsBlank && rule.IsColdRestart(others);
 
     private void OnQuorumLost(StableEstimate others)
     {
-        bool firstStart = others.AllAreBlank && !HasHistory && core.View.Current.Value == 0 && !IsColdRestart(others);
+        bool firstStart = others.AllAreBlank && !HasHistory && core.View.Current.Value == 0 && !IsColdRestart(others)
+            && rule.MayUseFirstView;
         if (core.Mode.IsEstimating)
         {
             recovery.OnEstimated(queries.OwnProgress().Checkpoint);
         }
         if (firstStart)
         {
-            core.Mode.Enter(ColdRestart.AwaitingCommit);
-            Resume();
+            queries.Stop();
+            BeginFirstView();
         }
         else
         {
             RestartCold();
+        }
+    }
+
+    private void BeginFirstView()
+    {
+        _isFounding = !rule.TryBeginFirstView();
+        if (!_isFounding)
+        {
+            core.Mode.Enter(ColdRestart.AwaitingCommit);
+            Resume();
         }
     }
 

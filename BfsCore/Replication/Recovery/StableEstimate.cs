@@ -34,6 +34,7 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
         _checkpoint[j] = first || checkpoint < _checkpoint[j] ? checkpoint : _checkpoint[j];
         _prepared[j] = first || prepared > _prepared[j] ? prepared : _prepared[j];
         _answered |= bit;
+        HighestView = view > HighestView ? view : HighestView;
         _nonVoting = silent ? _nonVoting | bit : _nonVoting & ~bit;
         _voting = silent ? _voting & ~bit : _voting | bit;
         _blank = checkpoint.Value == 0 && prepared.Value == 0 && view.Value == 0 ? _blank | bit : _blank & ~bit;
@@ -76,6 +77,19 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
 
     /// <summary>One of the others has lost its whole log, or never had one.</summary>
     internal bool AnyIsBlank => _withoutLog != 0;
+
+    /// <summary>How many others have lost no votes, as of this round.</summary>
+    internal int Remembering => BitOperations.PopCount(_voting & ~(1UL << self.Value));
+
+    /// <summary>How many others may have lost votes, blank ones included, as of this round.</summary>
+    internal int Forgetful => BitOperations.PopCount(_nonVoting);
+
+    /// <summary>How many others have answered in this round, and are not blank.</summary>
+    internal int WithDisks => BitOperations.PopCount((_voting | _nonVoting) & ~_withoutLog & ~(1UL << self.Value));
+
+    internal View HighestView { get; private set; }
+
+    internal SeqNum HighestCheckpoint => _checkpoint.Where((_, replica) => Has(replica)).DefaultIfEmpty().Max();
 
     /// <summary>No replica that answered has any history.</summary>
     public bool AllAreBlank => _blank == _answered;

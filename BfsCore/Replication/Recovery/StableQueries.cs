@@ -8,7 +8,7 @@ namespace BfsCore.Replication;
 /// what it may have voted for. Also answers the queries of others.
 /// </summary>
 internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMachine machine, ViewChangeSets sets,
-    RetainedBatches retained, Proposer proposer)
+    RetainedBatches retained, Proposer proposer, IRejoinRule rule)
 {
     private const long MinIntervalMicros = 100_000;
     private const long MaxIntervalMicros = 1_600_000;
@@ -58,7 +58,7 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
 
     public void Pause() => DeadlineMicros = long.MaxValue;
 
-    public void NoteBound() => (HasBound, DeadlineMicros) = (true, core.NowMicros + HelpIntervalMicros);
+    public void NoteBound() => (HasBound, DeadlineMicros) = (true, After(HelpIntervalMicros));
 
     public void Stop() => (HasBound, _estimate, DeadlineMicros) = (false, null, long.MaxValue);
 
@@ -73,7 +73,8 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
         core.Ports.Entropy.Fill(nonce);
         _nonce = BitConverter.ToUInt64(nonce);
         _estimate?.BeginRound();
-        DeadlineMicros = core.NowMicros + (HasBound ? HelpIntervalMicros : _intervalMicros);
+        rule.BeginRound();
+        DeadlineMicros = After(HasBound ? HelpIntervalMicros : _intervalMicros);
         _intervalMicros = Math.Min(_intervalMicros * 2, MaxIntervalMicros);
         return true;
     }
@@ -151,4 +152,6 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
             core.Agenda.PostLeave(core.View.Current.Next, ViewChangeReason.PrimaryLeft);
         }
     }
+
+    private long After(long micros) => core.NowMicros + Math.Min(micros, rule.MaxRoundMicros);
 }

@@ -108,7 +108,7 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
                 votes.OnRetreated(record.View);
                 break;
             case VoteRecordKind.LastEntered:
-                core.View.RestoreLastEntered(record.View);
+                core.View.RestoreLastEntered(record.View, record.Seq);
                 break;
             case VoteRecordKind.Committed:
                 _committed.Add(batch);

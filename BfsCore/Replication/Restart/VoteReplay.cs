@@ -8,7 +8,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewChangeSets sets, OldBatches oldBatches,
     StableCertificates certificates, BatchReader batches, Proposer proposer, Reproposals reproposals,
-    ViewChangeStore store, VoteHistory history, ViewExit exit)
+    ViewChangeStore store, IVoteHistory history, ViewExit exit)
 {
     /// <summary>The votes of the current view, by number.</summary>
     private readonly SortedDictionary<long, Voted> _votes = [];

@@ -54,7 +54,7 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
         core.Wal.Mark(VoteRecordKind.Base, low, low == _base ? pages.CheckpointDigest(low) : certified, certificate);
         if (!core.View.IsActive)
         {
-            core.Wal.MarkIn(core.View.LastEntered, VoteRecordKind.LastEntered, default);
+            core.Wal.MarkIn(core.View.LastEntered, VoteRecordKind.LastEntered, core.View.DecidedThrough);
         }
         foreach (MemberChange change in members.Known)
         {

@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// <summary>Answers STATUS-ACTIVE with what its sender lacks, under the present keys (§5.2).</summary>
 internal sealed class ActiveStatusHandler(ReplicaCore core, Reproposals reproposals, DiskReports diskReports,
     ProvisionalCheckpoint provisional, CheckpointAgreement checkpoints, OwnViewChange ownViewChange,
-    ForcedRejoin forced, BatchRetransmitter batches)
+    ViewExit exit, ForcedRejoin forced, BatchRetransmitter batches)
 {
     public void OnStatus(ReadOnlySpan<byte> message)
     {
@@ -24,6 +24,7 @@ internal sealed class ActiveStatusHandler(ReplicaCore core, Reproposals repropos
             core.Inbox.Drop(DropReason.OverBudget, from);
             return;
         }
+        exit.NoteStatus(status.View);
         forced.NoteStatus(from, status.LastExecuted);
         provisional.NoteStable(from, status.StableCheckpoint);
         checkpoints.Resend(from, status.StableCheckpoint);

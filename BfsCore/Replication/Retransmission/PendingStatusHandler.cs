@@ -4,7 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>Answers STATUS-PENDING with what its sender needs to complete a view change (§5.2).</summary>
 internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatches, BatchReader batches,
-    CheckpointAgreement checkpoints, ViewChangeStore store, OwnViewChange own, ViewExit exit, BatchSender sender)
+    CheckpointAgreement checkpoints, ViewChangeStore store, OwnViewChange own, ViewExit exit, NewViews newViews,
+    BatchSender sender)
 {
     public void OnStatus(ReadOnlySpan<byte> message)
     {
@@ -23,6 +24,7 @@ internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatch
             core.Inbox.Drop(DropReason.OverBudget, from);
             return;
         }
+        exit.NoteStatus(status.View);
         checkpoints.Resend(from, status.StableCheckpoint);
         SendWantedBatches(status);
         if (status.View < core.View.Current)
@@ -59,7 +61,7 @@ internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatch
         {
             return;
         }
-        byte[]? decision = core.View.IsPrimary ? core.View.NewViewMessage : null;
+        byte[]? decision = newViews.OwnDecision;
         for (int j = 0; j < core.N; j++)
         {
             exit.ResendAck(to, new ReplicaId(j));

@@ -84,6 +84,7 @@ public sealed class ReplyTable
     private readonly int _clients;
     private readonly int _slotsPerClient;
     private readonly int _replicas;
+    private readonly int _maxFaulty;
     private readonly long _overflowStart;
     private readonly long _firstVersion;
 
@@ -94,7 +95,7 @@ public sealed class ReplyTable
         _slotsPerClient = config.SlotsPerClient;
         _replicas = config.N;
         _overflowStart = OverflowStart(_clients, _slotsPerClient);
-        _firstVersion = config.FirstVersion;
+        (_firstVersion, _maxFaulty) = (config.FirstVersion, config.F);
         BfsAssert.That(region.SizeBytes >= SizeFor(config));
     }
 
@@ -186,7 +187,7 @@ public sealed class ReplyTable
 
     /// <summary>
     /// How much of the service's state may be in use: the (f+1)-th smallest reported limit, so that a correct replica
-    /// has at most that much space; null if more than 2f replicas have never reported.
+    /// has at most that much space; null unless f+1 replicas have reported.
     /// </summary>
     public long? SpaceLimit
     {
@@ -199,7 +200,7 @@ public sealed class ReplyTable
                 limits[i] = space.Counter == 0 ? long.MaxValue : space.LimitBytes;
             }
             limits.Sort();
-            long limit = limits[(_replicas - 1) / 3];
+            long limit = limits[_maxFaulty];
             return limit == long.MaxValue ? null : limit;
         }
     }

@@ -7,9 +7,12 @@ namespace BfsCore.Replication;
 /// that decision. Both apply the same pure rule.
 /// </summary>
 internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedBatches decided, ViewChangeProofs proofs,
-    ViewChangeStore store, ViewChangeStatus status, ViewStart start, ViewEntry entry)
+    ViewChangeStore store, ViewChangeStatus status, IViewStart start, ViewEntry entry, ICommitRule commitRule,
+    INewViewRule rule)
 {
-    private readonly INewViewRule _rule = core.Format.Signed ? new CertificatesRule() : new ClaimsRule(core.Config.F);
+    /// <summary>This replica's NEW-VIEW for the current view, if it may be sent.</summary>
+    public byte[]? OwnDecision => core.View.IsPrimary && !(commitRule.ProposalIsFinal && decided.Missing.Count > 0)
+        ? core.View.NewViewMessage : null;
 
     /// <summary>Takes the view change as far as the messages that have arrived allow.</summary>
     public void Advance()
@@ -63,7 +66,7 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
     {
         int[] certified = [.. Enumerable.Range(0, core.N).Where(IsCertified)];
         List<ViewChangeFacts> s = [.. certified.Select(j => store[j].Facts!)];
-        if (s.Count < core.Quorums.Quorum || !_rule.TryChooseCheckpoint(s, out SeqNum checkpoint, out Digest state)
+        if (s.Count < core.Quorums.Quorum || !rule.TryChooseCheckpoint(s, out SeqNum checkpoint, out Digest state)
             || ChooseBatches(s, checkpoint, state) is not { } batches)
         {
             return;
@@ -73,17 +76,24 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
         byte[] message = new byte[NewView.SizeFor(named.Count, batches.Count, core.Format)];
         NewView.Write(message, core.Format, core.View.Current, checkpoint, state, core.Id, named, batches,
             proofs.SignPrePrepares(checkpoint, batches));
-        core.Outbox.Multicast(message, NewView.HeaderBytes);
+        if (!commitRule.ProposalIsFinal)
+        {
+            core.Outbox.Multicast(message, NewView.HeaderBytes);
+        }
         core.View.SetNewView(message);
         BfsAssert.That(core.View.TryGetNewView(out NewView newView));
         entry.Enter(newView, s);
+        if (commitRule.ProposalIsFinal && OwnDecision is not null)
+        {
+            core.Outbox.Multicast(message, NewView.HeaderBytes);
+        }
     }
 
     /// <returns>Null while more VIEW-CHANGEs, batches or the checkpoint are needed.</returns>
     private List<ViewChangeEntry>? ChooseBatches(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest state)
     {
         decided.WantNothing();
-        SeqNum last = _rule.HighestUseful(s, checkpoint, core.Config.LogSize);
+        SeqNum last = rule.HighestUseful(s, checkpoint, core.Config.LogSize);
         if (last > core.Marks.High)
         {
             // The decision is this replica's PRE-PREPARE for all its batches, and it could not log those above its
@@ -94,11 +104,11 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
         var batches = new List<ViewChangeEntry>();
         for (SeqNum seq = checkpoint.Next; seq <= last; seq = seq.Next)
         {
-            if (_rule.TryChoose(s, seq, oldBatches.Has, out Digest digest))
+            if (rule.TryChoose(s, seq, oldBatches.Has, out Digest digest))
             {
                 batches.Add(new ViewChangeEntry(seq, digest, default));
             }
-            else if (_rule.TryFindWanted(s, seq, out digest))
+            else if (rule.TryFindWanted(s, seq, out digest))
             {
                 decided.Want(seq, digest);
             }
@@ -142,15 +152,15 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
 
     private bool IsSupported(in NewView newView, List<ViewChangeFacts> s)
     {
-        if (s.Count < core.Quorums.Quorum || !_rule.TryChooseCheckpoint(s, out SeqNum checkpoint, out Digest state)
+        if (s.Count < core.Quorums.Quorum || !rule.TryChooseCheckpoint(s, out SeqNum checkpoint, out Digest state)
             || checkpoint != newView.Checkpoint || state != newView.CheckpointDigest
-            || _rule.HighestUseful(s, checkpoint, core.Config.LogSize) - checkpoint != newView.BatchCount)
+            || rule.HighestUseful(s, checkpoint, core.Config.LogSize) - checkpoint != newView.BatchCount)
         {
             return false;
         }
         for (int i = 0; i < newView.BatchCount; i++)
         {
-            if (!_rule.Supports(s, checkpoint + 1 + i, newView.BatchAt(i)))
+            if (!rule.Supports(s, checkpoint + 1 + i, newView.BatchAt(i)))
             {
                 return false;
             }

@@ -5,7 +5,8 @@ namespace BfsCore.Replication;
 
 /// <summary>Writes and sends this replica's VIEW-CHANGE: its checkpoints C, and the sets P and Q (§3.2.4).</summary>
 internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMachine machine, ViewChangeSets sets,
-    RetainedBatches retained, StableCertificates certificates, LogSync sync, ViewChangeStore store)
+    RetainedBatches retained, StableCertificates certificates, LogSync sync, ViewChangeStore store,
+    IVoteHistory history)
 {
     /// <summary>The view was left while the replica was non-voting, or could not prove its checkpoint.</summary>
     public bool IsHeldBack => !core.View.IsActive && store.Own.View != core.View.Current;
@@ -58,7 +59,7 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
     {
         bool signed = core.Format.Signed;
         sets.DiscardThrough(core.Marks.Low);
-        IReadOnlyList<ViewChangeEntry> prepared = sets.Prepared, prePrepared = signed ? [] : sets.PrePrepared;
+        IReadOnlyList<ViewChangeEntry> prepared = sets.Prepared, prePrepared = signed ? [] : history.PrePrepared;
         (List<ViewChangeEntry> checkpoints, byte[] proofs) =
             signed ? ProvenFacts(prepared) : (ClaimedCheckpoints(), []);
         byte[] message =
@@ -83,6 +84,7 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
         }
         checkpoints.AddRange(retained.Checkpoints.Where(c =>
             c.Seq > machine.LastCommitted && c.Seq >= low && c.Seq <= core.Marks.High));
+        history.AddStableCheckpoint(checkpoints);
         return checkpoints;
     }
 

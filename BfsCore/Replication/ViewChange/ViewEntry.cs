@@ -8,7 +8,7 @@ namespace BfsCore.Replication;
 internal sealed class ViewEntry(ReplicaCore core, StateMachine machine, ViewChangeSets sets, PendingRequests pending,
     RequestRelay relay, Agreement agreement, Proposer proposer, DecidedBatches decided, StatusSchedule schedule,
     LogSync sync, ViewChangeStore store, ViewChangeStatus status, ViewChangeReport report, HistoryRollback rollback,
-    ViewStart start)
+    IViewStart start)
 {
     /// <param name="s">The VIEW-CHANGEs that the decision rests on.</param>
     public void Enter(in NewView newView, List<ViewChangeFacts> s)

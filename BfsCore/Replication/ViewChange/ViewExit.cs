@@ -8,7 +8,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class ViewExit(ReplicaCore core, StableCertificates certificates, Agreement agreement,
     DecidedBatches decided, StatusSchedule schedule, LogSync sync, ViewChangeProofs proofs, ViewChangeStore store,
-    VoteHistory history, OwnViewChange own, ViewChangeStatus status, ViewChangeReport report)
+    IVoteHistory history, OwnViewChange own, ViewChangeStatus status, ViewChangeReport report)
 {
     /// <summary>Stops taking part in the current view and tells the others (Figure 3-2).</summary>
     public void LeaveFor(View view, ViewChangeReason reason)
@@ -113,6 +113,18 @@ internal sealed class ViewExit(ReplicaCore core, StableCertificates certificates
         }
     }
 
+    /// <summary>
+    /// A status message names its sender's view. Where one replica is believed, that is reason enough to follow: a
+    /// non-voting one sends no VIEW-CHANGE, and learns nothing outside its view.
+    /// </summary>
+    public void NoteStatus(View view)
+    {
+        if (view > core.View.Current && core.Quorums.RestOfWeak == 0)
+        {
+            core.Agenda.PostLeave(view, ViewChangeReason.OthersLeft);
+        }
+    }
+
     public void OnAck(ReadOnlySpan<byte> message)
     {
         if (core.Format.Signed || !ViewChangeAck.TryParse(message, core.Format, out ViewChangeAck ack)
@@ -174,7 +186,8 @@ internal sealed class ViewExit(ReplicaCore core, StableCertificates certificates
 
     /// <summary>A signature needs no acknowledgment.</summary>
     private bool MayAcknowledge(ReplicaId subject) => subject != core.Id
-        && store[subject.Value].IsFor(core.View.Current) && core.Mode.IsVoting && !core.Format.Signed;
+        && store[subject.Value].IsFor(core.View.Current) && core.Mode.IsVoting && !core.Format.Signed
+        && core.Quorums.ViewChangeAcks > 0;
 
     private Span<byte> WriteAck(ReplicaId subject) => core.Outbox.Buffer.AsSpan(0, ViewChangeAck.Write(
         core.Outbox.Buffer, core.Format, core.View.Current, core.Id, subject, store[subject.Value].Identity));

@@ -6,9 +6,22 @@ namespace BfsCore.Replication;
 /// <summary>
 /// Brings the replicated state to where a new view starts: by rollback, from the log, or by transfer.
 /// </summary>
+internal interface IViewStart
+{
+    /// <summary>Gets as far as this replica can by itself.</summary>
+    void Reach(in NewView newView);
+
+    /// <summary>Fetches the view's checkpoint unless it is here.</summary>
+    void FetchIfMissing(in NewView newView, List<ViewChangeFacts> s);
+
+    /// <summary>For a new primary, which needs the checkpoint before it can decide.</summary>
+    void Fetch(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest digest);
+}
+
+/// <summary>The start of a view whose checkpoint f+1 replicas vouch for, and that need not be stable.</summary>
 internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
     CheckpointVotes checkpointVotes, LogSync sync, ProvisionalCheckpoint provisional, StateTransfers transfers,
-    CatchUp catchUp, ViewChangeStore store, HistoryRollback rollback)
+    CatchUp catchUp, ViewChangeStore store, HistoryRollback rollback) : IViewStart
 {
     public void Reach(in NewView newView)
     {
@@ -27,7 +40,6 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
         retained.ReconcileWith(newView);
     }
 
-    /// <summary>Fetches the view's checkpoint unless it is here.</summary>
     public void FetchIfMissing(in NewView newView, List<ViewChangeFacts> s)
     {
         SeqNum start = newView.Checkpoint;

@@ -2,10 +2,36 @@ using BfsCore.Messages;
 
 namespace BfsCore.Replication;
 
-/// <summary>Fills the sets P and Q, which a VIEW-CHANGE reports, when a view is left (§3.2.4, Figure 3-2).</summary>
-internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewChangeSets sets, OldBatches oldBatches,
-    RetainedBatches retained, BatchReader batches, Reproposals reproposals, DurabilityMark mark)
+/// <summary>Fills the sets that a VIEW-CHANGE reports. Leaving a view calls the first three methods in order.</summary>
+internal interface IVoteHistory
 {
+    /// <summary>Q.</summary>
+    IReadOnlyList<ViewChangeEntry> PrePrepared { get; }
+
+    void AddVotesOfView();
+
+    /// <summary>Only in a cold restart.</summary>
+    void WeakenForColdRestart();
+
+    void AddExecutedBatches();
+
+    void DiscardUnnamedBatches();
+
+    /// <summary>Completes C, which has the checkpoints that are held here.</summary>
+    void AddStableCheckpoint(List<ViewChangeEntry> checkpoints);
+}
+
+/// <summary>The sets P and Q of §3.2.4, Figure 3-2.</summary>
+internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewChangeSets sets, OldBatches oldBatches,
+    RetainedBatches retained, BatchReader batches, Reproposals reproposals, DurabilityMark mark) : IVoteHistory
+{
+    public IReadOnlyList<ViewChangeEntry> PrePrepared => sets.PrePrepared;
+
+    /// <summary>A claim counts only for a checkpoint that its sender holds.</summary>
+    public void AddStableCheckpoint(List<ViewChangeEntry> checkpoints)
+    {
+    }
+
     /// <summary>Adds what this replica voted for in the current view.</summary>
     public void AddVotesOfView()
     {

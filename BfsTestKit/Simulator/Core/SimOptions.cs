@@ -145,9 +145,15 @@ internal sealed record SimOptions
     /// <summary>The time at which the network heals; all outstanding operations must then complete.</summary>
     public required long HealMicros { get; init; }
 
+    public FaultModel Tolerates { get; init; }
+
+    public Durability Durability { get; init; }
+
     public ClusterConfig BuildConfig(long stateBytes) => new()
     {
         Mode = Signed ? ClusterMode.BftPk : ClusterMode.Bft,
+        Tolerates = Tolerates,
+        Durability = Durability,
         WatchdogSeconds = 0,
         Administrator = ReplacesMachines ? AdministratorKey.PublicKey : default,
         Replicas = [.. Enumerable.Range(0, Replicas).Select(i =>

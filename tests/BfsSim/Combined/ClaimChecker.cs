@@ -1,5 +1,6 @@
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Replication;
 
 namespace BfsSim.Combined;
 
@@ -95,10 +96,9 @@ internal sealed class ClaimChecker(ClusterConfig config, Machine[] machines)
             return;
         }
         HashSet<SeqNum> named = [];
-        for (int i = 0; i < message.PrePreparedCount; i++)
-        {
-            named.Add(message.PrePrepared(i).Seq);
-        }
+        var facts = ViewChangeFacts.From(message);
+        named.UnionWith((config.Tolerates == FaultModel.Crashes ? facts.Prepared : facts.PrePrepared)
+            .Select(batch => batch.Seq));
         for (SeqNum seq = message.StableCheckpoint.Next; seq <= own.Claimed; seq = seq.Next)
         {
             SimulationException.Require(named.Contains(seq),

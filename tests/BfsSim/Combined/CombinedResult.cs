@@ -4,4 +4,7 @@ namespace BfsSim.Combined;
 internal sealed record CombinedResult : SimResult
 {
     public required FeatureSet Occurred { get; init; }
+
+    /// <summary>Whether its profile can enable every feature, so that a missing pair means something.</summary>
+    public bool HasEveryFeature { get; init; } = true;
 }

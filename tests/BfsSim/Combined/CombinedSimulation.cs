@@ -30,6 +30,7 @@ internal sealed class CombinedSimulation : ISimulation
     private readonly VerdictChecker _verdicts;
     private readonly int _firstVersion;
     private readonly bool _hasHolders;
+    private readonly bool _isCrashOnly;
     private bool _keepsBudget = true;
 
     /// <param name="slowLinks">Adds <see cref="SlowLinks"/> to the features that the seed enables.</param>
@@ -37,11 +38,17 @@ internal sealed class CombinedSimulation : ISimulation
     /// <param name="holders">False leaves out the partial delegations of every third seed.</param>
     /// <param name="snapshots">False leaves out the snapshots and resizes that the seed enables.</param>
     public CombinedSimulation(long seed, bool slowLinks = false, bool extended = true, bool holders = true,
-        bool snapshots = true)
+        bool snapshots = true, FaultModel tolerates = FaultModel.Byzantine)
     {
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
         _hasHolders = holders && seed % 3 == 0;
         _enabled = FeatureSet.Draw(_random.Fork());
+        _isCrashOnly = tolerates == FaultModel.Crashes;
+        if (_isCrashOnly)
+        {
+            // Such a cluster begins with the latest version.
+            _enabled.Remove(Feature.Liar, Feature.LyingDisk, Feature.VersionSwitch);
+        }
         var chainRandom = SimRandom.For(seed, ChainStream);
         if (extended)
         {
@@ -124,7 +131,8 @@ internal sealed class CombinedSimulation : ISimulation
         return options with
         {
             Files = options.Files || _hasHolders || _enabled.HasSnapshots,
-            Replicas = _random.PerMille(60) ? 7 : 4,
+            Tolerates = _isCrashOnly ? FaultModel.Crashes : FaultModel.Byzantine,
+            Replicas = _isCrashOnly ? _random.Choose(3, 3, 5) : _random.PerMille(60) ? 7 : 4,
             Clients = clients,
             FaultyClients = _enabled.Has(Feature.LyingClient) ? 1 : 0,
             SlotsPerClient = slots,
@@ -380,6 +388,7 @@ internal sealed class CombinedSimulation : ISimulation
             StableCheckpoint = _world.Executions.HighestStable,
             Tally = tally,
             Occurred = _world.Occurred,
+            HasEveryFeature = !_isCrashOnly,
         };
     }
 }

@@ -125,5 +125,7 @@ internal sealed class FeatureSet
 
     public void Add(Feature feature) => _bits |= 1L << (int)feature;
 
+    public void Remove(params Feature[] features) => Array.ForEach(features, f => _bits &= ~(1L << (int)f));
+
     public override string ToString() => string.Join(", ", Members);
 }

@@ -135,7 +135,8 @@ internal sealed class Fleet(World world, SimRandom random)
         world.Promises.AllowUndoing();
         world.Executions.AllowUndoing();
         Machine[] spared = [.. _machines.Where(m => !m.Has(Flaws.Gone) && (!victims.Contains(m) || m.IsSynced))];
-        MayNeedOperator = spared.Length > 0 || Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring));
+        MayNeedOperator = world.Config.Tolerates == FaultModel.Byzantine
+            && (spared.Length > 0 || Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring)));
         _someKeptVotes = Array.Exists(spared, m => !m.Replica.IsSilent);
         return true;
     }

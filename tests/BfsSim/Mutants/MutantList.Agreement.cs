@@ -6,16 +6,16 @@ public static partial class MutantList
     private static readonly Mutant[] _agreement =
     [
         new("prepared-quorum", "a prepared certificate has 2f prepares of others (2f-1 suffice)", "§2.3.3",
-            Engine("Ordering/Agreement"), ">= core.Quorums.Prepares(entry.Anew))",
+            Engine("Ordering/CommitRules"), ">= core.Quorums.Prepares(entry.Anew))",
             ">= core.Quorums.Prepares(entry.Anew) - 1)"),
         new("anew-quorum", "a second proposal for a number takes one prepare more", "§3.2.2",
-            Engine("Ordering/Agreement"), "core.Quorums.Prepares(entry.Anew)", "core.Quorums.Prepares(false)")
+            Engine("Ordering/CommitRules"), "core.Quorums.Prepares(entry.Anew)", "core.Quorums.Prepares(false)")
         {
             Profile = SimProfiles.DoubterName,
             Seeds = 3000,
         },
         new("committed-quorum", "a committed certificate has 2f+1 commits (f+1 suffice)", "§2.3.3",
-            Engine("Ordering/Agreement"), "entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum",
+            Engine("Ordering/CommitRules"), "entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum",
             "entry.Commits.Count(entry.Digest) >= core.Quorums.Weak"),
         new("primary-votes-twice", "the pre-prepare is the primary's vote; its prepares do not count", "§2.3.3",
             Engine("Ordering/Agreement"), "vote.Replica == core.View.Primary ||", ""),
@@ -37,12 +37,12 @@ public static partial class MutantList
         new("view-of-votes", "votes of other views are refused", "§2.3.3", Engine("Ordering/Agreement"),
             "if (!core.View.Accepts(vote.View))", "if (!core.View.IsActive)"),
         new("stable-quorum", "a checkpoint is stable with 2f+1 votes (one suffices)", "§3.2.3",
-            Engine("Checkpoints/CheckpointAgreement"), "votes.Count(seq, own) >= core.Quorums.Quorum",
-            "votes.Count(seq, own) >= 1") { Stops = true },
+            Engine("Checkpoints/CheckpointRules"), "=> votes.Count(seq, own) >= core.Quorums.Quorum",
+            "=> votes.Count(seq, own) >= 1") { Stops = true },
         new("stable-weak", "a checkpoint is stable with 2f+1 votes (f+1 suffice)", "§3.2.3",
-            Engine("Checkpoints/CheckpointAgreement"), "votes.Count(seq, own) >= core.Quorums.Quorum",
-            "votes.Count(seq, own) >= core.Quorums.Weak") { Stops = true, Seeds = 5000 },
+            Engine("Checkpoints/CheckpointRules"), "=> votes.Count(seq, own) >= core.Quorums.Quorum",
+            "=> votes.Count(seq, own) >= core.Quorums.Weak") { Stops = true, Seeds = 5000 },
         new("committed-claims", "what committed is believed to f+1 others (to one)", "pitfall 13",
-            Engine("Execution/CatchUp"), "Claims.TryFind(seq, core.Mode.Believable,", "Claims.TryFind(seq, 1,"),
+            Engine("Execution/ClaimRules"), "=> claims.TryFind(seq, core.Mode.Believable,", "=> claims.TryFind(seq, 1,"),
     ];
 }

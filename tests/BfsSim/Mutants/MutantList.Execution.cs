@@ -83,7 +83,7 @@ public static partial class MutantList
             + "_config.WeakQuorum)") { Profile = SimProfiles.ConspiratorName },
         new("reply-one", "a final result has f+1 equal replies while reads are ordered (one)", "§2.3.2",
             ClientRepliesFile,
-            "PopCount(final) >= _config.WeakQuorum", "PopCount(final) >= 1"),
+            "PopCount(final) >= _quorums.Confirming", "PopCount(final) >= 1"),
         new("reply-mixed", "while the read-only path is on, every result has 2f+1 replies", "§5.1.3, pitfall 14",
             ClientRepliesFile,
             "_config.ReadOnlyOptimization ? 0 : slot.WhoSaidFinally", "slot.WhoSaidFinally"),

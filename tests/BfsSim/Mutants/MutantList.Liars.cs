@@ -64,7 +64,7 @@ public static partial class MutantList
             Stops = true,
         },
         new("slow-primary", "a primary that is slower than others could be is replaced", "pitfall 9",
-            Engine("Core/PrimaryWatch"), "if (BitOperations.PopCount(_slowPrimaries) <= (n - 1) / 3)", "if (n < 0)")
+            Engine("Core/PrimaryWatch"), "if (BitOperations.PopCount(_slowPrimaries) <= MaxFaulty)", "if (n < 0)")
         {
             Profile = SimProfiles.SlowPrimaryName,
             Seeds = 20,

@@ -8,8 +8,8 @@ public static partial class MutantList
     private static readonly Mutant[] _state =
     [
         new("transfer-quorum", "a checkpoint is fetched when f+1 others name it alike (one)", "§5.3.2, pitfall 30",
-            Engine("Checkpoints/StateTransfers"), "votes.TryFindAhead(beyond, core.Mode.Believable,",
-            "votes.TryFindAhead(beyond, 1,"),
+            Engine("Checkpoints/CheckpointRules"), "votes.TryFindAhead(above, core.Mode.Believable,",
+            "votes.TryFindAhead(above, 1,"),
         new("meta-data", "META-DATA is checked against the digest above it", "§5.3.2, pitfall 28", TransferFile,
             "if (PartitionTree.HashChildren(depth, item.Index, children) == item.Digest)",
             "if (depth >= 0 && !children.IsEmpty)") { Stops = true },
@@ -67,7 +67,7 @@ public static partial class MutantList
     [
         new("adopted", "a state that others may go back behind is told to nobody", "pitfall 34",
             Engine("Checkpoints/ProvisionalCheckpoint"),
-            "core.Mode.MayHaveLostVotes && checkpoint > Seq && !core.Format.Signed", "checkpoint < Seq")
+            "core.Mode.MayHaveLostVotes && checkpoint > Seq && !rule.FetchesAreFinal", "checkpoint < Seq")
         {
             Seeds = 4000,
         },

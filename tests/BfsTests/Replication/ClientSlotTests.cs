@@ -28,7 +28,7 @@ public sealed class ClientSlotTests
         _slot.Add(reply, withResult: _slot.Prefers(reply, WeakQuorum));
     }
 
-    private bool IsOnDisks => _slot.WhoProvesDurable(ContentDigest.Of("result"u8), Quorum) != 0;
+    private bool IsOnDisks => _slot.WhoProvesDurable(ContentDigest.Of("result"u8), Quorums.Byzantine(1)) != 0;
 
     private int Agreeing => _slot.CountAgreeing(ContentDigest.Of("result"u8));
 

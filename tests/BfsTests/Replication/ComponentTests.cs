@@ -107,7 +107,7 @@ public sealed class ComponentTests : IDisposable
     [Fact]
     public void The_durability_mark_waits_once_for_the_last_disk_and_goes_down_with_its_batches()
     {
-        var disk = new DiskProgress(Core.Id, Core.Config, Core.Ports.Log);
+        var disk = new DiskProgress(Core.Id, Core.Config, Core.Ports.Log, Core.Mode);
         var mark = new DurabilityMark(Core, _lone.Machine, disk);
         var seq = new SeqNum(4);
         _lone.Machine.ContinueFrom(seq);

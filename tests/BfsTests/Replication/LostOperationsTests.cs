@@ -91,7 +91,7 @@ public sealed class LostOperationsTests
             slot.Add(reply, withResult: false);
         }
         Assert.Equal(0b1110UL, slot.WhoAgrees(default));
-        Assert.Equal(7, slot.VerifierOf(slot.WhoProvesDurable(default, quorum: 3)));
+        Assert.Equal(7, slot.VerifierOf(slot.WhoProvesDurable(default, Quorums.Byzantine(1))));
     }
 
     [Fact]

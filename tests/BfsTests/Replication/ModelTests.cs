@@ -15,6 +15,8 @@ public sealed class ModelTests : IDisposable
     {
         string table = _scripts.Script("scripts/check-models.sh", "--quick").Succeeded().Output;
         Assert.Matches("(?m)^durability .* holds$", table);
+        Assert.Matches("(?m)^crashes .* holds$", table);
+        Assert.Matches("VIEW_NOT_STORED .* violates durable", table);
         Assert.Matches("(?m)^members .* holds$", table);
         Assert.Matches("RECOVERY_IN_OLD_VIEW .* violates durable", table);
         Assert.Matches("STALE_MARK .* violates durable", table);

@@ -1,0 +1,25 @@
+namespace BfsCore.Replication;
+
+/// <summary>Which COMMITTED claims replace a certificate.</summary>
+internal interface IClaimRule
+{
+    bool TryFind(CommittedClaims claims, SeqNum seq, out Digest digest);
+}
+
+/// <summary>f+1 equal claims, of any views, include that of a correct replica.</summary>
+internal sealed class MatchingClaims(ReplicaCore core) : IClaimRule
+{
+    public bool TryFind(CommittedClaims claims, SeqNum seq, out Digest digest) =>
+        claims.TryFind(seq, core.Mode.Believable, out digest);
+}
+
+/// <summary>
+/// Where nobody lies, one claim suffices; but only from the view that this replica has entered, and above that view's
+/// checkpoint. Another may be of a history that a cold restart has discarded.
+/// </summary>
+internal sealed class ClaimsOfView(ReplicaCore core) : IClaimRule
+{
+    public bool TryFind(CommittedClaims claims, SeqNum seq, out Digest digest) => core.Mode.IsListening
+        ? claims.TryFind(seq, core.Mode.Believable, out digest)
+        : claims.TryFindIn(core.View.Current, seq, out digest) && core.View.IsActive && seq > core.View.Start;
+}

@@ -1,0 +1,59 @@
+namespace BfsCore.Replication;
+
+/// <summary>When the votes for a batch commit it.</summary>
+internal interface ICommitRule
+{
+    /// <summary>
+    /// Whether backups count a proposal as the primary's last word. It can then never be replaced within its view, and
+    /// a NEW-VIEW is sent only when the primary has logged its batches.
+    /// </summary>
+    bool ProposalIsFinal { get; }
+
+    /// <summary>Completes the certificates that an entry's votes allow.</summary>
+    void Advance(LogEntry entry);
+}
+
+/// <summary>PBFT's three phases (§2.3.3): PREPAREs rule out another batch, and COMMITs make that known.</summary>
+internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICommitRule
+{
+    public bool ProposalIsFinal => false;
+
+    public void Advance(LogEntry entry)
+    {
+        if (entry.PrePrepared && !entry.Prepared && !entry.Unconfirmed
+            && entry.Prepares.Count(entry.Digest) >= core.Quorums.Prepares(entry.Anew))
+        {
+            entry.Certificate = core.Format.Signed ? PreparedCertificates.Make(core, entry) : entry.Certificate;
+            entry.Prepared = true;
+            machine.NotePrepared(entry.Seq);
+            core.Voter.Cast(Ballot.Commit, entry);
+        }
+        if (entry.Prepared && !entry.Committed && entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum)
+        {
+            entry.Committed = true;
+            core.Observations.CheckCommits(entry);
+        }
+    }
+}
+
+/// <summary>
+/// The two phases of Viewstamped Replication. A primary proposes one batch for a number, so that batch has committed
+/// once a quorum has accepted it: the primary and f backups. Nothing is tentative.
+/// </summary>
+internal sealed class TwoPhases(ReplicaCore core) : ICommitRule
+{
+    public bool ProposalIsFinal => true;
+
+    public void Advance(LogEntry entry)
+    {
+        // A log rotation records the batches that a non-voting replica has followed as if they were its votes.
+        ulong uncounted = core.Mode.IsVoting ? 0 : 1UL << core.Id.Value;
+        // A COMMIT is only ever a retransmission, from a replica that has seen the quorum.
+        if (entry.PrePrepared && !entry.Committed && !entry.Unconfirmed
+            && (entry.Prepares.Count(entry.Digest, uncounted) >= core.Quorums.RestOfQuorum
+                || entry.Commits.Count(entry.Digest) > 0))
+        {
+            entry.Prepared = entry.Committed = true;
+        }
+    }
+}

@@ -1,0 +1,125 @@
+namespace BfsCore.Replication;
+
+/// <summary>What a recovering or non-voting replica concludes from the others' REPLY-STABLE messages.</summary>
+internal interface IRejoinRule
+{
+    /// <summary>Whether an attacker may have chosen an answer, or this replica's own view.</summary>
+    bool ExpectsLies { get; }
+
+    /// <summary>The longest time between two rounds of queries.</summary>
+    long MaxRoundMicros { get; }
+
+    void BeginRound();
+
+    /// <summary>Whether a replica that has its disk resumes voting, although it may have lost votes.</summary>
+    bool IsColdRestart(StableEstimate others);
+
+    /// <summary>c_M: no checkpoint above it was stable here.</summary>
+    bool TryFindCheckpoint(StableEstimate others, out SeqNum checkpoint);
+
+    /// <summary>A non-voting replica is about to log through which number it must not vote.</summary>
+    void OnBoundFound(StableEstimate others);
+
+    /// <summary>Whether a replica without any history may vote in the first view.</summary>
+    bool MayUseFirstView { get; }
+
+    /// <summary>Prepares for that; called again at each tick until it returns true.</summary>
+    bool TryBeginFirstView();
+}
+
+/// <summary>The estimation of §4.3.2, and a cold restart only of 2f+1 replicas that have all lost votes.</summary>
+internal sealed class ByzantineRejoin(ReplicaCore core) : IRejoinRule
+{
+    public bool ExpectsLies => true;
+
+    public long MaxRoundMicros => long.MaxValue;
+
+    public bool MayUseFirstView => true;
+
+    public void BeginRound()
+    {
+    }
+
+    public bool IsColdRestart(StableEstimate others) => others.MostMayHaveLostVotes;
+
+    public bool TryFindCheckpoint(StableEstimate others, out SeqNum checkpoint) =>
+        others.TryFind(out checkpoint) && (core.Mode.IsVoting || others.MostRemember);
+
+    public void OnBoundFound(StableEstimate others)
+    {
+    }
+
+    public bool TryBeginFirstView() => true;
+}
+
+/// <summary>
+/// A crash-only replica rejoins without any loss if a quorum of others remembers. Otherwise any quorum of replicas that
+/// have their disks restarts cold: one of them has whatever was durable (docs/protocol.md, "Crash-only clusters").
+/// </summary>
+internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
+{
+    /// <summary>For how many rounds, 5 s, replicas that may remember more are waited for.</summary>
+    private const int GraceRounds = 20;
+
+    /// <summary>The rounds in which a cold restart was possible, since a quorum last remembered.</summary>
+    private int _rounds;
+
+    private bool _couldRestart;
+    private long? _firstSync;
+
+    public bool ExpectsLies => false;
+
+    public long MaxRoundMicros => 250_000;
+
+    /// <summary>Any other replica may have proposed in it, and no liar is provided for.</summary>
+    public bool MayUseFirstView => core.Mode.IsBlank;
+
+    public void BeginRound() => (_rounds, _couldRestart) = (_rounds + (_couldRestart ? 1 : 0), false);
+
+    public bool IsColdRestart(StableEstimate others)
+    {
+        if (others.Remembering >= core.Quorums.Quorum)
+        {
+            (_rounds, _couldRestart) = (0, false);
+            return false;
+        }
+        _couldRestart = others.WithDisks >= core.Quorums.RestOfQuorum;
+        return _couldRestart && (others.Forgetful >= core.Quorums.Missing || _rounds >= GraceRounds);
+    }
+
+    /// <summary>A quorum has announced each stable checkpoint, and one of its replicas has answered.</summary>
+    public bool TryFindCheckpoint(StableEstimate others, out SeqNum checkpoint)
+    {
+        checkpoint = others.HighestCheckpoint;
+        return core.Mode.IsVoting ? others.WithDisks >= core.Quorums.RestOfQuorum
+            : others.Remembering >= core.Quorums.Quorum;
+    }
+
+    /// <summary>
+    /// A blank replica has also forgotten the view that it left for, and its VIEW-CHANGE may still be in flight. If it
+    /// voted in an earlier view, that message would lose those votes (Michael and others, 2017). It can have been one
+    /// view ahead of a quorum, so it goes there, and the others follow.
+    /// </summary>
+    public void OnBoundFound(StableEstimate others)
+    {
+        if (!core.Mode.IsBlank)
+        {
+            return;
+        }
+        View view = (others.HighestView > core.View.Current ? others.HighestView : core.View.Current).Next;
+        view = view.Primary(core.N) == core.Id ? view.Next : view;
+        core.Ports.Store.SaveView(view);
+        core.Agenda.PostLeave(view, ViewChangeReason.Forgotten);
+    }
+
+    /// <summary>Its disk must say first that it has voted, or it would be blank again after a power failure.</summary>
+    public bool TryBeginFirstView()
+    {
+        if (_firstSync is null)
+        {
+            core.Wal.Mark(VoteRecordKind.ColdRestart, core.Marks.Stable);
+            _firstSync = core.Ports.Log.RequestSync();
+        }
+        return core.Ports.Log.Synced >= _firstSync;
+    }
+}

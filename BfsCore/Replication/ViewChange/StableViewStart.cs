@@ -1,0 +1,63 @@
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Brings the state of a crash-only replica to where a new view starts. That checkpoint is stable, so nothing is
+/// provisional, and a state that differs from it is wrong.
+/// </summary>
+internal sealed class StableViewStart(ReplicaCore core, PagedState pages, StateMachine machine,
+    RetainedBatches retained, DurableCheckpoints checkpoints, LogSync sync, StateTransfers transfers, CatchUp catchUp,
+    HistoryRollback rollback) : IViewStart
+{
+    public void Reach(in NewView newView)
+    {
+        rollback.UndoTentative(newView);
+        // A state that was rolled back for repair has left commits behind, which the view may lack.
+        SeqNum last = SeqNum.Max(newView.Checkpoint + newView.BatchCount, machine.LastCommitted);
+        machine.DiscardCommitted(last.Next, new SeqNum(Limits.MaxNumber));
+        sync.ForgetAbove(last);
+        core.Wal.Mark(VoteRecordKind.Undone, last);
+        ExecuteRetained(newView.Checkpoint, newView.CheckpointDigest);
+        retained.ReconcileWith(newView);
+    }
+
+    public void FetchIfMissing(in NewView newView, List<ViewChangeFacts> s)
+    {
+        transfers.ForgetViewStart();
+        Fetch(s, newView.Checkpoint, newView.CheckpointDigest);
+    }
+
+    public void Fetch(List<ViewChangeFacts> s, SeqNum checkpoint, in Digest digest)
+    {
+        if (checkpoint.Value == 0 || checkpoint < core.Marks.Stable)
+        {
+            return;
+        }
+        checkpoints.NoteViewStart(checkpoint, digest);
+        // A fetch would discard what may be the only copy that can be reached.
+        ExecuteRetained(checkpoint, digest);
+        if (checkpoint <= machine.LastCommitted && pages.HasCheckpoint(checkpoint) && machine.IsWhole)
+        {
+            if (pages.CheckpointDigest(checkpoint) == digest)
+            {
+                return;
+            }
+            machine.MarkDiverged();
+            core.Events.StateDiverged(checkpoint);
+        }
+        var start = new ViewChangeEntry(checkpoint, digest, default);
+        transfers.FetchViewStart(checkpoint, digest,
+            s.Where(m => m.Replica != core.Id && m.Checkpoints.Contains(start)).Select(m => m.Replica));
+    }
+
+    private void ExecuteRetained(SeqNum checkpoint, in Digest digest)
+    {
+        if (machine.IsWhole && !machine.IsTentative && retained.LeadsTo(checkpoint, digest))
+        {
+            catchUp.ExecuteLogged(retained, checkpoint);
+            sync.ConfirmRetained();
+        }
+    }
+}

@@ -1,0 +1,19 @@
+namespace BfsSim.Mutants;
+
+/// <summary>The rules of a crash-only cluster.</summary>
+internal static class CrashOnlyMutants
+{
+    private const string Source = "protocol.md, Crash-only clusters";
+
+    public static Mutant[] All { get; } =
+    [
+        new("crash-commit", "a batch commits when f backups have accepted it (none)", Source,
+            Engine("Ordering/CommitRules"), "uncounted) >= core.Quorums.RestOfQuorum", "uncounted) >= 0"),
+        new("crash-disks", "a durable result is on the disks of a quorum (one)", Source, "BfsCore/Client/ClientSlot.cs",
+            ">= quorums.SufficientDisks", ">= quorums.Weak"),
+        new("crash-accepted", "a VIEW-CHANGE names what its sender has accepted", Source,
+            Engine("ViewChange/AcceptedHistory"), "binds: true", "binds: false"),
+    ];
+
+    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+}

@@ -1,0 +1,218 @@
+using BfsCore;
+using BfsCore.Messages;
+using BfsCore.Replication;
+using BfsSim;
+
+namespace BfsTests.Replication;
+
+/// <summary>The engine of a crash-only cluster (docs/protocol.md, "Crash-only clusters").</summary>
+public sealed class ViewstampedTests
+{
+    private const long Second = 1_000_000;
+
+    private static readonly byte[] s_add = [(byte)'a', 0, 0], s_read = [(byte)'r', 0, 0];
+
+    [Theory]
+    [InlineData(3)]
+    [InlineData(5)]
+    public void An_operation_commits_without_commit_messages_while_f_replicas_are_down(int n)
+    {
+        using InMemoryCluster cluster = NewCluster(n);
+        cluster.Ended.UnionWith(Enumerable.Range(cluster.Config.Quorum, cluster.Config.F));
+        var tags = new HashSet<MessageTag>();
+        cluster.Filter = (_, _, bytes) =>
+        {
+            tags.Add((MessageTag)BitConverter.ToUInt16(bytes));
+            return true;
+        };
+
+        Assert.Equal(1, Count(cluster, s_add));
+
+        Assert.Contains(MessageTag.Prepare, tags);
+        Assert.DoesNotContain(MessageTag.Commit, tags);
+        Assert.Equal(0, cluster.Observer.TentativeExecutions);
+    }
+
+    [Fact]
+    public void A_durable_operation_survives_on_one_disk_of_a_majority()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        cluster.Ended.Add(2);
+        Assert.Equal(1, Count(cluster, s_add, RequestKind.Durable));
+
+        cluster.Ended.Add(0);
+        FailPower(cluster, 1, 2);
+
+        Assert.Equal(2, Count(cluster, s_add));
+    }
+
+    [Fact]
+    public void A_replica_that_forgot_a_vote_waits_for_the_one_that_remembers()
+    {
+        using InMemoryCluster cluster = ForgetAnOperation();
+        cluster.Pass(3 * Second);
+        Assert.True(cluster.Replicas[1].IsSilent);
+
+        cluster.Ended.Remove(0);
+
+        Assert.Equal(2, Count(cluster, s_add));
+        cluster.Pass(Second);
+        Assert.False(cluster.Replicas[1].IsSilent);
+    }
+
+    [Fact]
+    public void A_majority_continues_by_itself_and_the_loss_is_reported_and_rolled_back()
+    {
+        using InMemoryCluster cluster = ForgetAnOperation();
+        int losses = 0;
+        cluster.Clients[0].OperationsLost = () => losses++;
+        cluster.Observer.Forget();
+
+        Assert.Equal((1, 1), (Count(cluster, s_add), losses));
+
+        cluster.Ended.Remove(0);
+        cluster.Pass(3 * Second);
+        cluster.Ended.Add(2);
+        Assert.Equal(2, Count(cluster, s_add));
+        Assert.Equal(1, cluster.Replicas[0].Counters.Rollbacks);
+    }
+
+    [Fact]
+    public void A_cluster_that_waits_for_no_disk_continues_after_a_power_failure()
+    {
+        using InMemoryCluster cluster = NewCluster(durability: Durability.Memory);
+        AddUpTo(cluster, 10);
+        cluster.Observer.Forget();
+
+        FailPower(cluster, 0, 1, 2);
+
+        long first = Count(cluster, s_add);
+        Assert.Equal(first + 1, Count(cluster, s_add));
+    }
+
+    [Fact]
+    public void A_blank_replica_forms_no_majority_and_returns_in_a_later_view()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        AddUpTo(cluster, 1);
+        cluster.Ended.Add(0);
+        cluster.LoseLog(2);
+        cluster.Pass(10 * Second);
+        Assert.True(cluster.Replicas[2].IsSilent);
+        View before = cluster.Replicas.Max(replica => replica.View);
+
+        cluster.Ended.Remove(0);
+        cluster.Pass(12 * Second);
+
+        Assert.False(cluster.Replicas[2].IsSilent);
+        Assert.True(cluster.Replicas[2].View > before);
+        Assert.Equal(2, Count(cluster, s_add));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_damaged_state_gives_no_wrong_result_and_is_repaired_from_one_replica(bool readOnlyOptimization)
+    {
+        using InMemoryCluster cluster = NewCluster(readOnlyOptimization: readOnlyOptimization);
+        AddUpTo(cluster, 8);
+        cluster.Ended.Add(2);
+        // This backup is the first to reply.
+        StateCheckingTests.Memory(cluster.Pages[1])[(int)ReplyTable.SizeFor(cluster.Config)] ^= 64;
+
+        Assert.Equal(8, Count(cluster, s_read, RequestKind.ReadOnly));
+
+        Assert.Equal(1, cluster.Replicas[1].Counters.PagesDamaged);
+        Assert.Equal(9, Count(cluster, s_add));
+    }
+
+    [Fact]
+    public void A_new_view_takes_the_latest_batches_up_to_a_gap_and_none_that_a_later_view_dropped()
+    {
+        var rule = new LatestLogRule();
+        ViewChangeFacts old = Facts(0, [Batch(1, view: 1), Batch(2, view: 1), Batch(4, view: 1)], entered: 1, free: 1);
+
+        Assert.Equal(2, rule.HighestUseful([old, Facts(1, [], entered: 0, free: 1)], default, 8).Value);
+        Assert.Equal(2, rule.HighestUseful([old, Facts(1, [], entered: 2, free: 3)], default, 8).Value);
+
+        ViewChangeFacts[] s = [old, Facts(1, [Batch(1, view: 2)], entered: 2, free: 1)];
+        Assert.Equal(1, rule.HighestUseful(s, default, 8).Value);
+        Assert.True(rule.Supports(s, new SeqNum(1), Batch(1, view: 2).Digest));
+
+        static ViewChangeEntry Batch(byte seq, byte view) =>
+            new(new SeqNum(seq), BfsCore.State.ContentDigest.Of([seq, view]), new View(view));
+
+        static ViewChangeFacts Facts(int replica, ViewChangeEntry[] accepted, long entered, long free) =>
+            new(new ReplicaId(replica), default, [], accepted, [new(new SeqNum(free), default, new View(entered))]);
+    }
+
+    [Fact]
+    [Trait("Category", "Slow")]
+    public void Fixed_seeds_on_three_and_five_replicas_violate_nothing()
+    {
+        var total = new Tally();
+        for (long seed = 1; seed <= 8; seed++)
+        {
+            using ISimulation simulation = SimProfiles.Create(seed, SimProfiles.CrashOnlyName);
+            total.Add(simulation.Run().Tally);
+        }
+        Assert.All((string[])["replicas: 3", "replicas: 5", "nemesis: PartialPowerFailure"],
+            name => Assert.True(total[name] > 0, $"no seed had {name}"));
+    }
+
+    private static InMemoryCluster NewCluster(int n = 3, Durability durability = Durability.Disk,
+        bool readOnlyOptimization = true) => new InMemoryCluster(config => config with
+        {
+            Tolerates = FaultModel.Crashes,
+            Durability = durability,
+            ReadOnlyOptimization = readOnlyOptimization,
+            CheckpointPeriod = 4,
+            LogSize = 8,
+        }, n, speaks: ProtocolVersion.Latest).Start();
+
+    /// <summary>Replicas 0 and 1 complete an operation. Then 1 loses its power, and 0 cannot be reached.</summary>
+    private static InMemoryCluster ForgetAnOperation()
+    {
+        InMemoryCluster cluster = NewCluster();
+        cluster.Ended.Add(2);
+        AddUpTo(cluster, 1);
+        cluster.Ended.Add(0);
+        cluster.Ended.Remove(2);
+        FailPower(cluster, 1);
+        return cluster;
+    }
+
+    private static void FailPower(InMemoryCluster cluster, params int[] replicas)
+    {
+        foreach (int replica in replicas)
+        {
+            cluster.Logs[replica].LoseEnd(int.MaxValue);
+            if (cluster.Logs[replica].Count == 0)
+            {
+                // A replica's disk says that it votes before it does.
+                new VoteWriter(cluster.Logs[replica]).Mark(VoteRecordKind.Voting, default, default, default);
+            }
+            cluster.Restart(replica, silently: true);
+        }
+    }
+
+    private static void AddUpTo(InMemoryCluster cluster, int count)
+    {
+        for (int i = 1; i <= count; i++)
+        {
+            Assert.Equal(i, Count(cluster, s_add));
+        }
+    }
+
+    private static long Count(InMemoryCluster cluster, byte[] operation, RequestKind kind = RequestKind.Ordered)
+    {
+        ClientResults results = cluster.Results[0];
+        long tag = results.NextTag++, end = cluster.NowMicros + (30 * Second);
+        Assert.True(cluster.Clients[0].TryInvoke(operation, kind, tag));
+        for (cluster.Run(); !results.Completed.ContainsKey(tag); cluster.Pass(10_000))
+        {
+            Assert.True(cluster.NowMicros < end, "the operation did not complete");
+        }
+        return BitConverter.ToInt64(results.Completed[tag]);
+    }
+}
