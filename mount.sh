@@ -15,7 +15,10 @@ Mounts a BFS drive on MOUNTPOINT, which is made if it does not exist. The first 
 cluster of replicas on this machine; later it takes up the same one with all its files.
 
   --cluster DIR    the cluster's directory (default: $BFS_HOME, or ~/.bfs)
-  --replicas N     for a new cluster: how many replicas, 3f+1 (default: 4)
+  --tolerate crashes
+                   a cluster of 2f+1 replicas, where one that lies can corrupt the drive
+                   (default for a new cluster: byzantine, 3f+1 replicas of which f may lie)
+  --replicas N     for a new cluster: how many replicas (default: 4, or 3 with --tolerate crashes)
   --size 16G       for a new cluster: the drive's size (default: 16G)
   --no-rep         one unreplicated server instead, in a directory of its own
   -o OPTIONS       mount options, as for bfs mount: see docs/using.md
@@ -25,6 +28,7 @@ cluster of replicas on this machine; later it takes up the same one with all its
 
 Examples:
   ./mount.sh ~/bfs
+  ./mount.sh --tolerate crashes ~/bfs
   ./mount.sh -o snapshot=monday ~/monday
   ./mount.sh --unmount ~/bfs
   ./mount.sh --cluster /srv/bfs --replicas 7 --size 64G /mnt/bfs
@@ -55,7 +59,17 @@ mounted_source() {
 
 stop_started() { run_bfs cluster stop --cluster "$cluster" --if-started-for-mount || true; }
 
-mountpoint="" cluster="" replicas="" size="" no_rep="" foreground="" unmount="" options="" last=""
+# A fault model is never changed, and asking for the other one must not go unnoticed.
+check_fault_model() {
+  local made=byzantine
+  ! grep -Eq '"tolerates" *: *"crashes"' "$cluster/cluster.json" || made=crashes
+  ! grep -Eq '"mode" *: *"no-rep"' "$cluster/cluster.json" ||
+    die "$cluster has an unreplicated server, which tolerates no fault; name another directory with --cluster"
+  [ "$made" = "$tolerate" ] || die "the cluster in $cluster was made with --tolerate $made, which cannot be changed;" \
+    "leave out --tolerate to mount it, or make another cluster with --cluster DIR"
+}
+
+mountpoint="" cluster="" tolerate="" replicas="" size="" no_rep="" foreground="" unmount="" options="" last=""
 while [ $# -gt 0 ]; do
   # The unit in "--size 500 MB" joins its number, unless it is the only word that can be the mount point.
   if [ "$last" = size ] && [[ ${1^^} =~ ^[KMGTP]I?B?$ ]] && { [ -n "$mountpoint" ] || [ $# -gt 1 ]; }; then
@@ -72,6 +86,14 @@ while [ $# -gt 0 ]; do
       shift
       ;;
     --cluster=* | --replicas=* | --size=*) declare "${1#--}"; last=${1#--}; last=${last%%=*} ;;
+    --tolerate | --tolerate=*)
+      if [ "$1" = --tolerate ]; then
+        [ $# -ge 2 ] || misused "$1 needs a value: crashes or byzantine"
+        shift
+      fi
+      tolerate=${1#--tolerate=}
+      [[ $tolerate =~ ^(crashes|byzantine)$ ]] || misused "--tolerate takes crashes or byzantine, not '$tolerate'"
+      ;;
     -o | --options)
       [ $# -ge 2 ] || misused "$1 needs a value"
       options+=${options:+,}$2
@@ -91,6 +113,8 @@ while [ $# -gt 0 ]; do
   shift
 done
 [ -n "$mountpoint" ] || misused "which mount point?"
+[ -z "$no_rep" ] || [ -z "$tolerate" ] ||
+  misused "--no-rep is one server, which tolerates no fault: leave out --no-rep or --tolerate"
 # The shell leaves a tilde alone after "=".
 case "$cluster" in "~" | "~/"*) cluster=$HOME${cluster#"~"} ;; esac
 
@@ -107,6 +131,7 @@ if [ -z "$cluster" ]; then
 fi
 [[ ,$options != *,snapshot=* ]] || [ -e "$cluster/cluster.json" ] ||
   die "there is no cluster in $cluster, and so no snapshot; name the cluster's directory with --cluster"
+[ -z "$tolerate" ] || [ ! -e "$cluster/cluster.json" ] || check_fault_model
 mkdir -p -m 700 "$cluster"
 cluster=$(cd "$cluster" && pwd -P)
 
@@ -127,6 +152,7 @@ fi
 if [ ! -e "$cluster/cluster.json" ]; then
   arguments=(cluster init --cluster "$cluster")
   [ -z "$replicas" ] || arguments+=(--replicas "$replicas")
+  [ -z "$tolerate" ] || arguments+=(--tolerate "$tolerate")
   [ -z "$size" ] || arguments+=(--size "$size")
   [ -z "$no_rep" ] || arguments+=(--no-rep)
   run_bfs "${arguments[@]}"

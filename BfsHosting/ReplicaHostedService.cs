@@ -29,7 +29,7 @@ internal sealed class ReplicaHostedService<TService>(IServiceProvider services, 
         ReplicaOptions replica = options.Get(ReplicaServices.OptionsOf<TService>());
         if (replica.CreateCluster)
         {
-            LocalCluster.Ensure(replica.Cluster);
+            LocalCluster.Ensure(replica.Cluster, replica.Tolerates is { } faults ? LocalCluster.PlanFor(faults) : null);
         }
         var service = new ServiceDefinition(typeof(TService).Name,
             _ => ActivatorUtilities.CreateInstance<TService>(services));

@@ -1,3 +1,5 @@
+using BfsCore;
+
 namespace BfsHosting;
 
 /// <summary>Which replica a host runs. As configuration: { "Cluster": "cluster", "Id": 0 }.</summary>
@@ -13,4 +15,10 @@ public sealed class ReplicaOptions
     /// Make the cluster if there is none, with all its replicas on this machine: to develop and test.
     /// </summary>
     public bool CreateCluster { get; set; }
+
+    /// <summary>
+    /// With <see cref="CreateCluster"/>: the faults that the cluster must tolerate. Null accepts any existing cluster,
+    /// and makes a Byzantine one.
+    /// </summary>
+    public FaultModel? Tolerates { get; set; }
 }

@@ -30,6 +30,8 @@ public static class ReplicaServices
         services.AddOptions<ReplicaOptions>(OptionsOf<TService>()).Configure(configure)
             .Validate(options => options.Cluster.Length > 0, "Cluster: name the cluster's directory")
             .Validate(options => options.Id >= 0, "Id: say which replica this is, from 0")
+            .Validate(options => options.Tolerates is null || options.CreateCluster,
+                "Tolerates: needs CreateCluster; otherwise the cluster file decides")
             .ValidateOnStart();
         return services.AddHostedService<ReplicaHostedService<TService>>();
     }

@@ -1,38 +1,24 @@
-using System.Buffers.Binary;
 using System.CommandLine;
-using System.Security.Cryptography;
-using System.Text;
 using BfsClient.Admin.Joining;
-using BfsClient.Admin.Machine;
 using BfsClient.Admin.Mounts;
 using BfsClient.Admin.Replicas;
 using BfsClient.Admin.Service;
 using BfsClient.Admin.Status;
 using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 
 namespace BfsClient.Commands;
 
-/// <summary>bfs cluster, except create.</summary>
+/// <summary>bfs cluster, except those that have a class of their own.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class ClusterCommands
 {
-    /// <summary>Slots for clients that are added later; each costs every replica a few kilobytes.</summary>
-    private const int SpareClients = 56;
-
-    private const int LowestPort = 7000;
-    private const int PortStep = 100;
-
-    /// <summary>Up to port 26 999, below the kernel's ephemeral ports.</summary>
-    private const int PortRanges = 200;
-
     public static Command Create() => new("cluster", "Create a cluster; start and stop its replicas")
     {
         CreateCommand.Create(),
-        Init(),
+        InitCommand.Create(),
         Start(),
         Stop(),
         Fingerprint(),
@@ -76,144 +62,6 @@ internal static class ClusterCommands
             return 0;
         });
         return command;
-    }
-
-    private static Command Init()
-    {
-        Option<string> cluster = Cli.ClusterOption();
-        Option<int> replicas = new("--replicas")
-        {
-            Description = "Number of replicas: 3f+1, to tolerate f faulty ones",
-            HelpName = "N",
-            DefaultValueFactory = _ => 4
-        };
-        Option<string> size = new("--size")
-        {
-            Description = "Size of the drive, including its metadata; uses disk space only as files are written",
-            HelpName = "16G",
-            DefaultValueFactory = _ => "16G"
-        };
-        Option<int?> port = new("--port")
-        {
-            Description = "First UDP port; replica N uses port BASE+N (default: free ports from 7000 on)",
-            HelpName = "BASE"
-        };
-        Option<int> clients = new("--clients")
-        {
-            Description = "Number of drives that can be mounted at the same time; bfs client add makes more",
-            HelpName = "N",
-            DefaultValueFactory = _ => 8
-        };
-        Option<bool> noRep = new("--no-rep") { Description = "One unreplicated server, for comparison" };
-        Option<bool> bftPk = new("--bft-pk")
-        {
-            Description = "Sign messages instead of using MACs (BFT-PK): slower and without recovery, for comparison"
-        };
-        Option<string?> multicast = new("--multicast")
-        {
-            Description = "IPv4 multicast group for messages between replicas, used where it works (default: none)",
-            HelpName = "239.1.2.3:7777"
-        };
-        Option<string> hosts = new("--host")
-        {
-            Description = "Where the replicas run: one host for all, or one for each",
-            HelpName = "H1,H2,..",
-            DefaultValueFactory = _ => "127.0.0.1"
-        };
-        var command =
-            new Command("init", "Create a cluster here: keys for all replicas and clients, and cluster.json. For "
-                + "several machines, prefer \"bfs cluster create\".")
-        {
-            cluster, replicas, size, port, clients, noRep, hosts,
-        }.WithExamples("""
-            bfs cluster init
-            bfs cluster init --cluster /srv/bfs --replicas 7 --size 64G
-            bfs cluster init --host a.example,b.example,c.example,d.example --port 7000
-              (then copy cluster.json to each machine, and move its keys and its replica-N there)
-            """);
-        command.Options.Add(multicast);
-        command.Options.Add(bftPk);
-        command.Validators.Add(result =>
-        {
-            if (result.GetValue(bftPk) && result.GetValue(noRep))
-            {
-                result.AddError("--bft-pk and --no-rep cannot be combined");
-            }
-        });
-        command.SetAction(parsed => Init(Cli.Directory(parsed, cluster), new ClusterPlan
-        {
-            MulticastGroup = parsed.GetValue(multicast),
-            Replicas = parsed.GetValue(noRep) && parsed.GetResult(replicas) is null or { Implicit: true }
-                ? 1 : parsed.GetValue(replicas),
-            Mode = parsed.GetValue(noRep) ? ClusterMode.NoRep : parsed.GetValue(bftPk)
-                ? ClusterMode.BftPk : ClusterMode.Bft,
-            Hosts = parsed.GetValue(hosts)!.Split(',', StringSplitOptions.RemoveEmptyEntries
-                | StringSplitOptions.TrimEntries),
-            Clients = parsed.GetValue(clients),
-            SpareClients = SpareClients,
-            // The cluster's creator must be able to use the drive.
-            OwnerUid = Native.EffectiveUser(),
-            OwnerGid = Native.EffectiveGroup(),
-            ServiceStateBytes = ByteSize.Parse(parsed.GetValue(size)!) ?? throw new CommandException(
-                ByteSize.Refusal("--size", parsed.GetValue(size)!))
-            { ExitCode = 2 },
-        }, parsed.GetValue(port)));
-        return command;
-    }
-
-    private static int Init(ClusterDirectory directory, ClusterPlan plan, int? port)
-    {
-        ClusterConfig config;
-        try
-        {
-            plan = port is { } given ? plan with { BasePort = given } : plan;
-            ClusterFounder.Check(plan);
-            if (LocalHosts.LoopbackProblem(plan.Hosts) is { } problem)
-            {
-                throw new CommandException(problem) { ExitCode = 2 };
-            }
-            plan = port is null ? plan with { BasePort = FindPort(directory, plan) } : plan;
-            config = ClusterFounder.Create(directory, plan);
-        }
-        catch (ClusterFileException e) when (!File.Exists(directory.ClusterFile))
-        {
-            throw new CommandException(e.Message, e) { ExitCode = 2 };
-        }
-        Output.Say(config.Mode == ClusterMode.NoRep
-            ? $"made an unreplicated server in {directory.Path}: {ByteSize.Text(config.ServiceStateBytes)}, UDP port "
-                + $"{plan.BasePort}"
-            : $"made a cluster in {directory.Path}: {config.N} replicas, {config.F} of which may fail, "
-                + $"{ByteSize.Text(config.ServiceStateBytes)}, UDP ports {plan.BasePort} to "
-                + $"{plan.BasePort + config.N - 1}");
-        if (LocalHosts.Unresolved(plan.Hosts) is { Length: > 0 } unknown)
-        {
-            Output.Warn($"these names do not resolve here: {string.Join(", ", unknown)}. Add them to DNS or "
-                + "/etc/hosts, or correct cluster.json before you copy it");
-        }
-        if (UnusedClientKeys.Advice(directory, config) is { } advice)
-        {
-            Output.Warn($"{advice}. With \"bfs cluster create\", no private key has to leave its machine");
-        }
-        return 0;
-    }
-
-    /// <summary>
-    /// Finds ports that are free now. The search starts at a hash of the directory, so that two clusters created while
-    /// neither runs can run together later.
-    /// </summary>
-    private static int FindPort(ClusterDirectory directory, ClusterPlan plan)
-    {
-        string[] local = [.. plan.Hosts.Where(LocalHosts.IsLocal)];
-        int first = BinaryPrimitives.ReadUInt16LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(directory.Path)));
-        for (int i = 0; i < PortRanges; i++)
-        {
-            int port = LowestPort + ((first + i) % PortRanges * PortStep);
-            if (Array.TrueForAll(local, host => LocalHosts.PortsAreFree(host, port, plan.Replicas)))
-            {
-                return port;
-            }
-        }
-        throw new CommandException($"no free UDP ports were found from {LowestPort} on; choose some with --port");
     }
 
     private static Command Start()

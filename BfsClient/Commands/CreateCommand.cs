@@ -15,15 +15,15 @@ namespace BfsClient.Commands;
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal sealed class CreateCommand
 {
-    private const int MinReplicas = 4;
-
     private readonly Option<string> _cluster = Cli.ClusterOption();
     private readonly PlacementOptions _placement = new();
     private readonly ExpiresOption _expires = new();
+    private readonly TolerateOption _tolerate = new();
 
     private readonly Option<string[]> _hosts = new("--hosts", "--host")
     {
-        Description = "The public name or address of each replica's machine: 4, 7, 10, ... of them",
+        Description = "The public name or address of each replica's machine: 4, 7, 10, ... of them, or 3, 5, 7, ... "
+            + "with --tolerate crashes",
         HelpName = "H1,H2,..",
         AllowMultipleArgumentsPerToken = true,
         Required = true,
@@ -88,7 +88,9 @@ internal sealed class CreateCommand
         }.WithExamples("""
             bfs cluster create --hosts a.example,b.example,c.example,d.example
             bfs cluster create --hosts a.example,b.example,c.example,d.example --signatures 3 --size 500G
+            bfs cluster create --hosts a.example,b.example,c.example --tolerate crashes
             """);
+        _tolerate.AddTo(command);
         _expires.AddTo(command);
         _placement.AddTo(command);
         command.SetAction(parsed =>
@@ -144,11 +146,13 @@ internal sealed class CreateCommand
     {
         string[] hosts = [.. parsed.GetValue(_hosts)!.SelectMany(list =>
             list.Split([',', ' ', '\t', '\r', '\n'], StringSplitOptions.RemoveEmptyEntries))];
-        hosts = hosts is [var only] ? [.. Enumerable.Repeat(only, MinReplicas)] : hosts;
+        FaultModel faults = _tolerate.In(parsed);
+        hosts = hosts is [var only] ? [.. Enumerable.Repeat(only, faults.MinReplicas())] : hosts;
         (uint Uid, uint Gid)? owner = parsed.GetValue(_owner) is { } text ? ParseOwner(text) : null;
         var plan = new ClusterPlan
         {
             Replicas = hosts.Length,
+            Tolerates = faults,
             Hosts = hosts,
             BasePort = parsed.GetValue(_port),
             Clients = 0,
@@ -164,7 +168,7 @@ internal sealed class CreateCommand
         }
         catch (ClusterFileException e)
         {
-            throw Refusal(e.Message);
+            throw Refusal(e.Message + TolerateOption.Alternative(plan));
         }
         return LocalHosts.LoopbackProblem(hosts) is { } problem ? throw Refusal(problem)
             : parsed.GetValue(_signatures) < 1 ? throw Refusal("--signatures must be at least 1")

@@ -133,6 +133,7 @@ public static class ClusterFile
         var config = new ClusterConfig
         {
             Mode = ReadMode(fields),
+            Tolerates = ReadFaultModel(fields),
             Replicas = fields.Objects("replicas", ReadReplica),
             Clients = WithSpares(fields.Objects("clients", ReadClient),
                 fields.Number("spareClients", 0, MaxClients, 0)),
@@ -177,6 +178,11 @@ public static class ClusterFile
         "no-rep" => ClusterMode.NoRep,
         string other => throw fields.Invalid("mode", $"must be \"bft\", \"bft-pk\" or \"no-rep\", not \"{other}\""),
     };
+
+    private static FaultModel ReadFaultModel(JsonFields fields) =>
+        fields.OptionalText("tolerates") is not { } name ? FaultModel.Byzantine
+        : FaultModels.Parse(name) ?? throw fields.Invalid("tolerates",
+            $"must be \"{FaultModels.Byzantine}\" or \"{FaultModels.Crashes}\", not \"{name}\"");
 
     private static Durability ReadDurability(JsonFields fields, Durability usual) =>
         fields.OptionalText("durability") switch
@@ -289,6 +295,11 @@ public static class ClusterFile
             ClusterMode.BftPk => "bft-pk",
             _ => "bft",
         });
+        if (config.Tolerates != FaultModel.Byzantine)
+        {
+            // Earlier builds refuse a field that they do not know, and so cannot count with the wrong quorums.
+            json.WriteString("tolerates", config.Tolerates.Name());
+        }
         json.WriteNumber("serviceStateBytes", config.ServiceStateBytes);
         json.WriteNumber("ownerUid", config.OwnerUid);
         json.WriteNumber("ownerGid", config.OwnerGid);

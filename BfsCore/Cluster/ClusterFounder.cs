@@ -9,10 +9,13 @@ namespace BfsCore.Hosting;
 /// </summary>
 public sealed record ClusterPlan
 {
-    /// <summary>3f+1; 1 for <see cref="ClusterMode.NoRep"/>.</summary>
+    /// <summary>3f+1; 2f+1 for <see cref="FaultModel.Crashes"/>; 1 for <see cref="ClusterMode.NoRep"/>.</summary>
     public int Replicas { get; init; } = 4;
 
     public ClusterMode Mode { get; init; } = ClusterMode.Bft;
+
+    /// <summary>For <see cref="FaultModel.Crashes"/>, set <see cref="Replicas"/> too.</summary>
+    public FaultModel Tolerates { get; init; }
 
     /// <summary>The replicas' hosts: one for all, or one for each.</summary>
     public IReadOnlyList<string> Hosts { get; init; } = ["127.0.0.1"];
@@ -161,6 +164,7 @@ public static class ClusterFounder
         return defaults with
         {
             Mode = plan.Mode,
+            Tolerates = plan.Tolerates,
             // Only BFT-PR changes keys and recovers.
             KeyRefreshMillis = plan.Mode == ClusterMode.BftPk ? 0 : defaults.KeyRefreshMillis,
             WatchdogSeconds = plan.Mode == ClusterMode.BftPk ? 0 : defaults.WatchdogSeconds,

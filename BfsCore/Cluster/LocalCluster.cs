@@ -28,12 +28,15 @@ public static class LocalCluster
     /// </summary>
     /// <param name="directory">Holds its keys, its cluster file and its replicas' files.</param>
     /// <param name="plan">Its parameters, except that free ports are chosen. Null: four replicas, 1 GiB.</param>
-    /// <exception cref="ClusterFileException">The plan is inconsistent, or the cluster file is damaged.</exception>
+    /// <exception cref="ClusterFileException">
+    /// The plan is inconsistent, the cluster file is damaged, or the cluster tolerates other faults than the plan.
+    /// </exception>
     /// <exception cref="IOException">A file cannot be written.</exception>
     public static ClusterConfig Ensure(string directory, ClusterPlan? plan = null)
     {
         var cluster = new ClusterDirectory(directory);
-        plan ??= new ClusterPlan { ServiceStateBytes = 1L << 30 };
+        FaultModel? wanted = plan?.Tolerates;
+        plan ??= PlanFor(FaultModel.Byzantine);
         if (!OperatingSystem.IsLinux())
         {
             throw new PlatformNotSupportedException("replicas run on Linux");
@@ -50,9 +53,16 @@ public static class LocalCluster
                     return ClusterFounder.Create(cluster, plan with { BasePort = FindPort(cluster, plan.Replicas) });
                 }
             }
-            return ClusterFile.Read(cluster.ClusterFile);
+            ClusterConfig config = ClusterFile.Read(cluster.ClusterFile);
+            return wanted is null || wanted == config.Tolerates ? config : throw new ClusterFileException(
+                $"the cluster in {cluster.Path} was made with FaultModel.{config.Tolerates}, not {wanted}, and that "
+                + "cannot change: choose another directory");
         }
     }
+
+    /// <summary>The plan of the smallest cluster that tolerates one such fault, with 1 GiB.</summary>
+    public static ClusterPlan PlanFor(FaultModel faults) =>
+        new() { Tolerates = faults, Replicas = faults.MinReplicas(), ServiceStateBytes = 1L << 30 };
 
     [SupportedOSPlatform("linux")]
     private static ProcessLock AwaitTurn(ClusterDirectory cluster)

@@ -12,13 +12,14 @@ internal sealed record FoundingInvitation : Invitation
 
     private const int CompressedPointBytes = 33;
     private const int PageBytes = 4096;
+    private const int SharedRootFlag = 1, CrashOnlyFlag = 2;
 
     public required byte[] Secret { get; init; }
 
     /// <summary>In whole seconds.</summary>
     public required DateTimeOffset Expires { get; init; }
 
-    /// <summary>Only hosts, first port, size, spare clients and the owner count.</summary>
+    /// <summary>Only hosts, fault model, first port, size, spare clients and the owner count.</summary>
     public required ClusterPlan Plan { get; init; }
 
     /// <summary>Every user may create files in the drive's root directory.</summary>
@@ -72,13 +73,14 @@ internal sealed record FoundingInvitation : Invitation
             OwnerUid = (uint)reader.Read7BitEncodedInt(),
             OwnerGid = (uint)reader.Read7BitEncodedInt(),
         };
-        (bool sharedRoot, int signatures) = (ReadNumber(reader, 1) == 1, ReadNumber(reader, Limits.MaxReplicas));
+        int flags = ReadNumber(reader, SharedRootFlag | CrashOnlyFlag);
+        int signatures = ReadNumber(reader, Limits.MaxReplicas);
         return new FoundingInvitation
         {
             Secret = secret,
             Expires = expires,
-            Plan = plan,
-            SharedRoot = sharedRoot,
+            Plan = (flags & CrashOnlyFlag) == 0 ? plan : plan with { Tolerates = FaultModel.Crashes },
+            SharedRoot = (flags & SharedRootFlag) != 0,
             Signatures = signatures,
             Administrator = signatures > 0 ? [] : Recode(ReadBytes(reader, CompressedPointBytes), compressed: false),
         };
@@ -99,7 +101,8 @@ internal sealed record FoundingInvitation : Invitation
         writer.Write7BitEncodedInt(Plan.SpareClients);
         writer.Write7BitEncodedInt((int)Plan.OwnerUid);
         writer.Write7BitEncodedInt((int)Plan.OwnerGid);
-        writer.Write(SharedRoot);
+        writer.Write7BitEncodedInt(
+            (SharedRoot ? SharedRootFlag : 0) | (Plan.Tolerates == FaultModel.Crashes ? CrashOnlyFlag : 0));
         writer.Write((byte)Signatures);
         writer.Write(Signatures > 0 ? [] : Recode(Administrator, compressed: true));
     }

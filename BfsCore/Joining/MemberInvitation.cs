@@ -15,7 +15,7 @@ internal sealed record MemberInvitation(byte[] Secret, byte[] Pin, IReadOnlyList
 
     public override string Id => Convert.ToHexStringLower(Pin, 0, 8);
 
-    /// <summary>Names 2f+1 replicas other than the one that the change replaces.</summary>
+    /// <summary>Names a quorum of replicas other than the one that the change replaces.</summary>
     /// <param name="change">Numbered; it may still lack signatures.</param>
     public static MemberInvitation For(ClusterConfig members, MemberChange change, byte[] secret) => new(secret,
         PinOf(ClusterFingerprint.Of(members), change),

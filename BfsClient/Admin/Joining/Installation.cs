@@ -122,6 +122,7 @@ internal sealed class Installation(ClusterDirectory directory)
     {
         ClusterConfig members = ClusterFile.Read(directory.ClusterFile);
         Output.Say($"the cluster's fingerprint is {ClusterFingerprint.Text(members)}");
+        FaultModelText.SayCaveat(members, Output.Say);
         if (members.FindClient(new ClientId(principal)) is { } client)
         {
             Output.Say($"this machine is client {principal} \"{UserText.Of(client.Name)}\", which may act as "

@@ -36,6 +36,18 @@ public sealed class InvitationTests
         Assert.Equal(8, read.Cluster([.. hosts.Select(_ => read.Administrator)], Administrators.None).FirstVersion);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Founders_learn_that_the_cluster_is_crash_only(bool sharedRoot)
+    {
+        FoundingInvitation sent = Founding(["a.example", "b.example", "c.example"]) with { SharedRoot = sharedRoot };
+        sent = sent with { Plan = sent.Plan with { Tolerates = FaultModel.Crashes } };
+        var read = (FoundingInvitation)Invitation.Decode(sent.Encode())!;
+        Assert.Equal((FaultModel.Crashes, 3, sharedRoot),
+            (read.Outline().Tolerates, read.Outline().N, read.SharedRoot));
+    }
+
     [Fact]
     public void Damaged_bytes_are_refused_or_read_but_never_crash()
     {

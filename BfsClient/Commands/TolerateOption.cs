@@ -1,0 +1,40 @@
+using System.CommandLine;
+using BfsClient.Admin.Terminal;
+using BfsCore;
+using BfsCore.Hosting;
+
+namespace BfsClient.Commands;
+
+/// <summary>--tolerate, for one command that creates a cluster.</summary>
+internal sealed class TolerateOption
+{
+    private readonly Option<string> _option = new("--tolerate")
+    {
+        Description = $"\"{FaultModels.Byzantine}\": f of 3f+1 replicas may crash or lie. \"{FaultModels.Crashes}\": f "
+            + "of 2f+1 may crash, but one that lies can corrupt the drive. It cannot be changed later",
+        HelpName = "FAULTS",
+        DefaultValueFactory = _ => FaultModels.Byzantine,
+    };
+
+    public void AddTo(Command command) => command.Add(_option);
+
+    public bool IsGiven(ParseResult parsed) => parsed.GetResult(_option) is { Implicit: false };
+
+    public FaultModel In(ParseResult parsed) => FaultModels.Parse(parsed.GetValue(_option)!)
+        ?? throw new CommandException($"--tolerate takes \"{FaultModels.Crashes}\" (2f+1 replicas that you trust) or "
+            + $"\"{FaultModels.Byzantine}\" (3f+1, f of which may lie), not '{parsed.GetValue(_option)}'")
+        { ExitCode = 2 };
+
+    /// <summary>The end of a refusal: how to get a cluster of that size, if the other fault model has one.</summary>
+    public static string Alternative(ClusterPlan plan) =>
+        plan.Mode != ClusterMode.Bft || Fits(plan.Tolerates, plan.Replicas) ? ""
+        : Fits(FaultModel.Crashes, plan.Replicas)
+            ? $". If you trust all {plan.Replicas} machines never to lie, add --tolerate {FaultModels.Crashes}"
+        : Fits(FaultModel.Byzantine, plan.Replicas)
+            ? $". Use {plan.Replicas - 1} or {plan.Replicas + 1}, or leave out --tolerate to tolerate lies too"
+        : "";
+
+    private static bool Fits(FaultModel model, int replicas) => ClusterFounder.Describe(
+        new ClusterPlan { Tolerates = model, Replicas = replicas }, static _ => [], static _ => [])
+        .FirstProblem() is null;
+}
