@@ -14,7 +14,7 @@ internal static class ConcurrencyRun
     {
         using IDisposable signals = Sandbox.OnInterrupt(options.Scratch!);
         using var run = new Run(options);
-        run.Say($"seed {options.Seed}; starting {Cluster.N} replicas, and 3 mounts with "
+        run.Say($"seed {options.Seed}; starting {options.Shape}, and 3 mounts with "
             + $"{RoundPlan.ProgramsPerMount} programs each");
         using var cluster = new Cluster(run, equipment: default);
         List<RoundKind> played = [];

@@ -38,7 +38,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             throw new SoakFailure($"the workload needs more programs: install {string.Join(", ", missing)}");
         }
         Fault[] faults = PossibleFaults(run);
-        run.Say($"seed {options.Seed}; starting {Cluster.N} replicas and 3 mounts");
+        run.Say($"seed {options.Seed}; starting {options.Shape} and 3 mounts");
         using var cluster = new Cluster(run, new Equipment(Disks: faults.Any(f => f is Fault.Power or Fault.Full),
             Clocks: faults.Contains(Fault.Clock), IPv6: faults.Contains(Fault.Address),
             Nat: faults.Contains(Fault.Nat), Lies: faults.Contains(Fault.Lie)));
@@ -81,7 +81,7 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             _clients.AwaitProgress("at the start");
             Thread[] background =
                 [InBackground(AssignReads), InBackground(() => RunPrograms(programs)), InBackground(PlayRounds)];
-            var schedule = new Schedule(run.Options.Seed, faults);
+            var schedule = new Schedule(run.Options.Seed, faults, cluster.Shape);
             for (double began = run.History.Seconds; !IsEnough(nemesis, run.History.Seconds - began);)
             {
                 nemesis.Play(schedule.Next());

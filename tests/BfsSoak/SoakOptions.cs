@@ -1,5 +1,6 @@
 using System.Globalization;
 using BfsSoak.Faults;
+using BfsSoak.Machines;
 using BfsSoak.Programs;
 
 namespace BfsSoak;
@@ -11,7 +12,7 @@ internal sealed record SoakOptions
         Usage: scripts/soak.sh [--minutes N | --episodes N | --kills N] [--seed N] [--faults LIST] [OPTIONS]
                scripts/soak.sh --concurrency [--minutes N | --episodes N] [--seed N] [--rounds LIST] [OPTIONS]
 
-        Tests a drive of four replicas with real processes. Writers, readers, random programs and real ones (tar, git,
+        Tests a drive with real processes. Writers, readers, random programs and real ones (tar, git,
         make, sqlite3, rsync) work on several mounts while a seeded nemesis combines faults and operators' mistakes.
         The history of all calls is checked against the manual. Everything is removed at the end. See docs/soak.md.
 
@@ -32,6 +33,9 @@ internal sealed record SoakOptions
           --activities LIST
                           likewise: flock pages records fresh peek share append replace swap links remove home
           --signals LIST  likewise: none restart interrupt
+          --tolerate crashes
+                          crash-only replicas instead of four Byzantine ones; leaves out restore, intruder and lie
+          --replicas N    with it: 3 (default) or 5
           --size SIZE     size of the drive at the start; default 1G, or 768M if it is resized
           --report FILE   also write the summary to this file
           --keep DIR      keep the history and the logs in this directory
@@ -54,7 +58,14 @@ internal sealed record SoakOptions
     /// <summary>Null: the default.</summary>
     public Fault[]? ChosenFaults { get; init; }
 
-    public Fault[] Faults => Kills is null ? ChosenFaults ?? Enum.GetValues<Fault>()
+    public bool IsCrashOnly { get; init; }
+
+    /// <summary>Null: the default.</summary>
+    public int? Replicas { get; init; }
+
+    public ClusterShape Shape => IsCrashOnly ? new(Replicas ?? 3, IsCrashOnly: true) : ClusterShape.Usual;
+
+    public Fault[] Faults => Kills is null ? ChosenFaults ?? ToleratedFaults
         : [.. (ChosenFaults ?? []).Append(Fault.Primary).Distinct().Order()];
 
     /// <summary>Only the random programs run, without the nemesis.</summary>
@@ -95,6 +106,8 @@ internal sealed record SoakOptions
     public string[] Bfs => (OtherBuild ?? Path.Combine(Project, "BfsClient/bin/Release/net10.0/bfs.dll")) is var path
         && path.EndsWith(".dll", StringComparison.Ordinal) ? ["dotnet", path] : [path];
 
+    private Fault[] ToleratedFaults => [.. Enum.GetValues<Fault>().Where(f => !(IsCrashOnly && f.IsByzantine()))];
+
     private string ProgramSelection => Selection("--rounds", Enum.GetValues<RoundKind>(), Rounds)
         + Selection("--activities", ActivitySets.All.Members(), Activities)
         + Selection("--signals", Enum.GetValues<Signals>(), Signals);
@@ -103,6 +116,7 @@ internal sealed record SoakOptions
     public static SoakOptions Parse(string[] arguments)
     {
         var options = new SoakOptions();
+        string? faults = null;
         for (int i = 0; i < arguments.Length; i++)
         {
             string name = arguments[i];
@@ -111,13 +125,21 @@ internal sealed record SoakOptions
             int Number(int least) =>
                 int.TryParse(Value(), CultureInfo.InvariantCulture, out int number) && number >= least
                     ? number : throw new FormatException($"{name} needs a number of at least {least}");
+            if (name == "--faults")
+            {
+                // "All but these" depends on --tolerate, which may follow.
+                faults = Value();
+                continue;
+            }
             options = name switch
             {
                 "--minutes" => options with { Minutes = Number(1) },
                 "--episodes" => options with { Episodes = Number(1) },
                 "--kills" => options with { Kills = Number(1) },
                 "--seed" => options with { Seed = Number(0) },
-                "--faults" => options with { ChosenFaults = ParseList("fault", Enum.GetValues<Fault>(), Value()) },
+                "--tolerate" => Value() == "crashes" ? options with { IsCrashOnly = true }
+                    : throw new FormatException("--tolerate takes only crashes"),
+                "--replicas" => options with { Replicas = Number(1) },
                 "--concurrency" => options with { Concurrency = true },
                 "--rounds" => options with { Rounds = ParseList("kind of round", options.Rounds, Value()) },
                 "--activities" => options with { Activities = ParseList("activity", options.Activities, Value()) },
@@ -133,6 +155,9 @@ internal sealed record SoakOptions
                 _ => throw new FormatException($"unknown argument '{name}'"),
             };
         }
+        string what = options.IsCrashOnly ? "crash-only fault" : "fault";
+        options = faults is null ? options
+            : options with { ChosenFaults = ParseList(what, options.ToleratedFaults, faults) };
         return options.Mistake() is { } mistake ? throw new FormatException(mistake) : options;
     }
 
@@ -141,7 +166,8 @@ internal sealed record SoakOptions
     /// <summary>The command that plays the same episodes.</summary>
     /// <param name="faults">Those that were possible.</param>
     public string Repeat(Fault[] faults, int episodes) => $"scripts/soak.sh --seed {Seed} --episodes {episodes}"
-        + (Concurrency ? " --concurrency" + ProgramSelection : Selection("--faults", Enum.GetValues<Fault>(), faults))
+        + (Concurrency ? " --concurrency" + ProgramSelection : Selection("--faults", ToleratedFaults, faults))
+        + string.Concat(Shape.Options.Select(word => $" {word}"))
         + (Size is null ? "" : $" --size {Size}") + (OtherBuild is null ? "" : $" --bfs {OtherBuild}");
 
     private static string NameOf<T>(T value) where T : struct, Enum => value.ToString().ToLowerInvariant();
@@ -165,6 +191,8 @@ internal sealed record SoakOptions
     private string? Mistake() => this switch
     {
         { OtherBuild: { } build } when !File.Exists(build) => $"--bfs: there is no file {build}",
+        { IsCrashOnly: false, Replicas: not null } => "--replicas needs --tolerate crashes",
+        { Replicas: not (null or 3 or 5) } => "--replicas must be 3 or 5",
         { Concurrency: true } and ({ ChosenFaults: not null } or { Kills: not null }) =>
             "--concurrency runs without the nemesis: leave out --faults and --kills",
         { Concurrency: false, ProgramSelection: not "" } => "--rounds, --activities and --signals need --concurrency",

@@ -47,7 +47,7 @@ internal static class SoakProgram
 
     private static int ListEpisodes(SoakOptions options)
     {
-        var schedule = new Schedule(options.Seed, options.Faults);
+        var schedule = new Schedule(options.Seed, options.Faults, options.Shape);
         RoundPlan rounds = options.PlanRounds();
         for (int number = 1; number <= (options.Episodes ?? 20); number++)
         {

@@ -83,6 +83,9 @@ internal static class FaultRules
     public static bool Misbehaves(this Fault fault) =>
         fault is Fault.Intruder or Fault.Lie or Fault.Restore or Fault.Wipe;
 
+    /// <summary>Its target lies, or denies votes that it has cast. No crash-only cluster tolerates that.</summary>
+    public static bool IsByzantine(this Fault fault) => fault is Fault.Intruder or Fault.Lie or Fault.Restore;
+
     /// <summary>It cannot be injected while the drive is unavailable.</summary>
     public static bool NeedsQuorum(this Fault fault) =>
         fault is Fault.Replace or Fault.Join || fault.NeedsAll() || (fault.HitsNoReplica() && fault != Fault.Relay);

@@ -283,7 +283,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
     /// <summary>With all replicas, the clients' clocks are wrong too.</summary>
     private ActiveFault SetClocksAhead(Replica[] targets, int hours)
     {
-        bool all = targets.Length == Cluster.N;
+        bool all = targets.Length == cluster.N;
         Machine[] machines = all ? [.. cluster.Machines] : [.. targets.Select(r => r.Machine)];
         run.History.Add("soak", Step.Skew);
         Array.ForEach(machines, m => m.SetClock(TimeSpan.FromHours(hours)));

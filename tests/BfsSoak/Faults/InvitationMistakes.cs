@@ -19,7 +19,7 @@ internal sealed class InvitationMistakes(Run run, Cluster cluster, Clients clien
         0 => Refused("used already", UsedInvitation()),
         1 => Refused("cut off|mistyped", (clients.LastInvitation ?? UsedInvitation())[..^(2 + (variant % 40))]),
         2 => Refused("has expired", ExpiredInvitation()),
-        3 when cluster.Network is not null => OnWrongMachine(cluster.Replicas[variant % Cluster.N]),
+        3 when cluster.Network is not null => OnWrongMachine(cluster.Replicas[variant % cluster.N]),
         _ => Refused("has been withdrawn", WithdrawnInvitation()),
     };
 

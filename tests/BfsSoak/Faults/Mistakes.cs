@@ -19,16 +19,18 @@ internal sealed class Mistakes(Run run, Cluster cluster, Clients clients)
 
     public ActiveFault MistypeHost(int variant)
     {
-        int id = variant % Cluster.N;
+        int id = variant % cluster.N;
         (string Host, string Reason)[] hosts = cluster.Network is null
             ? [("m0,m1", "looks like a list"), (HostNames.Unknown, "loopback only")]
             :
             [
                 ("m0,m1", "looks like a list"), (HostNames.Unknown, "does not resolve"),
                 (Attachment.UnusedAddress, "no machine responds"),
-                (cluster.HostOf(cluster.Replicas[(id + 1) % Cluster.N]), "is the machine of|has port|does not resolve"),
+                (cluster.HostOf(cluster.Replicas[(id + 1) % cluster.N]), "is the machine of|has port|does not resolve"),
             ];
-        (string host, string reason) = hosts[variant / Cluster.N % hosts.Length];
+        // Where two replicas may fail, they may share a machine.
+        hosts = cluster.Network is not null && cluster.Shape.F > 1 ? hosts[..^1] : hosts;
+        (string host, string reason) = hosts[variant / cluster.N % hosts.Length];
         string command = Pick(variant / 16, "replica replace", "replica invite", "replica move");
         return _refusals.Refused(cluster.Admin, reason, command, $"{id}", "--host", host);
     }
@@ -48,14 +50,22 @@ internal sealed class Mistakes(Run run, Cluster cluster, Clients clients)
         return _refusals.Refused(cluster.Admin, reason, string.Join(' ', words[..2]), words[2..]);
     }
 
-    /// <summary>Stops a replica, and tries to take another one out. The first stays down.</summary>
+    /// <summary>Stops f replicas, and tries to take another one out. The first stays down.</summary>
     public string TakeOutSecond(Replica first, int variant)
     {
-        Replica second = cluster.Replicas[(first.Id + 1 + (variant % (Cluster.N - 1))) % Cluster.N];
-        string reason = $"(would stop without replica {second.Id}|has stopped).*replica {first.Id} does not answer";
+        Replica second = cluster.Replicas[(first.Id + 1 + (variant % (cluster.N - 1))) % cluster.N];
+        Replica[] others = [.. cluster.Replicas.Except([first, second]).Take(cluster.Shape.F - 1)];
         run.Await("all replicas", cluster.CaughtUp());
-        first.Stop();
-        string command = Pick(variant / Cluster.N, "replica stop", "replica replace", "replica move");
+        Run.InParallel([first, .. others], r => r.Stop());
+        string outcome = TakeOut(second, first, variant);
+        Run.InParallel(others, r => r.Start());
+        return outcome;
+    }
+
+    private string TakeOut(Replica second, Replica first, int variant)
+    {
+        string reason = $"(would stop without replica {second.Id}|has stopped).*replica {first.Id} does not answer";
+        string command = Pick(variant / cluster.N, "replica stop", "replica replace", "replica move");
         if (command != "replica stop")
         {
             string[] place = command == "replica move" ? ["--port", cluster.NewPort()]
@@ -76,7 +86,7 @@ internal sealed class Mistakes(Run run, Cluster cluster, Clients clients)
         return $"bfs {command} {second.Id} met a scheduled recovery";
     }
 
-    /// <param name="operators">Two replicas whose operators can sign.</param>
+    /// <param name="operators">The replicas whose operators can sign.</param>
     public ActiveFault SignBadly(int variant, Replica[] operators)
     {
         switch (variant % 6)
@@ -101,7 +111,8 @@ internal sealed class Mistakes(Run run, Cluster cluster, Clients clients)
                 string byOne = Propose(operators[0].Machine, "administrator set", "deputy", "--signatures", "1",
                     "--operators");
                 return _refusals.Refused(operators[0].Machine, "has signed already", "sign",
-                    Propose(operators[1].Machine, "sign", byOne));
+                    operators[1..(cluster.Shape.Quorum - 1)]
+                        .Aggregate(byOne, (proposal, signer) => Propose(signer.Machine, "sign", proposal)));
             default:
                 return _refusals.Refused(cluster.Admin, "retires your own key", "administrator set", "deputy",
                     "--signatures", "1");
@@ -110,14 +121,14 @@ internal sealed class Mistakes(Run run, Cluster cluster, Clients clients)
 
     public ActiveFault DryRun(int variant)
     {
-        Replica replica = cluster.Replicas[variant % Cluster.N];
-        const string Remainder = "the drive goes on with 3 replicas";
+        Replica replica = cluster.Replicas[variant % cluster.N];
+        string remainder = $"the drive goes on with {cluster.N - 1} replicas";
         string id = $"{replica.Id}";
-        return (variant / Cluster.N % 6) switch
+        return (variant / cluster.N % 6) switch
         {
-            0 => _refusals.DryRun(replica.Machine, Remainder, "replica stop", id),
-            1 => _refusals.DryRun(cluster.Admin, Remainder, "replica replace", id, "--host", cluster.HostOf(replica)),
-            2 => _refusals.DryRun(cluster.Admin, Remainder, "replica move", id, "--port", cluster.NewPort()),
+            0 => _refusals.DryRun(replica.Machine, remainder, "replica stop", id),
+            1 => _refusals.DryRun(cluster.Admin, remainder, "replica replace", id, "--host", cluster.HostOf(replica)),
+            2 => _refusals.DryRun(cluster.Admin, remainder, "replica move", id, "--port", cluster.NewPort()),
             3 => _refusals.DryRun(cluster.Admin, Victim, "client revoke", Clients.NameOf(VictimId)),
             4 => _refusals.DryRun(cluster.Admin, "windowSize", "cluster set", "windowSize", "3"),
             _ => _refusals.DryRun(cluster.Admin, "nothing was changed", "administrator rotate"),
@@ -127,8 +138,8 @@ internal sealed class Mistakes(Run run, Cluster cluster, Clients clients)
     /// <summary>Overrules the guard, moves a replica to where it cannot run, and undoes that.</summary>
     public ActiveFault ForceMove(int variant)
     {
-        Replica replica = cluster.Replicas[variant % Cluster.N];
-        string id = $"{replica.Id}", host = Pick(variant / Cluster.N, HostNames.Unknown, Attachment.UnusedAddress);
+        Replica replica = cluster.Replicas[variant % cluster.N];
+        string id = $"{replica.Id}", host = Pick(variant / cluster.N, HostNames.Unknown, Attachment.UnusedAddress);
         run.Await("all replicas", cluster.CaughtUp());
         cluster.Mistype("replica move", replica.Id, host);
         run.Await($"replica {id} to stop", () => replica.Pid is null ? null : $"{cluster.Status}");
@@ -154,11 +165,11 @@ internal sealed class Mistakes(Run run, Cluster cluster, Clients clients)
             : throw new SoakFailure($"the start with another {field} was not refused by that name: {outcome.Output}");
     }
 
-    /// <summary>Adds a guest while two replicas are paused. It must mount with the key that was left pending.</summary>
+    /// <summary>Adds a guest while f+1 replicas are paused. It must mount with the key that was left pending.</summary>
     public ActiveFault? TimeOut(int variant) => clients.AddGuest(terms =>
     {
         Machine[] paused =
-            [.. Enumerable.Range(variant, Cluster.F + 1).Select(i => cluster.Replicas[i % Cluster.N].Machine)];
+            [.. Enumerable.Range(variant, cluster.Shape.F + 1).Select(i => cluster.Replicas[i % cluster.N].Machine)];
         Administration.CatchUpSigners();
         Array.ForEach(paused, machine => machine.Signal(Posix.Stop));
         string said = "";

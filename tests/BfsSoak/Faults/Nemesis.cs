@@ -34,11 +34,11 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         List<(Injection Injection, ActiveFault Fault)> active = Inject(episode, impaired);
         run.Sleep(episode.HoldMillis);
         cluster.Inspect();
-        if (impaired.Count <= Cluster.F && active.Any(a => a.Injection.Targets.Length > 0))
+        if (impaired.Count <= cluster.Shape.F && active.Any(a => a.Injection.Targets.Length > 0))
         {
             clients.Remount();
             clients.AwaitProgress(
-                $"while {(impaired.Count == 0 ? "no replica" : $"only replica {impaired.First()}")} is impaired");
+                $"while {(impaired.Count == 0 ? "no replica" : $"only {string.Join(" and ", impaired)}")} is impaired");
         }
         foreach ((Injection injection, ActiveFault fault) in active.OrderBy(a => a.Injection.RepairRank))
         {
@@ -78,7 +78,7 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         List<(Injection, ActiveFault)> active = [];
         foreach (Injection injection in episode.Injections)
         {
-            if (injection.Fault == Fault.Power && episode.Forgetful.Length > Cluster.F)
+            if (injection.Fault == Fault.Power && episode.Forgetful.Length > cluster.Shape.F)
             {
                 run.History.Add("soak", Step.Rollback);
             }
@@ -126,7 +126,7 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         IEnumerable<int> apart = episode.Injections
             .Where(i => i.Fault.ErasesVotes() || i.Fault is Fault.Stop or Fault.Second or Fault.Rescue)
             .SelectMany(i => i.Targets);
-        if (episode.Forgetful.Length > Cluster.F && unpowered.Except(apart).Count() < (2 * Cluster.F) + 1)
+        if (episode.Forgetful.Length > cluster.Shape.F && unpowered.Except(apart).Count() < cluster.Shape.Quorum)
         {
             VoteIfStuck(unpowered, repaired);
         }
@@ -138,7 +138,7 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         run.Say($"  healthy {run.History.Seconds - repaired:F1} s after the repair");
     }
 
-    /// <summary>The manual's remedy for a power failure of more than f replicas, but not of 2f+1.</summary>
+    /// <summary>The manual's remedy for a power failure of more than f replicas, but not of a quorum.</summary>
     private void VoteIfStuck(int[] unpowered, double repaired)
     {
         bool Works() => clients.Working.SelectMany(m => m.Writers).Any(w => run.Observer.HasSyncedSince(w, repaired));

@@ -28,7 +28,7 @@ internal sealed class Operations(Run run, Cluster cluster, Clients clients)
     /// <param name="operators">The replicas whose operators can sign.</param>
     public ActiveFault Rotate(int variant, Replica[] operators) => new(variant % 3 < 2
         ? cluster.Administration.Rotate(ofDeputy: variant % 3 == 1)
-        : cluster.Administration.Override(operators[..((2 * Cluster.F) + 1)]));
+        : cluster.Administration.Override(operators[..cluster.Shape.Quorum]));
 
     public ActiveFault Set(int variant)
     {
@@ -39,7 +39,7 @@ internal sealed class Operations(Run run, Cluster cluster, Clients clients)
         {
             string said = cluster.Admin.Insist("cluster set", name, "--json");
             JsonNode shown = JsonNode.Parse(said)!;
-            return (int)shown["settings"]![0]!["value"]! == value && (int)shown["replicasAnswering"]! == Cluster.N
+            return (int)shown["settings"]![0]!["value"]! == value && (int)shown["replicasAnswering"]! == cluster.N
                 && shown["differences"]!.AsArray().Count == 0 ? null : said;
         }));
     }

@@ -25,7 +25,7 @@ internal sealed record Episode(Injection[] Injections, int HoldMillis)
 /// <summary>
 /// The episodes of a seed. They depend on nothing else, and prefer pairs of faults that were rare so far.
 /// </summary>
-internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
+internal sealed class Schedule(int seed, IEnumerable<Fault> faults, ClusterShape shape)
 {
     private const int MaxFaults = 4;
 
@@ -44,7 +44,7 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
         }
 
         // Half the episodes keep to one replica, so that the drive has to go on working.
-        int? victim = _random.Next(2) == 0 && !chosen.Contains(Fault.Primary) ? _random.Next(Cluster.N) : null;
+        int? victim = _random.Next(2) == 0 && !chosen.Contains(Fault.Primary) ? _random.Next(shape.N) : null;
         List<Injection> injections = [.. Shuffled(chosen).Select(fault => new Injection(fault, TargetsOf(fault, victim),
             _random.Next(1 << 20), _random.Next(1000), _random.Next()))];
         // A long hold outlasts leases, key changes and a turn of the watchdog.
@@ -56,7 +56,7 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
     }
 
     /// <summary>Keeps the random order as far as each fault can be injected after those before it.</summary>
-    private static Injection[] Ordered(List<Injection> injections)
+    private Injection[] Ordered(List<Injection> injections)
     {
         List<Injection> ordered = [];
         foreach (Injection injection in injections)
@@ -75,7 +75,7 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
         return [.. ordered];
     }
 
-    private static bool IsPossible(List<Injection> order) => order.Index().All(step =>
+    private bool IsPossible(List<Injection> order) => order.Index().All(step =>
     {
         List<Injection> before = order[..step.Index];
         Fault fault = step.Item.Fault;
@@ -83,7 +83,7 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
         return fault.NeedsAll() ? before.All(b => b.Impaired.Length == 0)
             // A replica that is being replaced may end before it has confirmed that, so it counts among the f.
             : (!fault.NeedsQuorum()
-                || before.Append(step.Item).SelectMany(b => b.Impaired).Distinct().Count() <= Cluster.F)
+                || before.Append(step.Item).SelectMany(b => b.Impaired).Distinct().Count() <= shape.F)
                 // Only the edit may keep the replica from starting.
                 && !(fault == Fault.Mismatch && before.Any(b => b.Impaired.Intersect(step.Item.Targets).Any()))
                 // A replica's first start needs its name, and the right time for its signing counter.
@@ -105,11 +105,11 @@ internal sealed class Schedule(int seed, IEnumerable<Fault> faults)
                 or Fault.Lie or Fault.Move or Fault.Join or Fault.Second or Fault.Mismatch or Fault.Fsck
                 or Fault.Rescue => 1,
             _ when victim is not null && fault.Impairs() => 1,
-            Fault.Clock => Cluster.N,
-            _ => Math.Min(_random.Next(1, Cluster.N + 3), Cluster.N),
+            Fault.Clock => shape.N,
+            _ => Math.Min(_random.Next(1, shape.N + 3), shape.N),
         };
         return count == 1 && victim is { } only ? [only]
-            : [.. Shuffled(Enumerable.Range(0, Cluster.N))[..count].Order()];
+            : [.. Shuffled(Enumerable.Range(0, shape.N))[..count].Order()];
     }
 
     private T[] Shuffled<T>(IEnumerable<T> items)

@@ -11,13 +11,10 @@ namespace BfsSoak.Machines;
 /// <param name="Nat">Every second replica's machine is behind a NAT router.</param>
 internal readonly record struct Equipment(bool Disks, bool Clocks, bool IPv6, bool Nat, bool Lies = false);
 
-/// <summary>Four replicas on machines of their own and an administrator's machine, set up as the manual says.</summary>
+/// <summary>Replicas on machines of their own and an administrator's machine, set up as the manual says.</summary>
 internal sealed partial class Cluster : IDisposable
 {
-    public const int N = 4;
-    public const int F = 1;
-
-    /// <summary>One of the four recovers every 30 s.</summary>
+    /// <summary>One of four replicas recovers every 30 s.</summary>
     private const int WatchdogSeconds = 120;
 
     /// <summary>For replicas that move. The NAT routers forward these ports too.</summary>
@@ -47,6 +44,10 @@ internal sealed partial class Cluster : IDisposable
         Replicas = [.. Enumerable.Range(0, N).Select(AddReplica)];
         Administration = new Administration(run, this);
     }
+
+    public ClusterShape Shape => _run.Options.Shape;
+
+    public int N => Shape.N;
 
     public Network? Network { get; }
 
@@ -78,7 +79,8 @@ internal sealed partial class Cluster : IDisposable
     {
         string[] hosts = Network is null
             ? [] : ["--port", "7000", "--host", string.Join(',', Replicas.Select(r => HostNames.Of(r.Machine)))];
-        if (Admin.Bfs("cluster init", ["--size", _run.Options.FirstSize, .. hosts]) is { Failed: true } failed)
+        if (Admin.Bfs("cluster init", ["--size", _run.Options.FirstSize, .. hosts, .. Shape.Options])
+            is { Failed: true } failed)
         {
             throw new SoakFailure(failed.Output);
         }

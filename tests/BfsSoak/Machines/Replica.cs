@@ -41,7 +41,7 @@ internal sealed class Replica(Run run, int id, Machine machine)
     {
         if (machine.IsBehindNat)
         {
-            machine.Insist("replica listen", $"{id}", id < Cluster.N / 2 ? Network.PrivateAddress : "0.0.0.0");
+            machine.Insist("replica listen", $"{id}", id < 2 ? Network.PrivateAddress : "0.0.0.0");
         }
     }
 

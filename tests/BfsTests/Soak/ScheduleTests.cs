@@ -1,6 +1,7 @@
 using System.Text.Json;
 using BfsSoak;
 using BfsSoak.Faults;
+using BfsSoak.Machines;
 
 namespace BfsTests.Soak;
 
@@ -63,9 +64,23 @@ public sealed class ScheduleTests
     public void Faults_can_be_left_out() => Assert.Equal([Fault.Full, Fault.Clock],
         Enum.GetValues<Fault>().Except(SoakOptions.Parse(["--faults", "no-clock,no-full"]).Faults));
 
+    [Theory]
+    [InlineData(3)]
+    [InlineData(5)]
+    public void Every_subset_of_crash_only_replicas_loses_power_and_none_lies(int replicas)
+    {
+        var options = SoakOptions.Parse(["--faults", "no-clock", "--tolerate", "crashes", "--replicas", $"{replicas}"]);
+        var schedule = new Schedule(seed: 1, options.Faults, options.Shape);
+        Injection[] injections = [.. Enumerable.Range(0, 10_000).SelectMany(_ => schedule.Next().Injections)];
+        Assert.DoesNotContain(injections, injection => injection.Fault.IsByzantine());
+        Assert.Equal((1 << replicas) - 1,
+            injections.Where(i => i.Fault == Fault.Power).DistinctBy(i => i.Targets.Sum(id => 1 << id)).Count());
+        Assert.Throws<FormatException>(() => SoakOptions.Parse(["--tolerate", "crashes", "--faults", "lie"]));
+    }
+
     private static Episode[] Episodes(int seed, int count)
     {
-        var schedule = new Schedule(seed, Enum.GetValues<Fault>());
+        var schedule = new Schedule(seed, Enum.GetValues<Fault>(), ClusterShape.Usual);
         return [.. Enumerable.Range(0, count).Select(_ => schedule.Next())];
     }
 }
