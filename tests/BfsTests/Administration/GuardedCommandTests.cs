@@ -63,13 +63,13 @@ public sealed partial class GuardedCommandTests : IDisposable
     private void ADryRunChangesNothing()
     {
         string[] Keys() => [.. Directory.GetFiles(_cluster.Files.Keys).Order().Select(File.ReadAllText)];
-        (string[] keys, long number, int? pid) = (Keys(), Members.LastNumber, _cluster.PidOf(3));
+        (string[] keys, long number, int? pid) = (Keys(), Members.LastNumber, _cluster.PidOf(1));
         Assert.Contains("revoke client 1032 \"laptop\"",
             _cluster.Bfs("client", "revoke", "laptop", "--dry-run").Succeeded().Output, StringComparison.Ordinal);
-        Assert.All(["client add", "replica stop 3", "replica replace 3 --host localhost", "administrator rotate"],
+        Assert.All(["client add", "replica stop 1", "replica replace 1 --host localhost", "administrator rotate"],
             command => Succeeds(Home, $"{command} --dry-run"));
         Assert.Equal(keys, Keys());
-        Assert.Equal((number, pid), (Members.LastNumber, _cluster.PidOf(3)));
+        Assert.Equal((number, pid), (Members.LastNumber, _cluster.PidOf(1)));
     }
 
     private void TheLoserOfARaceIsTold()
@@ -84,9 +84,12 @@ public sealed partial class GuardedCommandTests : IDisposable
 
     private void ASecondReplicaIsTakenOutOnlyByForce()
     {
-        Succeeds(Home, "replica stop 3");
+        int[] stopped = [.. TestedCluster.All.Except([2]).TakeLast(TestedCluster.F)];
+        Assert.All(stopped, id => Succeeds(Home, $"replica stop {id}"));
+        string reason = $"would stop without replica 2: it needs {TestedCluster.Quorum} replicas, and replica "
+            + stopped[0];
         Assert.All(["replica stop 2", "replica stop 2 --dry-run", "replica replace 2 --host localhost"],
-            command => Refused("would stop without replica 2: it needs 3 replicas, and replica 3", Home, command));
+            command => Refused(reason, Home, command));
         Succeeds(Home, "replica stop 2 --force");
 
         var impatient = new MemberChanges(_cluster.Files) { Timeout = TimeSpan.Zero };
@@ -96,7 +99,7 @@ public sealed partial class GuardedCommandTests : IDisposable
             StringComparison.Ordinal);
 
         // The drive has stopped already.
-        Succeeds(Home, "replica stop 1");
+        Succeeds(Home, "replica stop 0");
         _cluster.Bfs("cluster", "start").Succeeded();
         Succeeds(Home, $"sign --yes {ProposalIn(timedOut)}");
         RequireSettledKey(place);
@@ -162,7 +165,7 @@ public sealed partial class GuardedCommandTests : IDisposable
             new ClusterDirectory(machine).ReplicaKey(new ReplicaId(1)));
         string said = _cluster.Bfs("administrator", "set", "ben", "--signatures", "1", "--operators",
             "--cluster", machine).Succeeded().Output;
-        Assert.Contains("signed by replica 1: 1 of 3", said, StringComparison.Ordinal);
+        Assert.Contains($"signed by replica 1: 1 of {TestedCluster.Quorum}", said, StringComparison.Ordinal);
         Succeeds(Home, $"sign --yes {ProposalIn(said)}");
         Succeeds(ben, "client revoke first");
         Refused("is a retired key of administrator", Home, "client add");

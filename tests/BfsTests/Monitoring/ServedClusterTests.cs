@@ -42,12 +42,12 @@ public sealed class ServedClusterTests(ServedClusterTests.Served served) : IClas
         Assert.Equal(CheckNames.All.Order(), browser.Texts("#checks [data-name=check]").Order());
         Assert.Empty(browser.Texts("img"));
 
-        served.Cluster.Bfs("replica", "stop", "3").Succeeded();
+        served.Cluster.Bfs("replica", "stop", "2").Succeeded();
         ClusterFixture.WaitFor(() => browser.Texts("#checks tr.warning").Any(row =>
-            row.Contains("replica 3 does not answer", StringComparison.Ordinal)
-            && row.Contains("bfs replica start 3", StringComparison.Ordinal)) && IsDrawn("path.level.warning"));
+            row.Contains("replica 2 does not answer", StringComparison.Ordinal)
+            && row.Contains("bfs replica start 2", StringComparison.Ordinal)) && IsDrawn("path.level.warning"));
         Save("warning");
-        served.Cluster.Bfs("replica", "start", "3").Succeeded();
+        served.Cluster.Bfs("replica", "start", "2").Succeeded();
         ClusterFixture.WaitFor(() =>
         {
             served.Work();

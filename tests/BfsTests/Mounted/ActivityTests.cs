@@ -92,13 +92,14 @@ public sealed class ActivityTests : IDisposable
 
     private void SeeOutage(string drive)
     {
-        string replicas = $"{_cluster.PidOf(1)} {_cluster.PidOf(3)}";
+        int[] paused = TestedCluster.TooMany;
+        string replicas = _cluster.PidsOf(paused);
         _cluster.Work("/", $"kill -STOP {replicas}");
         try
         {
             Launch($"exec mkdir {drive}/new");
             ClusterFixture.WaitFor(() => Snapshot(drive).Waiting.Any(call =>
-                call.Reason.EndsWith("replicas 1 and 3 do not answer", StringComparison.Ordinal)));
+                call.Reason.EndsWith($"{paused[^2]} and {paused[^1]} do not answer", StringComparison.Ordinal)));
             string screen = _cluster.Bfs("top", drive + "/d/unknown", "--interval", "0.1").Succeeded().Output;
             Assert.Matches(@"of process \d+ has waited [\d.]+ s: no quorum", screen);
             Assert.Matches(@"\bread\b", screen);

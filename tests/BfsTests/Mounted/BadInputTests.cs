@@ -91,7 +91,7 @@ public sealed class BadInputTests : IDisposable
         _cluster.Init("--size", "64M");
         CommandResult result = _cluster.Bfs("mount", _cluster.NewMountPoint("drive"));
         Assert.Equal(1, result.ExitCode);
-        Refused("only 0 of 4 replicas answer", result);
+        Refused($"only 0 of {TestedCluster.N} replicas answer", result);
         Assert.Contains("bfs cluster start", result.Error, StringComparison.Ordinal);
     }
 
@@ -164,9 +164,9 @@ public sealed class BadInputTests : IDisposable
         int pid = _cluster.PidOf(2)!.Value;
         Refused($"replica 2 runs already (process {pid})", Failed("replica", "start", "2"));
         Assert.Equal(pid, _cluster.PidOf(2));
-        Assert.Contains("all 4 replicas of this machine run already", _cluster.Bfs("cluster", "start")
+        Assert.Contains($"all {TestedCluster.N} replicas of this machine run already", _cluster.Bfs("cluster", "start")
             .Succeeded().Output, StringComparison.Ordinal);
-        foreach (string unknown in (string[])["4", "-1", "two", ""])
+        foreach (string unknown in (string[])[$"{TestedCluster.N}", "-1", "two", ""])
         {
             Assert.Equal(2, _cluster.Bfs("replica", "stop", unknown).ExitCode);
             Assert.Equal(2, _cluster.Bfs("replica", "start", unknown).ExitCode);
@@ -187,13 +187,14 @@ public sealed class BadInputTests : IDisposable
         _cluster.Start("--size", "64M");
         Assert.Equal(0, _cluster.Bfs("status").ExitCode);
         _cluster.Bfs("status", "--wait", "60").Succeeded();
-        _cluster.Bfs("replica", "stop", "3").Succeeded();
+        Assert.All(TestedCluster.Spare, id => _cluster.Bfs("replica", "stop", $"{id}").Succeeded());
         Assert.Equal(0, _cluster.Bfs("status").ExitCode);
         Refused("not all replicas have caught up in 1 s", Failed("status", "--wait", "1"));
-        _cluster.Bfs("replica", "stop", "2", "--force").Succeeded();
+        _cluster.Stop(TestedCluster.TooMany[0]);
         CommandResult status = _cluster.Bfs("status");
         Assert.Equal(1, status.ExitCode);
-        Assert.Contains("2 of 4 replicas can be reached, but 3 are needed", status.Output, StringComparison.Ordinal);
+        Assert.Contains($"{TestedCluster.Quorum - 1} of {TestedCluster.N} replicas can be reached, but "
+            + $"{TestedCluster.Quorum} are needed", status.Output, StringComparison.Ordinal);
     }
 
     private CommandResult Failed(params string[] arguments)
@@ -211,7 +212,7 @@ public sealed class BadInputTests : IDisposable
         Assert.DoesNotContain("Exception", result.Error, StringComparison.Ordinal);
     }
 
-    private void NothingRuns() => Assert.All(Enumerable.Range(0, 4), i => Assert.Null(_cluster.PidOf(i)));
+    private void NothingRuns() => Assert.All(TestedCluster.All, i => Assert.Null(_cluster.PidOf(i)));
 
     private void NoRelayBut(int client) => Assert.All(Enumerable.Range(1024, 8), i =>
         Assert.Equal(i == client, ProcessLock.HolderOf(_cluster.Files.ClientLock(new ClientId(i))) is not null));

@@ -52,8 +52,12 @@ internal sealed class ClusterFixture : IDisposable
     /// <summary>A path in the test's own directory.</summary>
     public string PathOf(string name) => Path.Combine(_root, name);
 
-    /// <summary>Creates a cluster on ports that no other test takes, even while this cluster is stopped.</summary>
-    public void Init(params string[] options) => Bfs(["cluster", "init", "--port", $"{Port}", .. options]).Succeeded();
+    /// <summary>
+    /// Creates a cluster on ports that no other test takes, even while this cluster is stopped. It is the
+    /// <see cref="TestedCluster"/> unless the options name a kind.
+    /// </summary>
+    public void Init(params string[] options) => Bfs(["cluster", "init", "--port", $"{Port}", .. options,
+        .. options.Intersect(["--no-rep", "--bft-pk", "--tolerate"]).Any() ? [] : TestedCluster.Options]).Succeeded();
 
     /// <summary>The first of this fixture's ports.</summary>
     public int Port => (_ports ??= new PortRange()).First;
@@ -144,6 +148,17 @@ internal sealed class ClusterFixture : IDisposable
 
     /// <summary>The replicas' processes, from the locks they hold.</summary>
     public int? PidOf(int replica) => ProcessLock.HolderOf(Files.PidFile(new ReplicaId(replica)));
+
+    /// <summary>The processes of these replicas, for a script.</summary>
+    public string PidsOf(IEnumerable<int> replicas, string separator = " ") =>
+        string.Join(separator, replicas.Select(PidOf));
+
+    /// <summary>Stops replicas even if the drive needs them.</summary>
+    public void Stop(params int[] replicas) =>
+        Array.ForEach(replicas, id => Bfs("replica", "stop", $"{id}", "--force").Succeeded());
+
+    public void StartReplicas(params int[] replicas) =>
+        Array.ForEach(replicas, id => Bfs("replica", "start", $"{id}").Succeeded());
 
     /// <summary>Ends a process of this cluster as a crash would, and waits until it is gone.</summary>
     public static void Kill(int pid) => Kill(pid, withChildren: false);

@@ -49,7 +49,7 @@ public sealed class DamagedFilesTests : IDisposable
             state.GetProperty("pagesFetched").GetInt64());
     }
 
-    /// <summary>Starts the victim, lets new checkpoints become stable, and compares all four.</summary>
+    /// <summary>Starts the victim, lets new checkpoints become stable, and compares all.</summary>
     private void StartAndCompare(string drive)
     {
         _cluster.Bfs("replica", "start", $"{Victim}").Succeeded();

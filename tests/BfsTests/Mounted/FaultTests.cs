@@ -62,7 +62,7 @@ public sealed class FaultTests : IDisposable
         string before = _cluster.Work(drive, Scripts.MakeTree("tree", 300) + "tar cf - tree | sha256sum");
         _cluster.Bfs("unmount", drive).Succeeded();
         _cluster.Bfs("cluster", "stop").Succeeded();
-        Assert.All(Enumerable.Range(0, 4), i => Assert.Null(_cluster.PidOf(i)));
+        Assert.All(TestedCluster.All, i => Assert.Null(_cluster.PidOf(i)));
         _cluster.Bfs("cluster", "start").Succeeded();
         _cluster.Bfs("mount", drive).Succeeded();
         Assert.Equal(before, _cluster.Work(drive, "tar cf - tree | sha256sum"));
@@ -91,7 +91,7 @@ public sealed class FaultTests : IDisposable
     {
         string drive = _cluster.Start("--size", "256M").Mount();
         string before = _cluster.Work(drive, Scripts.MakeTree("tree", 200) + "tar cf - tree | sha256sum");
-        for (int i = 0; i < 4; i++)
+        for (int i = 0; i < TestedCluster.N; i++)
         {
             ClusterFixture.Kill(_cluster.PidOf(i)!.Value);
         }
@@ -119,11 +119,11 @@ public sealed class FaultTests : IDisposable
         }
         work.WaitForExit();
         Assert.True(work.ExitCode == 0, work.StandardError.ReadToEnd());
-        foreach (int pid in Enumerable.Range(0, 4).Select(i => _cluster.PidOf(i)!.Value))
+        foreach (int pid in TestedCluster.All.Select(i => _cluster.PidOf(i)!.Value))
         {
             ClusterFixture.Kill(pid);
         }
-        for (int i = 0; i < 4; i++)
+        for (int i = 0; i < TestedCluster.N; i++)
         {
             StartAgain(i);
         }

@@ -14,7 +14,6 @@ namespace BfsTests.Mounted;
 public sealed class FourMountsTests : IDisposable
 {
     private const int Mounts = 4;
-    private const int Replicas = 4;
     private const string Fresh = "attr_timeout=0,entry_timeout=0";
 
     /// <summary>
@@ -100,7 +99,7 @@ public sealed class FourMountsTests : IDisposable
             $"set -euo pipefail; cd '{m}'; mount=m{i} seed={i + 1} operations={operations}\n{work}"))];
         Task<string>[] logs = [.. workers.Select(w => w.StandardOutput.ReadToEndAsync())];
         Task<string>[] errors = [.. workers.Select(w => w.StandardError.ReadToEndAsync())];
-        for (int victim = 0; workers.Any(w => !w.HasExited); victim = (victim + 1) % Replicas)
+        for (int victim = 0; workers.Any(w => !w.HasExited); victim = (victim + 1) % TestedCluster.N)
         {
             ClusterFixture.Kill(_cluster.PidOf(victim)!.Value);
             _cluster.Bfs("cluster", "start").Succeeded();

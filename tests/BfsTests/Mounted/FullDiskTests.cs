@@ -14,7 +14,7 @@ public sealed class FullDiskTests : IDisposable
 
     public void Dispose()
     {
-        foreach (string replica in Enumerable.Range(0, 4).Select(i => _cluster.Files.Replica(new ReplicaId(i))))
+        foreach (string replica in TestedCluster.All.Select(i => _cluster.Files.Replica(new ReplicaId(i))))
         {
             // Otherwise the cleanup would remove the link's target.
             _cluster.Bfs("replica", "stop", replica[^1..], "--force");
@@ -33,11 +33,11 @@ public sealed class FullDiskTests : IDisposable
         }
     }
 
-    /// <summary>With two of four on it programs get errors; with one they notice nothing.</summary>
+    public static TheoryData<int> ReplicasOnTheDisk => [TestedCluster.F, TestedCluster.F + 1, TestedCluster.N];
+
+    /// <summary>With f+1 on it programs get errors; with f they notice nothing.</summary>
     [LoopDisksTheory]
-    [InlineData(1)]
-    [InlineData(2)]
-    [InlineData(4)]
+    [MemberData(nameof(ReplicasOnTheDisk))]
     public void Nothing_is_lost_and_all_goes_on_when_there_is_room(int replicas)
     {
         (string disk, string drive) = StartOnOneDisk(replicas);
@@ -47,7 +47,7 @@ public sealed class FullDiskTests : IDisposable
             while sync -f .; more=$(($(df --output=avail -B1 . | tail -1) - {{24_000_000 * replicas}})); ((more > 99999))
             do fallocate -o $(stat -c %s ballast) -l $((more / 2)) ballast; done
             """);
-        if (replicas > 1)
+        if (replicas > TestedCluster.F)
         {
             ClusterFixture.WaitFor(() => new DriveInfo(drive).AvailableFreeSpace < 30_000_000);
         }
@@ -56,9 +56,9 @@ public sealed class FullDiskTests : IDisposable
             for i in $(seq 16); do head -c 3000000 /dev/urandom > f$i && md5sum f$i >> sums || { rm f$i; break; }; done
             touch new; mv new newer; rm newer; ls
             """);
-        Assert.Equal(replicas > 1, written.Contains("No space left on device", StringComparison.Ordinal));
-        Assert.Equal(replicas == 1, written.Contains("f16", StringComparison.Ordinal));
-        if (replicas > 1)
+        Assert.Equal(replicas > TestedCluster.F, written.Contains("No space left on device", StringComparison.Ordinal));
+        Assert.Equal(replicas <= TestedCluster.F, written.Contains("f16", StringComparison.Ordinal));
+        if (replicas > TestedCluster.F)
         {
             _cluster.Work(drive, "dd if=/dev/zero of=rest bs=64K conv=fsync 2> /dev/null || true");
             _cluster.AwaitCheck("disks", HealthLevel.Critical, "the replicas' disks are full");
@@ -71,7 +71,7 @@ public sealed class FullDiskTests : IDisposable
     [Trait("Category", "Long")]
     public void Files_can_be_changed_when_others_have_taken_the_last_block()
     {
-        (string disk, string drive) = StartOnOneDisk(replicas: 4);
+        (string disk, string drive) = StartOnOneDisk(TestedCluster.N);
         _cluster.PassCheckpoint(drive);
         LoopDisks.Fill(disk);
         ClusterFixture.WaitFor(() => new DriveInfo(drive).AvailableFreeSpace < 30_000_000);

@@ -49,10 +49,11 @@ public sealed class HealthTests : IDisposable
     private async Task CutAllLinksAsync()
     {
         await CutAsync(ulong.MaxValue);
-        Await("execution", Critical, "replica 0 does not hear replicas 1, 2, 3");
+        Await("execution", Critical,
+            $"replica 0 does not hear replicas {string.Join(", ", TestedCluster.All[1..])}");
         CommandResult check = _cluster.Bfs("status", "--check");
         Assert.Equal(2, check.ExitCode);
-        Assert.Matches(@"\A4 of 4 replicas can be reached, but .*; nothing has executed .* \[execution\].*\n\z",
+        Assert.Matches(@"\A(\d) of \1 replicas can be reached, but .*; nothing has executed .* \[execution\].*\n\z",
             check.Output);
         Assert.Contains(JsonDocument.Parse(_cluster.Bfs("doctor", "--json").Output).RootElement.GetProperty("checks")
             .EnumerateArray(), finding => finding.GetProperty("check").GetString() == "execution"
@@ -64,16 +65,18 @@ public sealed class HealthTests : IDisposable
             mask & ~(1UL << replica.Id.Value), mask & ~(1UL << replica.Id.Value), TimeSpan.FromSeconds(30))));
     }
 
-    /// <summary>One of the two replicas returns with a wrong clock, and poses as a later build.</summary>
+    /// <summary>One of the replicas returns with a wrong clock, and poses as a later build.</summary>
     private void LoseQuorum()
     {
         Stop(2);
         Await("replicas", Warning, "replica 2 does not answer");
-        Await("tolerance", Warning, "no fault is left to tolerate without replica 2");
+        int[] more = [.. TestedCluster.All.Except([2]).TakeLast(TestedCluster.F)];
+        _cluster.Stop(more[1..]);
+        Await("tolerance", Warning, $"no fault is left to tolerate without replica{(more.Length > 1 ? "s" : "")} 2");
         _cluster.Work(_cluster.Home, "cp -a --sparse=always replica-2 ../old");
-        Stop(3);
-        Await("quorum", Critical, "2 of 4 replicas can be reached");
-        Start(3);
+        Stop(more[0]);
+        Await("quorum", Critical, $"{TestedCluster.Quorum - 1} of {TestedCluster.N} replicas can be reached");
+        _cluster.StartReplicas(more);
 
         string clock = _cluster.PathOf("clock");
         FakeClock.Set(clock, TimeSpan.FromSeconds(-7));
@@ -88,7 +91,7 @@ public sealed class HealthTests : IDisposable
         Await("clocks", Warning, "the clock of replica 2 is");
         FakeClock.Set(clock, TimeSpan.Zero);
         Await("clocks", Ok, "");
-        Await("tolerance", Ok, "tolerates 1 failure");
+        Await("tolerance", Ok, $"tolerates {TestedCluster.F} failure");
     }
 
     /// <summary>Then does what the remedy says.</summary>
@@ -116,9 +119,9 @@ public sealed class HealthTests : IDisposable
     }
 
     /// <summary>Without the guard, which refuses while another replica is down or just slow.</summary>
-    private void Stop(int replica) => _cluster.Bfs("replica", "stop", $"{replica}", "--force").Succeeded();
+    private void Stop(int replica) => _cluster.Stop(replica);
 
-    private void Start(int replica) => _cluster.Bfs("replica", "start", $"{replica}").Succeeded();
+    private void Start(int replica) => _cluster.StartReplicas(replica);
 
     private HealthCheck Await(string name, HealthLevel level, string cause) =>
         _cluster.AwaitCheck(name, level, cause);

@@ -16,6 +16,8 @@ public sealed class JoinTests : IDisposable
     private readonly ClusterFixture _cluster = new();
     private readonly List<Process> _founders = [];
 
+    private static int Last => TestedCluster.Last;
+
     public void Dispose()
     {
         _founders.ForEach(founder => founder.Kill());
@@ -44,21 +46,22 @@ public sealed class JoinTests : IDisposable
         _cluster.UnmountAll();
         string[] keys = [.. Directory.GetFiles(_cluster.PathOf(""), "*.key", SearchOption.AllDirectories)
             .Select(File.ReadAllText)];
-        Assert.Equal(8, keys.Length);
+        Assert.Equal(TestedCluster.N + 4, keys.Length);
         Assert.Distinct(keys);
     }
 
     private void Found()
     {
-        Process creator = Launch("a", "cluster", "create", "--hosts", "127.0.0.1", "--port", $"{_cluster.Port}",
-            "--size", "64M", "--clients", "4", "--replica", "0");
+        Process creator = Launch("a", "cluster", "create", "--port", $"{_cluster.Port}", "--size", "64M",
+            "--hosts", string.Join(',', TestedCluster.All.Select(_ => "127.0.0.1")), "--clients", "4", "--replica", "0",
+            "--tolerate", TestedCluster.IsCrashOnly ? "crashes" : "byzantine");
         string invitation = "";
         while (!invitation.Contains(InvitationText.Prefix, StringComparison.Ordinal))
         {
             invitation = creator.StandardOutput.ReadLine() ?? throw new IOException(creator.StandardError.ReadToEnd());
         }
-        Launch("b", "join", invitation, "--replica", "1", "--replica", "2");
-        Launch("d", "join", invitation, "--replica", "3");
+        Launch("b", ["join", invitation, .. TestedCluster.All[1..^1].Select(id => $"--replica={id}")]);
+        Launch("d", "join", invitation, "--replica", $"{Last}");
         // One that fails leaves the others waiting.
         ClusterFixture.WaitFor(() => _founders.TrueForAll(founder => founder.HasExited)
             || _founders.Exists(founder => founder.HasExited && founder.ExitCode != 0));
@@ -77,21 +80,22 @@ public sealed class JoinTests : IDisposable
 
     private void Replace()
     {
-        int port = _cluster.Port + 4;
+        int port = _cluster.Port + TestedCluster.N;
         string invitation =
-            On("a", "replica", "invite", "3", "--host", "127.0.0.1", "--port", $"{port}").Succeeded().Output;
+            On("a", "replica", "invite", $"{Last}", "--host", "127.0.0.1", "--port", $"{port}").Succeeded().Output;
         using (new UdpClient(new IPEndPoint(IPAddress.Loopback, port)))
         {
             Assert.Contains("cannot listen", Refusal("e", invitation));
         }
-        Assert.Contains("\"id\":3,\"for\":\"replica\"", On("d", "invitation", "list", "--json").Succeeded().Output);
+        Assert.Contains($"\"id\":{Last},\"for\":\"replica\"",
+            On("d", "invitation", "list", "--json").Succeeded().Output);
         ClusterFounder.Create(Of("other"), new ClusterPlan { Clients = 1 });
         Assert.Contains("has another cluster", Refusal("other", invitation));
         Directory.Delete(Of("other").Path, recursive: true);
 
         // Forced, because a scheduled recovery may have another replica out.
-        Assert.Contains("started replica 3", On("e", "join", invitation, "--force").Succeeded().Output);
-        Assert.Equal(port, ClusterFile.Read(Of("e").ClusterFile).Replicas[3].Port);
+        Assert.Contains($"started replica {Last}", On("e", "join", invitation, "--force").Succeeded().Output);
+        Assert.Equal(port, ClusterFile.Read(Of("e").ClusterFile).Replicas[Last].Port);
         On("e", "status", "--wait", "120").Succeeded();
     }
 

@@ -18,11 +18,13 @@ public sealed class LostStateTests : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
+    public static TheoryData<int, bool, bool> Losses =>
+        new() { { TestedCluster.N - 1, true, false }, { TestedCluster.F + 1, false, true } };
+
     /// <param name="wasRecovering">The survivor's recovery was interrupted, and cannot end without the others.</param>
     /// <param name="powerFailed">Then "bfs cluster start" has replicas vote by itself, unless one is blank.</param>
     [Theory]
-    [InlineData(3, true, false)]
-    [InlineData(2, false, true)]
+    [MemberData(nameof(Losses))]
     public void Blank_replicas_wait_for_the_operator_and_then_fetch_the_survivors_files(int lost, bool wasRecovering,
         bool powerFailed)
     {
@@ -30,7 +32,7 @@ public sealed class LostStateTests : IDisposable
         if (powerFailed)
         {
             _cluster.Processes().ForEach(ClusterFixture.Kill);
-            PowerFailureTests.ForgetBoot(_cluster, [0, 1, 2, 3]);
+            PowerFailureTests.ForgetBoot(_cluster, TestedCluster.All);
         }
         else
         {
@@ -42,7 +44,7 @@ public sealed class LostStateTests : IDisposable
         }
         if (wasRecovering)
         {
-            File.WriteAllText(_cluster.Files.RecoveryMark(new ReplicaId(3)), "");
+            File.WriteAllText(_cluster.Files.RecoveryMark(new ReplicaId(TestedCluster.Last)), "");
         }
         string blank = $"replicas {string.Join(", ", Enumerable.Range(0, lost))} are blank";
         Assert.Contains(blank, _cluster.Bfs("cluster", "start").Succeeded().Error, StringComparison.Ordinal);
@@ -52,7 +54,7 @@ public sealed class LostStateTests : IDisposable
 
         _cluster.Bfs("cluster", "stop").Succeeded();
         _cluster.Bfs("cluster", "start", "--vote").Succeeded();
-        Assert.False(File.Exists(_cluster.Files.RecoveryMark(new ReplicaId(3))));
+        Assert.False(File.Exists(_cluster.Files.RecoveryMark(new ReplicaId(TestedCluster.Last))));
         _cluster.Bfs("mount", _drive).Succeeded();
         _cluster.Work(_drive, Check);
     }
@@ -78,11 +80,11 @@ public sealed class LostStateTests : IDisposable
         Assert.Contains("bfs replica stop 0", _cluster.Bfs("replica", "restore", "0", name).Error,
             StringComparison.Ordinal);
         _cluster.Bfs("cluster", "stop").Succeeded();
-        for (int id = 0; id < 3; id++)
+        for (int id = 0; id < TestedCluster.Last; id++)
         {
             _cluster.Bfs("replica", "restore", $"{id}", name).Succeeded();
         }
-        new StateArchive(_cluster.Files, new ReplicaId(3)).SetAside();
+        new StateArchive(_cluster.Files, new ReplicaId(TestedCluster.Last)).SetAside();
 
         // Its log is an old one: it neither votes nor counts towards a restart.
         _cluster.Bfs("replica", "start", "0").Succeeded();

@@ -19,6 +19,7 @@ public sealed class LyingReplicaTests : IDisposable
     [Fact]
     public void The_status_names_a_liar_within_ten_seconds_and_remembers_it_across_restarts()
     {
+        TestedCluster.SkipUnlessLiesAreTolerated();
         string drive = _cluster.Start("--size", "128M").Mount();
         _cluster.Work(drive, "echo before > file && sync file");
         Assert.Empty(Ask().Charges);

@@ -20,10 +20,10 @@ public sealed class MemberChangeTests : IDisposable
     {
         string drive = _cluster.Start("--size", "64M").Mount();
         using Process writer = _cluster.Launch("bash", "-c", Scripts.WriteUntilEnough(drive));
-        Replace(3);
+        Replace(1);
         Replace(2);
-        // Replica 1's monitor started before the replacements, and must reach the new machines.
-        _cluster.Bfs("recover", "1").Succeeded();
+        // Replica 0's monitor started before the replacements, and must reach the new machines.
+        _cluster.Bfs("recover", "0").Succeeded();
 
         string laptop = CopyOfCluster("laptop");
         Assert.Contains("client 1032", _cluster.Bfs("client", "add", "--name", "laptop").Succeeded().Output,

@@ -16,14 +16,14 @@ public sealed class MountScriptTests : IDisposable
     {
         string drive = _cluster.NewMountPoint("drive");
         Directory.Delete(drive);
-        string output = _cluster.MountScript(drive, "--size", "64M").Succeeded().Output;
+        string output = _cluster.MountScript([drive, "--size", "64M", .. TestedCluster.Options]).Succeeded().Output;
         Assert.Contains("made a cluster", output, StringComparison.Ordinal);
         Assert.Contains("--unmount", output, StringComparison.Ordinal);
         _cluster.Work(drive, "echo kept > file");
         Assert.Contains("mounted already", _cluster.MountScript(drive).Succeeded().Output, StringComparison.Ordinal);
 
         _cluster.MountScript("--unmount", drive).Succeeded();
-        Assert.All(Enumerable.Range(0, 4), i => Assert.Null(_cluster.PidOf(i)));
+        Assert.All(TestedCluster.All, i => Assert.Null(_cluster.PidOf(i)));
         Assert.Empty(Directory.GetFiles(drive));
 
         output = _cluster.MountScript(drive).Succeeded().Output;
@@ -109,9 +109,24 @@ public sealed class MountScriptTests : IDisposable
     }
 
     [Theory]
+    [InlineData("byzantine", "crashes")]
+    [InlineData("crashes", "byzantine")]
+    public void A_cluster_of_the_other_kind_is_not_mounted(string made, string asked)
+    {
+        _cluster.Init("--size", "64M", "--tolerate", made);
+        CommandResult result = _cluster.MountScript("--tolerate", asked, _cluster.NewMountPoint("drive"));
+        Assert.Equal(1, result.ExitCode);
+        Assert.Contains($"was made with --tolerate {made}", result.Error, StringComparison.Ordinal);
+        Assert.Null(_cluster.PidOf(0));
+    }
+
+    [Theory]
     [InlineData("unknown option '--frob'", "--frob", "/tmp/x")]
     [InlineData("which mount point?")]
     [InlineData("--size needs a value", "/tmp/x", "--size")]
+    [InlineData("--tolerate needs a value", "/tmp/x", "--tolerate")]
+    [InlineData("takes crashes or byzantine, not 'crash'", "--tolerate=crash", "/tmp/x")]
+    [InlineData("tolerates no fault", "--tolerate", "crashes", "--no-rep", "/tmp/x")]
     [InlineData("-o needs a value", "/tmp/x", "-o")]
     [InlineData("one mount point, please", "/tmp/x", "/tmp/y")]
     public void Wrong_usage_ends_with_2(string message, params string[] arguments)

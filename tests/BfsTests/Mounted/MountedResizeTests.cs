@@ -31,7 +31,7 @@ public sealed class MountedResizeTests : IDisposable
         Assert.Equal(0, writer.ExitCode);
 
         _cluster.Bfs("cluster", "stop", "--force").Succeeded();
-        _cluster.Work(_cluster.Home, "rm replica-3/state.* replica-3/votes.*");
+        _cluster.Work(_cluster.Home, "rm replica-2/state.* replica-2/votes.*");
         _cluster.Bfs("cluster", "start").Succeeded();
         _cluster.PassCheckpoint(drive);
         _cluster.Work(drive, """

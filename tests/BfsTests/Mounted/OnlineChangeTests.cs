@@ -27,14 +27,14 @@ public sealed class OnlineChangeTests : IDisposable
             .GetProperty("settings").EnumerateArray().Single(s => s.GetProperty("name").ValueEquals("watchdogSeconds"));
         Assert.Equal((3600, true), (first.GetProperty("value").GetInt32(), first.GetProperty("agreed").GetBoolean()));
 
-        (int? replica, int port) = (_cluster.PidOf(0), _cluster.Port + 4);
+        (int? replica, int port) = (_cluster.PidOf(0), _cluster.Port + TestedCluster.N);
         _cluster.Bfs("replica", "move", "0", "--port", $"{port}").Succeeded();
         ClusterFixture.WaitFor(() => Reports()[0] is not null);
         Assert.NotEqual(replica, _cluster.PidOf(0));
         Assert.Equal("2000", Reports()[0]!.Tunable["keyRefreshMillis"]);
 
         // Every quorum now includes the replica that has moved.
-        ClusterFixture.Kill(_cluster.PidOf(3)!.Value);
+        Array.ForEach(TestedCluster.Spare, id => ClusterFixture.Kill(_cluster.PidOf(id)!.Value));
         Assert.Equal("before\nafter\n", _cluster.Work(drive, "echo after >> file; sync file; cat file"));
     }
 

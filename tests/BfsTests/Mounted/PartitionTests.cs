@@ -22,7 +22,7 @@ public sealed class PartitionTests : IDisposable
         string drive = _cluster.Start("--size", "128M").Mount();
         using Process work = Work(drive, rounds: 2);
         WaitFor(() => File.Exists(_cluster.PathOf("round1")) || work.HasExited);
-        _cluster.Bfs("fault", "cut", "0", "2", "3").Succeeded();
+        Cut(0, TestedCluster.TooMany);
         AssertDone(work);
         JsonElement status = _cluster.Status();
         Assert.NotEqual(0, status.GetProperty("primary").GetInt32());
@@ -46,10 +46,13 @@ public sealed class PartitionTests : IDisposable
             Thread.Sleep(1000);
             return Executed() == before;
         });
-        // At once: with one of them alone the other three would change the view.
-        Parallel.For(0, 2, i => _cluster.Bfs("fault", "cut", $"{i}", "2", "3").Succeeded());
+        // An odd number of replicas has no halves, and is cut into three parts.
+        int part = TestedCluster.Quorum - 1;
+        // At once: with one of them alone the others would change the view.
+        int[] PartOf(int id) => [.. TestedCluster.All.Where(other => other / part == id / part)];
+        Parallel.ForEach(TestedCluster.All[..^part], id => Cut(id, [.. TestedCluster.All.Except(PartOf(id))]));
         using Process work = Work(drive, rounds: 1);
-        // Two of four cannot change the view either, and so nobody leaves it.
+        // No part can change the view, and so nobody leaves it.
         WaitFor(() => Replicas().Skip(2)
             .All(r => r.GetProperty("is").GetString()!.Contains("does not hear 0, 1", StringComparison.Ordinal)));
         Assert.All(Replicas(), r =>
@@ -65,7 +68,7 @@ public sealed class PartitionTests : IDisposable
     public void A_primary_that_nobody_hears_is_replaced()
     {
         string drive = _cluster.Start("--size", "128M").Mount();
-        _cluster.Bfs("fault", "cut", "0", "1", "2", "3", "--outgoing").Succeeded();
+        Cut(0, TestedCluster.All[1..], "--outgoing");
         using Process work = Work(drive, rounds: 1);
         AssertDone(work);
         Assert.NotEqual(0, _cluster.Status().GetProperty("primary").GetInt32());
@@ -83,11 +86,14 @@ public sealed class PartitionTests : IDisposable
         Assert.Contains("replica 0 takes no faults", refused.Error, StringComparison.Ordinal);
         Assert.Equal(2, ordinary.Bfs("fault", "cut", "1", "1").ExitCode);
         Assert.Equal(2, ordinary.Bfs("fault", "cut", "1").ExitCode);
-        Assert.Equal(2, ordinary.Bfs("fault", "cut", "1", "4").ExitCode);
+        Assert.Equal(2, ordinary.Bfs("fault", "cut", "1", $"{TestedCluster.N}").ExitCode);
         ordinary.Bfs("replica", "stop", "2").Succeeded();
         Assert.Contains("replica 2 cannot be reached", ordinary.Bfs("fault", "heal", "2").Error,
             StringComparison.Ordinal);
     }
+
+    private void Cut(int replica, int[] from, params string[] options) =>
+        _cluster.Bfs(["fault", "cut", $"{replica}", .. from.Select(id => $"{id}"), .. options]).Succeeded();
 
     /// <summary>Rounds of checked work; a file in the test's directory says when one is done.</summary>
     private Process Work(string drive, int rounds)
@@ -112,7 +118,7 @@ public sealed class PartitionTests : IDisposable
         Assert.True(work.ExitCode == 0, File.ReadAllText(_cluster.PathOf("log")));
     }
 
-    /// <summary>All four take part again, and further work brings all to one checkpoint.</summary>
+    /// <summary>All take part again, and further work brings all to one checkpoint.</summary>
     private void AssertConverged(string drive)
     {
         _cluster.Bfs("status", "--wait", "120").Succeeded();

@@ -54,7 +54,7 @@ public sealed class PowerFailureTests : IDisposable
     {
         string drive = _cluster.Start("--size", "256M").Mount();
         _cluster.Work(drive, "seq 1000 > numbers; sync numbers");
-        FailPower(0, 1, 2, 3);
+        FailPower(TestedCluster.All);
         _cluster.Bfs("cluster", "start").Succeeded();
         _cluster.Work(drive, "seq 1000 | cmp - numbers; echo more > more; sync more");
         ClusterFixture.WaitFor(() => !Activities().Contains(DoesNotVote));
@@ -73,7 +73,7 @@ public sealed class PowerFailureTests : IDisposable
         using (Process work =
             _cluster.Launch("bash", "-c", $"cd '{drive}'; while echo $((i++)) > counter; do sync counter; done"))
         {
-            for (int i = 0; i < 4; i++)
+            for (int i = 0; i < TestedCluster.N; i++)
             {
                 Thread.Sleep(500);
                 _cluster.Work(_cluster.Home,
@@ -82,10 +82,10 @@ public sealed class PowerFailureTests : IDisposable
             work.Kill(entireProcessTree: true);
         }
         _cluster.Bfs("unmount", "--lazy", drive);
-        FailPower(0, 1, 2, 3);
+        FailPower(TestedCluster.All);
         _cluster.Work(_cluster.Home,
-            "for i in 0 1 2 3; do rm replica-$i/votes.* replica-$i/state.*; mv ../disk-$i/* replica-$i; done");
-        FailPower(0, 1, 2, 3);
+            "for r in replica-?; do rm $r/votes.* $r/state.*; mv ../disk-${r#*-}/* $r; done");
+        FailPower(TestedCluster.All);
         _cluster.Bfs("cluster", "start").Succeeded();
         _cluster.Bfs("mount", drive).Succeeded();
         _cluster.Work(drive, "seq 1000 | cmp - numbers; echo more > more; sync more");

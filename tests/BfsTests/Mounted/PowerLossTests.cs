@@ -53,7 +53,7 @@ public sealed class PowerLossTests : IDisposable
             _processes.ForEach(ClusterFixture.Kill);
             _cluster.Bfs("unmount", "--lazy", drive);
             disks.Restart();
-            DamageLog(DiskOf(round % 4), round);
+            DamageLog(DiskOf(round % TestedCluster.N), round);
             StartAfterFailure(drive);
             // The last line may be half a one.
             _cluster.Work(drive, $$"""
@@ -87,7 +87,7 @@ public sealed class PowerLossTests : IDisposable
     {
         _cluster.Init("--size", "256M");
         _cluster.SetWatchdog(0);
-        var disks = new LoopDisks(_cluster.PathOf("images"), [.. Enumerable.Range(0, 4).Select(DiskOf)], 600);
+        var disks = new LoopDisks(_cluster.PathOf("images"), [.. TestedCluster.All.Select(DiskOf)], 600);
         _disks.Add(disks);
         _cluster.Bfs("cluster", "start").Succeeded();
         return disks;
@@ -95,7 +95,7 @@ public sealed class PowerLossTests : IDisposable
 
     private void StartAfterFailure(string drive)
     {
-        PowerFailureTests.ForgetBoot(_cluster, [0, 1, 2, 3]);
+        PowerFailureTests.ForgetBoot(_cluster, TestedCluster.All);
         _cluster.Bfs("cluster", "start").Succeeded();
         _processes = _cluster.Processes();
         _cluster.Bfs("mount", drive).Succeeded();

@@ -27,7 +27,8 @@ public sealed class PrimaryTests : IDisposable
         Assert.Equal("50\n", _cluster.Work(drive, "echo late > late && cat file* | wc -l"));
 
         JsonElement report = _cluster.Status();
-        Assert.Equal(report.GetProperty("view").GetInt64() % 4, report.GetProperty("primary").GetInt64());
+        Assert.Equal(report.GetProperty("view").GetInt64() % TestedCluster.N,
+            report.GetProperty("primary").GetInt64());
         Assert.NotEqual(0, report.GetProperty("primary").GetInt64());
         Assert.True(report.GetProperty("primaryReachable").GetBoolean());
         JsonElement change = report.GetProperty("replicas")[1].GetProperty("lastViewChange");

@@ -132,7 +132,7 @@ public sealed class ProcessTests : IDisposable
             Assert.True(start.ExitCode == 0, said);
             start.Dispose();
         }
-        Assert.All(Enumerable.Range(0, 4), i => Assert.NotNull(_cluster.PidOf(i)));
+        Assert.All(TestedCluster.All, i => Assert.NotNull(_cluster.PidOf(i)));
     }
 
     [Fact]

@@ -134,11 +134,11 @@ public sealed class QuotaTests : IDisposable
 
         long files = Taken().Files;
         Assert.InRange(files, 4, 50);
-        _cluster.Bfs("replica", "stop", "3").Succeeded();
+        _cluster.Bfs("replica", "stop", "2").Succeeded();
         Work("rm -r projects/one/share; for i in $(seq 300); do echo $i > projects/one/$((i % 9)); done");
         (long Bytes, long Files) taken = Taken();
-        Directory.Delete(_cluster.Files.Replica(new ReplicaId(3)), recursive: true);
-        _cluster.Bfs("replica", "start", "3").Succeeded();
+        Directory.Delete(_cluster.Files.Replica(new ReplicaId(2)), recursive: true);
+        _cluster.Bfs("replica", "start", "2").Succeeded();
         _cluster.Bfs("status", "--wait", "120").Succeeded();
         _cluster.PassCheckpoint(_drive);
         _cluster.Bfs("unmount", _drive).Succeeded();

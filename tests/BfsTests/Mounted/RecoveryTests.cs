@@ -77,7 +77,7 @@ public sealed class RecoveryTests : IDisposable
         _cluster.Work(drive, "head -c 20000000 /dev/urandom > large; sync .");
         _cluster.PassCheckpoint(drive);
         StartWork(drive);
-        for (int id = 0; id < 4; id++)
+        for (int id = 0; id < TestedCluster.N; id++)
         {
             int pid = _cluster.PidOf(id)!.Value;
             CommandResult result = _cluster.Bfs("recover", $"{id}").Succeeded();
@@ -92,12 +92,12 @@ public sealed class RecoveryTests : IDisposable
             Assert.InRange(record.RequestSeq, 1, record.Point);
             Assert.InRange(record.Bound, 1, record.Point);
             Assert.Contains("uid", record.Who, StringComparison.Ordinal);
-            Assert.True(record.HandedOver == (record.ViewBefore % 4 == id), $"{record}");
+            Assert.True(record.HandedOver == (record.ViewBefore % TestedCluster.N == id), $"{record}");
             Assert.True(record.ViewAfter >= record.ViewBefore, $"{record}");
         }
         Assert.InRange(EndWork(), 1, int.MaxValue);
         _cluster.Bfs("status", "--wait", "60").Succeeded();
-        Assert.Equal(4, _cluster.Bfs("recoveries", "--json")
+        Assert.Equal(TestedCluster.N, _cluster.Bfs("recoveries", "--json")
             .Succeeded().Output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length);
     }
 
@@ -186,17 +186,18 @@ public sealed class RecoveryTests : IDisposable
     public void What_cannot_be_recovered_is_refused()
     {
         _cluster.Start("--size", "64M");
-        Failed(2, "there is no replica 4; they are 0 to 3", "recover", "4");
+        string last = $"{TestedCluster.Last}";
+        Failed(2, $"there is no replica 5; they are 0 to {last}", "recover", "5");
         Failed(2, "there is no replica x", "recover", "x");
         Failed(2, "", "recover");
-        _cluster.Bfs("replica", "stop", "3").Succeeded();
-        Failed(1, "replica 3 does not run; start it", "recover", "3");
-        Failed(1, "replica 3 cannot be reached", "recover", "1");
+        _cluster.Bfs("replica", "stop", last).Succeeded();
+        Failed(1, $"replica {last} does not run; start it", "recover", last);
+        Failed(1, $"replica {last} cannot be reached", "recover", "1");
         Assert.Empty(Records(1));
-        // Three are a quorum: the operator may insist.
+        // The rest are a quorum: the operator may insist.
         _cluster.Bfs("recover", "1", "--force").Succeeded();
-        _cluster.Bfs("replica", "start", "3").Succeeded();
-        Assert.Contains("no recoveries yet", _cluster.Bfs("recoveries", "3").Succeeded().Output,
+        _cluster.Bfs("replica", "start", last).Succeeded();
+        Assert.Contains("no recoveries yet", _cluster.Bfs("recoveries", last).Succeeded().Output,
             StringComparison.Ordinal);
         ClusterFixture.Kill(_cluster.PidOf(2)!.Value);
         Failed(1, "replica 2 does not run", "recover", "2");
@@ -250,8 +251,8 @@ public sealed class RecoveryTests : IDisposable
     {
         _cluster.Start("--size", "64M");
         ClusterFixture.Kill(_cluster.PidOf(2)!.Value);
-        // Two of four are no quorum: the recovery lasts until the start has been answered with a first line.
-        string others = $"{_cluster.PidOf(1)} {_cluster.PidOf(3)}";
+        // The rest are no quorum: the recovery lasts until the start has been answered with a first line.
+        string others = _cluster.PidsOf(TestedCluster.All.Except([2]).TakeLast(TestedCluster.F + 1));
         _cluster.Work("/", $"kill -STOP {others}");
         string monitor = _cluster.Files.MonitorSocket(new ReplicaId(2));
         var said = new ConcurrentQueue<string?>();
@@ -279,10 +280,10 @@ public sealed class RecoveryTests : IDisposable
         _cluster.Bfs("cluster", "start").Succeeded();
         string drive = _cluster.Mount();
         StartWork(drive, pause: "sleep 0.02");
-        ClusterFixture.WaitFor(() => Enumerable.Range(0, 4)
+        ClusterFixture.WaitFor(() => TestedCluster.All
             .All(id => Records(id).Any(r => r is { Cause: "watchdog", Outcome: "recovered" })));
         Assert.InRange(EndWork(), 1, int.MaxValue);
-        var all = Enumerable.Range(0, 4).SelectMany(Records).OrderBy(r => r.Time).ToList();
+        var all = TestedCluster.All.SelectMany(Records).OrderBy(r => r.Time).ToList();
         for (int i = 1; i < all.Count; i++)
         {
             Assert.True(all[i].Time >= all[i - 1].Time.AddMilliseconds(all[i - 1].TotalMillis - 1),
@@ -327,9 +328,9 @@ public sealed class RecoveryTests : IDisposable
         cluster.Bfs("cluster", "start").Succeeded();
         string drive = cluster.Mount();
         cluster.Work(drive, "for i in $(seq 200); do echo $i > file; done");
-        foreach (string other in new[] { "0", "1", "3" })
+        foreach (int other in TestedCluster.All.Except([2]))
         {
-            cluster.Bfs("fault", "cut", other, "2").Succeeded();
+            cluster.Bfs("fault", "cut", $"{other}", "2").Succeeded();
         }
         CommandResult recover = cluster.Bfs("recover", "2");
         Assert.Equal(1, recover.ExitCode);

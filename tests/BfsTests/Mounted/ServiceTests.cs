@@ -58,7 +58,8 @@ public sealed class ServiceTests : IDisposable
 
         using (var client = new HttpClient { BaseAddress = new Uri($"http://localhost:{port}") })
         {
-            ClusterFixture.WaitFor(() => Get(client, "/health").StartsWith("3 of 4 ", StringComparison.Ordinal));
+            ClusterFixture.WaitFor(() => Get(client, "/health")
+                .StartsWith($"{TestedCluster.N - 1} of {TestedCluster.N} ", StringComparison.Ordinal));
             Assert.Contains("\nbfs_replica_reachable{replica=\"1\"} 0\n", Get(client, "/metrics"),
                 StringComparison.Ordinal);
             Assert.Contains("<td data-name=\"is\">unreachable</td>", Get(client, "/"), StringComparison.Ordinal);

@@ -45,7 +45,10 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         Snapshot("schedule", "--keep-at-least", "1h");
         uint id = Json("create", "good").GetProperty("id").GetUInt32();
         Sign(new DriveCommand([], default(SnapshotSchedule)));
-        Cluster.Bfs("fault", "lie", "1").Succeeded();
+        if (!TestedCluster.IsCrashOnly)
+        {
+            Cluster.Bfs("fault", "lie", "1").Succeeded();
+        }
 
         Assert.Contains("No space left on device", Cluster.Work(Drive, """
             find . -type f -exec shred -n 1 -x {} +; find . -mindepth 1 -delete

@@ -20,8 +20,8 @@ public sealed class SoakTests : IDisposable
     public void Programs_lose_nothing_that_was_synced_while_faults_overlap()
     {
         string report = _cluster.PathOf("report");
-        _cluster.Script("scripts/soak.sh", "--seed", "7", "--kills", "1", "--size", "512M", "--report", report,
-            "--faults", "power,revoke,recover,cut,relay,config,kill").Succeeded();
+        _cluster.Script("scripts/soak.sh", ["--seed", "7", "--kills", "1", "--size", "512M", "--report", report,
+            "--faults", "power,revoke,recover,cut,relay,config,kill", .. TestedCluster.Options]).Succeeded();
         Assert.Matches(new Regex("^1 primaries killed in [0-9]+ s; [1-9][0-9]* rounds of work; [1-9][0-9]+ writes "
             + "synced; [1-9][0-9]+ files read$", RegexOptions.Multiline), File.ReadAllText(report));
     }
@@ -30,8 +30,8 @@ public sealed class SoakTests : IDisposable
     public void Programs_that_share_files_and_locks_on_three_mounts_see_what_the_manual_promises()
     {
         string report = _cluster.PathOf("report");
-        _cluster.Script("scripts/soak.sh", "--concurrency", "--seed", "7", "--rounds", "busy", "--episodes", "4",
-            "--size", "256M", "--report", report).Succeeded();
+        _cluster.Script("scripts/soak.sh", ["--concurrency", "--seed", "7", "--rounds", "busy", "--episodes", "4",
+            "--size", "256M", "--report", report, .. TestedCluster.Options]).Succeeded();
         Assert.Matches(new Regex("^random programs: [1-9][0-9]* locks, 0 of them lost; [1-9][0-9]* writes; "
             + "[1-9][0-9]* renames; [1-9][0-9]* reads$", RegexOptions.Multiline), File.ReadAllText(report));
     }

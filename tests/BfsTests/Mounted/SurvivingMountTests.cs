@@ -52,7 +52,7 @@ public sealed class SurvivingMountTests : IDisposable
         _cluster.Init("--size", "256M");
         _cluster.SetWatchdog(0);
         _disks = new LoopDisks(_cluster.PathOf("images"),
-            [.. Enumerable.Range(0, 4).Select(i => _cluster.Files.Replica(new ReplicaId(i)))], 600);
+            [.. TestedCluster.All.Select(i => _cluster.Files.Replica(new ReplicaId(i)))], 600);
         StartServers();
         string drive = _cluster.Mount();
         _relays = [.. _cluster.Processes().Except(_servers)];
@@ -64,7 +64,7 @@ public sealed class SurvivingMountTests : IDisposable
             _disks.LosePower();
             _servers.ForEach(ClusterFixture.Kill);
             _disks.Restart();
-            PowerFailureTests.ForgetBoot(_cluster, [0, 1, 2, 3]);
+            PowerFailureTests.ForgetBoot(_cluster, TestedCluster.All);
             StartServers();
             File.WriteAllText(back, "");
             Assert.True(_writer.WaitForExit(TimeSpan.FromMinutes(2)), "the mount does not go on");

@@ -46,7 +46,7 @@ public sealed class SyncTests : IDisposable
             def opened(start):
                 return [path for path in map(link, glob.glob("/proc/{{relay}}/fd/*")) if path.startswith(start)]
 
-            replicas = [{{_cluster.PidOf(2)}}, {{_cluster.PidOf(3)}}]
+            replicas = [{{_cluster.PidsOf(TestedCluster.TooMany, ", ")}}]
             file = os.open("file", os.O_WRONLY | os.O_CREAT)
             os.write(file, bytes(4096))
             try:

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using BfsCore;
+using BfsCore.Hosting;
 using BfsCore.Hosting.Replicas;
 
 namespace BfsTests.Mounted;
@@ -30,6 +31,7 @@ public sealed class UpgradeTests : IDisposable
     public void Replicas_of_the_version_before_are_replaced_one_after_the_other_while_a_program_writes()
     {
         BuildBefore();
+        RequireRefusalOfACrashOnlyCluster();
         Earlier("cluster", "init", "--size", "64M", "--port", $"{_cluster.Port}");
         _cluster.SetWatchdog(0);
         Earlier("cluster", "start");
@@ -70,7 +72,7 @@ public sealed class UpgradeTests : IDisposable
     public void A_build_that_does_not_speak_the_version_of_the_others_says_so_and_a_later_one_goes_on()
     {
         _cluster.Variables[RunningReplica.TestVersionVariable] = $"{Later}";
-        _cluster.Start("--size", "64M");
+        _cluster.Start("--size", "64M", "--tolerate", "byzantine");
         string drive = _cluster.Mount();
         ClusterFixture.WaitFor(() => Version() == Later);
         _cluster.Bfs("replica", "stop", "3").Succeeded();
@@ -96,7 +98,7 @@ public sealed class UpgradeTests : IDisposable
     public void Who_asks_for_what_an_earlier_version_lacks_is_told_why()
     {
         _cluster.Variables[RunningReplica.TestVersionVariable] = "2";
-        string drive = _cluster.Start("--size", "64M").Mount();
+        string drive = _cluster.Start("--size", "64M", "--tolerate", "byzantine").Mount();
         Assert.Contains("not all replicas know limits yet", _cluster.Bfs("quota", "list", drive).Error,
             StringComparison.Ordinal);
     }
@@ -120,6 +122,17 @@ public sealed class UpgradeTests : IDisposable
     private int? Version() =>
         _cluster.Status().GetProperty("version") is { ValueKind: JsonValueKind.Number } version
             ? version.GetInt32() : null;
+
+    /// <summary>Seven replicas could be taken for a Byzantine cluster.</summary>
+    private void RequireRefusalOfACrashOnlyCluster()
+    {
+        string other = _cluster.PathOf("crash-only");
+        ClusterFounder.Create(new ClusterDirectory(other),
+            new ClusterPlan { Tolerates = FaultModel.Crashes, Replicas = 7, BasePort = _cluster.Port });
+        CommandResult status =
+            _cluster.Run(Path.Combine(_cluster.PathOf("before"), "bfs"), "status", "--cluster", other);
+        Assert.Contains("tolerates", status.Error, StringComparison.Ordinal);
+    }
 
     private void Earlier(params string[] arguments) =>
         _cluster.Run(Path.Combine(_cluster.PathOf("before"), "bfs"), arguments).Succeeded();

@@ -4,7 +4,7 @@ using BfsTests.Mounted;
 
 namespace BfsTests.Rescue;
 
-/// <summary>Three replicas' disks are destroyed, with all keys; the fourth's directory gives back the drive.</summary>
+/// <summary>All disks but one are destroyed, with all keys; the last one's directory gives back the drive.</summary>
 [Trait("Category", "Mounted")]
 [Collection("Operating")]
 public sealed class LastReplicaTests : IDisposable
@@ -45,12 +45,12 @@ public sealed class LastReplicaTests : IDisposable
 
     private void DestroyAllButTheLastReplica()
     {
-        // A sync needs only three replicas, so the fourth may still be behind.
+        // A sync needs only a quorum, so the last replica may still be behind.
         long synced = Committed().Max();
-        ClusterFixture.WaitFor(() => Committed()[3] >= synced);
+        ClusterFixture.WaitFor(() => Committed()[^1] >= synced);
         _cluster.Processes().ForEach(ClusterFixture.Kill);
         _cluster.UnmountAll();
-        Directory.Move(_cluster.Files.Replica(new ReplicaId(3)), _cluster.PathOf("survivor"));
+        Directory.Move(_cluster.Files.Replica(new ReplicaId(TestedCluster.Last)), _cluster.PathOf("survivor"));
         Directory.Delete(_cluster.Home, recursive: true);
     }
 
