@@ -78,7 +78,9 @@ internal enum VoteRecordKind : byte
     /// <summary>The non-voting replica has learned through which number it must not vote.</summary>
     NonVotingThrough = 21,
 
-    /// <summary>The last view entered and the last number that it decided, in a log that begins during a view change.</summary>
+    /// <summary>
+    /// The last view entered and the last number that it decided, in a log that begins during a view change.
+    /// </summary>
     LastEntered = 22,
 }
 
