@@ -60,7 +60,7 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
             Set(file, SetAttrMask.Uid | SetAttrMask.Gid, source);
         }
         RestoreXattrs(source, file);
-        if (live.Mode != source.Mode && !source.IsSymlink)
+        if (live.Mode != source.Mode)
         {
             Set(file, SetAttrMask.Mode, source);
         }

@@ -24,6 +24,7 @@ public sealed class SnapshotRestoreTests : IDisposable
         Files.Link(linked, s_root, "link");
         Files.SetExtended(_folder, "system.posix_acl_default", TestVolume.Acl((2, 5, 7), 0));
         Files.Symlink(s_root, "symbolic", "a/b");
+        Files.SetAttr(_drive.Find(s_root, "symbolic"), SetAttrMask.Mode, 0x1c0);
         Files.Mknod(s_root, "device", ModeBits.CharDevice | 0x180, 0x103);
         Protect(_drive.Put(s_root, "immutable", 10, 3), AttributeFlags.IsImmutable);
         _before = _drive.Describe(s_root);
