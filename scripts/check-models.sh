@@ -49,16 +49,18 @@ small durability durable      VIEWS=2 VARIANT=WHOLE_Q
 full  durability holds        VIEWS=3 PROGRESS=2 VARIANT=NO_FAST_PATH
 small durability can_continue VIEWS=3 FAILURES=EACH_VIEW PROGRESS=2
 small durability can_continue VIEWS=2 FAILURES=SUBSETS PROGRESS=2
-quick crashes    holds        VIEWS=3 FAILURES=2
-small crashes    holds        VIEWS=3 FAILURES=3 BLANKS=1
-full  crashes    holds        VIEWS=4 FAILURES=3
-small crashes    holds        VIEWS=3 PATIENT=1
+quick crashes    holds        VIEWS=2
 quick crashes    one_batch    VIEWS=2 VARIANT=VOTES_AT_ONCE
-quick crashes    durable      VIEWS=3 VARIANT=VIEW_NOT_STORED
-small crashes    durable      VIEWS=2 BLANKS=1 VARIANT=BLANKS_COUNT
-small crashes    durable      VIEWS=4 VARIANT=DISKS_OF_ANY_VIEW
+quick crashes    durable      VIEWS=2 PATIENT=1 VARIANT=VIEW_NOT_STORED
+small crashes    one_batch    VIEWS=2 BLANKS=1 VARIANT=BLANKS_COUNT
+small crashes    durable      VIEWS=2 BLANKS=1 VARIANT=BLANK_IN_OLD_VIEW
+small crashes    durable      VIEWS=2 VARIANT=ONE_DISK
 small crashes    durable      VIEWS=2 VARIANT=NEVER_UNDONE
 small crashes    holds        VIEWS=3 VARIANT=SYNC_EACH_VOTE
+small crashes    holds        VIEWS=3 PATIENT=1
+small crashes    holds        VIEWS=3
+small crashes    holds        VIEWS=3 BLANKS=1
+small crashes    durable      VIEWS=4 VARIANT=DISKS_OF_ANY_VIEW
 quick members    holds        BATCHES=2
 small members    holds        BATCHES=2 UPGRADED=1
 full  members    holds        BATCHES=3
