@@ -39,6 +39,9 @@ internal sealed class ReplicaStorage : IDisposable
     private VoteLogFile? _votes;
     private Replica? _replica;
     private readonly bool _recovers;
+
+    /// <summary>A replica that denies what it had synced is then one of them.</summary>
+    private bool _toleratesLiars;
     private readonly ILogger _logger;
     private readonly IdleDetector _idle = new();
     private readonly SpaceWatch _space;
@@ -108,6 +111,7 @@ internal sealed class ReplicaStorage : IDisposable
         }
         _votes = VoteLogFile.Open(_system, directory);
         _votes.Durability = config.Durability;
+        _toleratesLiars = config.Tolerates == FaultModel.Byzantine;
         _votes.SyncEnded = () => _post(() => { });
         _votes.SyncFailed = failure => _post(() => throw new IOException(
             $"{failure.Message}; this replica exits, because it cannot log its votes: check the disk"));
@@ -151,11 +155,16 @@ internal sealed class ReplicaStorage : IDisposable
     public string? ReplayLog(Replica replica)
     {
         _replica = replica;
-        if (MayHaveLostVotes)
+        if (_votes!.HasLostRecords && !_toleratesLiars)
+        {
+            _logger.LogError("its vote log is damaged: this replica is blank until it has caught up; check the disk");
+            replica.RejoinAsBlank();
+        }
+        else if (MayHaveLostVotes)
         {
             _logger.LogWarning(
                 "{Why}: this replica is non-voting until it cannot contradict its earlier votes",
-                _votes!.IsEmpty ? "it has no vote log" : "the end of its vote log may have been lost");
+                _votes.IsEmpty ? "it has no vote log" : "the end of its vote log may have been lost");
             replica.RejoinSilently();
         }
         string? problem = replica.RestoreLog();
@@ -163,7 +172,7 @@ internal sealed class ReplicaStorage : IDisposable
         {
             _logger.LogWarning("{Problem}", problem);
         }
-        _logger.LogInformation("replayed {Bytes} bytes of log: view {View}, executed up to {Executed}", _votes!.Bytes,
+        _logger.LogInformation("replayed {Bytes} bytes of log: view {View}, executed up to {Executed}", _votes.Bytes,
             replica.View.Value, replica.LastExecuted.Value);
         _votes.Adopt();
         RestartLog();

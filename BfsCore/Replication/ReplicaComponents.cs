@@ -39,7 +39,7 @@ internal sealed class ReplicaComponents
         var batches = new BatchReader(core, pending, Authenticator, oldBatches);
         AwaitingKeys = new(core, Authenticator);
         Bodies = new(core, machine);
-        ICommitRule commitRule = Choose<ICommitRule>(new ThreePhases(core, machine), new TwoPhases(core));
+        ICommitRule commitRule = Choose<ICommitRule>(new ThreePhases(core, machine), new TwoPhases(core, machine));
         Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies, commitRule);
         Proposer = new(core, machine, pending, Authenticator, time, Agreement);
         var reproposals = new Reproposals(core, machine, pending, Authenticator, sets, oldBatches, Proposer,
@@ -133,7 +133,7 @@ internal sealed class ReplicaComponents
         Rotation = new(core, pages, machine, Members, oldBatches, retained, certificates, batches, reproposals, Mark,
             Sync, OwnViewChange, entry);
         var votes = new VoteReplay(core, machine, sets, oldBatches, certificates, batches, Proposer, reproposals, store,
-            history, ViewExit);
+            history, ViewExit, commitRule);
         Replay = new(core, pages, machine, retained, certificates, Decided, Mark, MemberChanges, stable, Executor,
             CatchUp, votes);
 

@@ -75,6 +75,9 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// </summary>
     public bool MayHaveLostItsEnd { get; private set; }
 
+    /// <summary>The disk has damaged the log, so it may lack records that were synced.</summary>
+    internal bool HasLostRecords { get; private set; }
+
     /// <summary>Opens or creates the files in a directory.</summary>
     /// <exception cref="StateFileException">They cannot be opened or created.</exception>
     public static VoteLogFile Open(string directory) => Open(SystemStorage.Instance, directory);
@@ -105,6 +108,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     {
         _current = _parts[1].Generation > _parts[0].Generation ? 1 : 0;
         _parts[_current].FindEnd();
+        HasLostRecords = _parts[_current].HasLostRecords(_boot) || _parts[1 - _current].IsDamaged;
         bool torn = _parts[_current].IsTorn;
         if (torn && _parts[1 - _current].Generation > 0)
         {

@@ -103,6 +103,21 @@ internal sealed class VoteLogPart : IDisposable
         records.Get(End - begun, begun).CopyTo(_pages);
     });
 
+    /// <summary>
+    /// Whether damage hides records after <see cref="FindEnd"/>: the log was longer at its clean stop, or an intact
+    /// record follows the broken one, which neither a power failure nor a killed writer can explain.
+    /// </summary>
+    public bool HasLostRecords(Guid boot)
+    {
+        bool hasLost = Header.IsClean && End < Header.CleanEnd;
+        // The rest of the tail page is zeroed; the next page may hold an earlier generation.
+        if (!Header.IsClean && !Header.MayLackItsEnd(boot) && End % PageBytes != 0)
+        {
+            TryRead(() => hasLost = new VoteLogReader(_file, _next, Length).IsFollowedByRecord());
+        }
+        return hasLost || IsDamaged;
+    }
+
     private void TryRead(Action read)
     {
         try
@@ -179,7 +194,7 @@ internal sealed class VoteLogPart : IDisposable
     public void Adopt(Guid boot) => WriteHeader(Header with { Boot = boot, IsClean = false });
 
     /// <summary>Marks a clean stop.</summary>
-    public void MarkClean() => WriteHeader(Header with { IsClean = true });
+    public void MarkClean() => WriteHeader(Header with { IsClean = true, CleanEnd = End });
 
     private void WriteHeader(in VoteLogHeader header)
     {

@@ -82,6 +82,18 @@ internal sealed class VoteLogReader(IStorageFile file, VoteLogPosition start, lo
         return true;
     }
 
+    /// <summary>Whether a record continues the checksum of the next one, whose content may be broken.</summary>
+    public bool IsFollowedByRecord()
+    {
+        ulong header = BinaryPrimitives.ReadUInt64LittleEndian(Get(Position.Offset, VoteLogPosition.RecordHeaderBytes));
+        if ((uint)header == 0 || (uint)header > limit - Position.Offset - VoteLogPosition.RecordHeaderBytes)
+        {
+            return false;
+        }
+        Position = new(Position.Offset + VoteLogPosition.SizeOf((int)(uint)header), (uint)(header >> 32));
+        return MoveNext();
+    }
+
     /// <summary>A range of the file, valid until the next call.</summary>
     public ReadOnlySpan<byte> Get(long at, int bytes)
     {

@@ -1,3 +1,5 @@
+using BfsCore;
+
 namespace BfsTestKit;
 
 /// <summary>Options of a <see cref="ServiceTest"/>.</summary>
@@ -21,6 +23,11 @@ public sealed record ServiceTestOptions
     /// <summary>Clusters that are simulated, each with other faults.</summary>
     public int Seeds { get; init; } = 20;
 
-    /// <summary>The first of them: to see one again.</summary>
+    /// <summary>
+    /// The kind of those clusters. Crash-only ones have three or five replicas, which stop and lose files.
+    /// </summary>
+    public FaultModel Tolerates { get; init; }
+
+    /// <summary>The first cluster's seed: to see one again.</summary>
     public long FirstSeed { get; init; } = 1;
 }

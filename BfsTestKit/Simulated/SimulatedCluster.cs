@@ -9,7 +9,8 @@ internal static class SimulatedCluster
     public static void Run(Func<IService> create, Func<Random, byte[]> operation, ServiceTestOptions options, long seed)
     {
         var service = new ServiceUnderTest(create, operation, options.StateBytes);
-        using var simulation = new Simulation(seed, service, Adjust);
+        bool mayLie = options.Tolerates == FaultModel.Byzantine;
+        using var simulation = new Simulation(seed, service, drawn => Adjust(mayLie ? drawn : drawn.CrashOnly()));
         try
         {
             simulation.Run();
@@ -18,7 +19,8 @@ internal static class SimulatedCluster
         {
             string problem = e is SimulationException ? e.Message
                 : $"the service throws {e.GetType().Name}: {e.Message}";
-            throw new ServiceMistakeException($"in a cluster where replicas lie, crash and roll back: {problem} "
+            string faults = mayLie ? "lie, crash and roll back" : "crash and lose files";
+            throw new ServiceMistakeException($"in a cluster where replicas {faults}: {problem} "
                 + $"(ServiceTestOptions: FirstSeed = {seed}, Seeds = 1 shows it again)", e);
         }
     }

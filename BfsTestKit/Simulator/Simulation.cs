@@ -62,7 +62,7 @@ internal sealed class Simulation : ISimulation
         _suite = chooseSuite(Options);
         Config = Options.BuildConfig(_suite.StateBytes);
         SimulationException.Require(Config.FirstProblem() is null, Config.FirstProblem() ?? "");
-        Agreement = new AgreementChecker(Options.Replicas, Options.CheckpointPeriod);
+        Agreement = new AgreementChecker(Config);
         _statements = new StatementChecker(Agreement, Config);
         _votes = new VoteChecker(Config, Agreement.IsFaulty);
         _accusations = new AccusationChecker(Tally);

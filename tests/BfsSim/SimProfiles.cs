@@ -19,10 +19,12 @@ internal static class SimProfiles
         LateMountName = "late-mount", FullName = "full", ReplacedName = "replaced",
         RelabellerName = "relabeller", UndoneName = "undone", HopperName = "hopper", UpgradedName = "upgraded",
         NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined", MountsName = "mounts",
-        SlowLinksName = "slow-links", CrashOnlyName = "crash-only";
+        SlowLinksName = "slow-links", CrashOnlyName = "crash-only", CrashOnlyMixName = "crash-only-mix",
+        CrashOnlyReadsName = "crash-only-reads", CrashOnlyMountsName = "crash-only-mounts";
 
     /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
-    public static IEnumerable<string> Names => [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName];
+    public static IEnumerable<string> Names =>
+        [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName, CrashOnlyMountsName];
 
     /// <param name="profile">One of <see cref="Names"/>; null for the common mix.</param>
     internal static ISimulation Create(long seed, string? profile) => profile switch
@@ -31,6 +33,7 @@ internal static class SimProfiles
         SlowLinksName => new Combined.CombinedSimulation(seed, slowLinks: true),
         CrashOnlyName => new Combined.CombinedSimulation(seed, tolerates: FaultModel.Crashes),
         MountsName => new Mounts.MountSimulation(seed),
+        CrashOnlyMountsName => new Mounts.MountSimulation(seed, FaultModel.Crashes),
         _ => Simulate(seed, profile is null ? null : All[profile]),
     };
 
@@ -89,6 +92,9 @@ internal static class SimProfiles
                 Operations = 300,
             },
             [ReplacedName] = options => options.WithIntrusions() with { ReplacesMachines = true },
+            [CrashOnlyMixName] = options => options.CrashOnly(),
+            [CrashOnlyReadsName] = options => (options.Operations % 2 == 0 ? Leased(options)
+                : Returning(options) with { Replicas = options.Replicas, Operations = 500 }).CrashOnly(),
         };
 
     /// <summary>Small and fast, always with a liar, and views that change all the time.</summary>

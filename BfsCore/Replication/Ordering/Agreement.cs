@@ -82,6 +82,13 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         Advance(entry);
     }
 
+    /// <summary>Proposes or prepares a batch.</summary>
+    public void CastFirstVote(Ballot ballot, LogEntry entry, bool piggyback = true)
+    {
+        rule.NoteAccepted(entry);
+        core.Voter.Cast(ballot, entry, piggyback);
+    }
+
     /// <summary>Completes the certificates that an entry's votes allow.</summary>
     public void Advance(LogEntry entry) => rule.Advance(entry);
 
@@ -125,7 +132,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         {
             if (core.EntryInView(seq) is { PrePrepared: true } entry)
             {
-                core.Voter.Cast(Ballot.Prepare, entry, piggyback: false);
+                CastFirstVote(Ballot.Prepare, entry, piggyback: false);
                 if (entry.Prepared)
                 {
                     core.Voter.Cast(Ballot.Commit, entry, piggyback: false);
@@ -299,7 +306,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         (entry.PrePrepared, entry.PrePreparedMicros) = (true, core.NowMicros);
         IncompleteBatches--;
         awaitingKeys.AddFrom(entry);
-        core.Voter.Cast(Ballot.Prepare, entry);
+        CastFirstVote(Ballot.Prepare, entry);
         Advance(entry);
     }
 

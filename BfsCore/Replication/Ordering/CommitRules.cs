@@ -9,6 +9,9 @@ internal interface ICommitRule
     /// </summary>
     bool ProposalIsFinal { get; }
 
+    /// <summary>This replica has proposed or accepted a batch, perhaps before a restart.</summary>
+    void NoteAccepted(LogEntry entry);
+
     /// <summary>Completes the certificates that an entry's votes allow.</summary>
     void Advance(LogEntry entry);
 }
@@ -17,6 +20,10 @@ internal interface ICommitRule
 internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICommitRule
 {
     public bool ProposalIsFinal => false;
+
+    public void NoteAccepted(LogEntry entry)
+    {
+    }
 
     public void Advance(LogEntry entry)
     {
@@ -40,9 +47,21 @@ internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICom
 /// The two phases of Viewstamped Replication. A primary proposes one batch for a number, so that batch has committed
 /// once a quorum has accepted it: the primary and f backups. Nothing is tentative.
 /// </summary>
-internal sealed class TwoPhases(ReplicaCore core) : ICommitRule
+internal sealed class TwoPhases(ReplicaCore core, StateMachine machine) : ICommitRule
 {
     public bool ProposalIsFinal => true;
+
+    /// <summary>
+    /// Another replica may commit the batch on this vote and answer a read from it, so reads here wait for it too.
+    /// </summary>
+    public void NoteAccepted(LogEntry entry)
+    {
+        machine.NotePrepared(entry.Seq);
+        if (core.Mode.IsVoting && !core.Mode.IsReplaying)
+        {
+            core.Ports.Observer?.OnPrepared(core.Id, entry.View, entry.Seq, entry.Digest);
+        }
+    }
 
     public void Advance(LogEntry entry)
     {

@@ -70,6 +70,6 @@ internal sealed class DecidedBatches(ReplicaCore core, OldBatches oldBatches, Ba
         LogEntry entry = core.Log.GetOrAdd(seq, core.View.Current);
         batches.Restore(entry, digest);
         entry.PrePrepared = true;
-        core.Voter.Cast(Ballot.Prepare, entry, piggyback: false);
+        agreement.CastFirstVote(Ballot.Prepare, entry, piggyback: false);
     }
 }

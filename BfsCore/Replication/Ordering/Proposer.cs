@@ -218,7 +218,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         entry.SetPrePrepare(size, digest, timeNanos);
         (entry.Anew, entry.PrePrepared) = (flags == PrePrepareFlags.Anew, true);
         core.Outbox.Authenticate(message[..size], PrePrepare.HeaderBytes);
-        core.Voter.Cast(Ballot.Proposal, entry);
+        agreement.CastFirstVote(Ballot.Proposal, entry);
         agreement.Advance(entry);
     }
 }

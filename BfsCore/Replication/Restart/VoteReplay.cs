@@ -8,7 +8,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewChangeSets sets, OldBatches oldBatches,
     StableCertificates certificates, BatchReader batches, Proposer proposer, Reproposals reproposals,
-    ViewChangeStore store, IVoteHistory history, ViewExit exit)
+    ViewChangeStore store, IVoteHistory history, ViewExit exit, ICommitRule commitRule)
 {
     /// <summary>The votes of the current view, by number.</summary>
     private readonly SortedDictionary<long, Voted> _votes = [];
@@ -169,6 +169,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         entry.PrePrepared = true;
         entry.Prepared |= voted.Prepared;
         entry.Certificate = voted.Certificate;
+        commitRule.NoteAccepted(entry);
         if (!core.View.IsPrimary)
         {
             entry.Prepares.Add(core.Id, voted.Digest);

@@ -57,7 +57,7 @@ internal sealed class AccusationChecker(Tally tally)
         ReplicaTestimony?[] all = [.. honest];
         int[] witnesses = [.. Enumerable.Range(0, members.N), .. members.Clients.Select(client => client.Id.Value)];
         foreach (int framer in Enumerable.Range(first, members.N).Select(i => i % members.N)
-            .OrderBy(i => honest[i] is not null).Take(members.F))
+            .OrderBy(i => honest[i] is not null).Take(members.Quorums.Lying))
         {
             all[framer] = new ReplicaTestimony(
             [

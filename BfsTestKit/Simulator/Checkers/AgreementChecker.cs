@@ -10,11 +10,15 @@ namespace BfsSim.Checkers;
 /// committed batch prepared at f+1 replicas in one view, and no other prepares there in a later view. Batches executed
 /// at one number are equal (tentative ones within a view). Each replica executes and commits in sequence, except after
 /// a state transfer or rollback. Checkpoints of committed states are equal. The clients' histories, not this class,
-/// check the batches' contents.
+/// check the batches' contents. In a crash-only cluster a batch counts as prepared where it is accepted.
 /// </summary>
 internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
 {
     private readonly int _checkpointPeriod;
+    private readonly int _maxFaulty;
+
+    /// <summary>A crash-only view drops whatever follows a gap, so only an execution locks a batch in.</summary>
+    private readonly bool _quorumLocksIn;
     private readonly bool[] _faulty;
     private readonly SeqNum[] _executed;
     private readonly (SeqNum Seq, Digest Batch)[] _lastExecuted;
@@ -33,9 +37,11 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
     /// </summary>
     private readonly HashSet<(SeqNum, Digest)> _mayHaveSurvived = [];
 
-    public AgreementChecker(int replicas, int checkpointPeriod)
+    public AgreementChecker(ClusterConfig config)
     {
-        _checkpointPeriod = checkpointPeriod;
+        int replicas = config.N;
+        (_checkpointPeriod, _maxFaulty) = (config.CheckpointPeriod, config.F);
+        _quorumLocksIn = config.Tolerates == FaultModel.Byzantine;
         _faulty = new bool[replicas];
         _executed = new SeqNum[replicas];
         _lastExecuted = new (SeqNum, Digest)[replicas];
@@ -82,6 +88,9 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
         }
     }
 
+    /// <summary>The replica never runs again. It has not lied, so its votes still count.</summary>
+    public void MarkStopped(ReplicaId replica) => _faulty[replica.Value] = true;
+
     /// <summary>The replica has recovered (§4.3.2), and is checked again from its current state on.</summary>
     public void MarkCorrect(ReplicaId replica, ReplicaNode node)
     {
@@ -109,7 +118,7 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
     {
         foreach ((SeqNum seq, SortedDictionary<long, ulong> views) in _preparedAt)
         {
-            foreach ((long view, _) in views.Where(v => BitOperations.PopCount(v.Value) > MaxFaulty))
+            foreach ((long view, _) in views.Where(v => BitOperations.PopCount(v.Value) > _maxFaulty))
             {
                 _mayHaveSurvived.Add((seq, _prepared[(new View(view), seq)]));
             }
@@ -159,7 +168,10 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
             _preparedAt[seq] = views = [];
         }
         views[view.Value] = views.GetValueOrDefault(view.Value) | (1UL << replica.Value);
-        RequireLockedIn(seq);
+        if (_quorumLocksIn)
+        {
+            RequireLockedIn(seq);
+        }
     }
 
     /// <summary>
@@ -175,7 +187,7 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
             SimulationException.Require(locked is null || locked == batch,
                 $"in v{view} {seq} prepared as {batch}, though in an earlier view f+1 correct replicas prepared "
                 + $"{locked}");
-            locked = BitOperations.PopCount(who) > MaxFaulty ? batch : locked;
+            locked = BitOperations.PopCount(who) > _maxFaulty ? batch : locked;
         }
     }
 
@@ -183,12 +195,10 @@ internal sealed class AgreementChecker : IReplicaObserver, IRestartObserver
     {
         bool found = _preparedAt.TryGetValue(seq, out SortedDictionary<long, ulong>? views)
             && views.Any(v => _prepared[(new View(v.Key), seq)] == batch
-            && BitOperations.PopCount(v.Value) > MaxFaulty);
+            && BitOperations.PopCount(v.Value) > _maxFaulty);
         SimulationException.Require(found || IsAside(replica) || _mayHaveSurvived.Contains((seq, batch)),
             $"{replica} takes {seq} for committed as {batch}, which f+1 correct replicas prepared in no view");
     }
-
-    private int MaxFaulty => (_faulty.Length - 1) / 3;
 
     public void OnRolledBack(ReplicaId replica, SeqNum checkpoint)
     {

@@ -18,6 +18,9 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
     private readonly Dictionary<(int Replica, int Client, int Slot, ulong Timestamp), (SeqNum, Digest, View)>
         _asked = [];
 
+    /// <summary>Their replies have a verifier for a state, even if a garbled copy looked like a read.</summary>
+    private readonly HashSet<(int Client, int Slot, ulong Timestamp)> _ordered = [];
+
     /// <summary>The last sequence number of each NEW-VIEW that a replica sent or received.</summary>
     private readonly List<(int Replica, View View, SeqNum Last)> _newViews = [];
     private readonly List<(int Replica, SeqNum State, SeqNum Prepared, Digest Batch)> _before = [];
@@ -26,11 +29,18 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
     public void Heard(int replica, byte[] message)
     {
         NoteNewView(replica, message);
-        if (IsA(MessageTag.Request, message) && Request.TryParse(message, _format, out Request request)
-            && request.ReadOnly)
+        if (!IsA(MessageTag.Request, message) || !Request.TryParse(message, _format, out Request request))
+        {
+            return;
+        }
+        if (request.ReadOnly)
         {
             _asked.TryAdd((replica, request.Client.Value, request.Slot, request.Timestamp),
                 agreement.LastPrepared(new ReplicaId(replica)));
+        }
+        else
+        {
+            _ordered.Add((request.Client.Value, request.Slot, request.Timestamp));
         }
     }
 
@@ -65,7 +75,7 @@ internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig
             }
             answers.Add(new Answer(replica, reply.Digest, reply.View, reply.State,
                 (reply.Flags & ReplyFlags.Tentative) == 0));
-            if (reply.State.Value > 0
+            if (reply.State.Value > 0 && !_ordered.Contains(Question(reply))
                 && _asked.ContainsKey((replica, reply.Client.Value, reply.Slot, reply.Timestamp)))
             {
                 CheckRead(id, reply);

@@ -13,6 +13,11 @@ namespace BfsSim.Checkers;
 internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> isFaulty)
 {
     private readonly MessageFormat _format = config.Format;
+
+    /// <summary>The vote of which a quorum commits a batch, and which P reports.</summary>
+    private readonly MessageTag _binding =
+        config.Tolerates == FaultModel.Crashes ? MessageTag.Prepare : MessageTag.Commit;
+
     private readonly Dictionary<(int Replica, MessageTag Tag, View View, SeqNum Seq), Digest> _votes = [];
     private readonly Dictionary<(MessageTag Tag, View View, SeqNum Seq, Digest Batch), ulong> _voters = [];
     private readonly Dictionary<SeqNum, HashSet<View>> _viewsWithVotes = [];
@@ -70,9 +75,10 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
         bool found = !_committed.Add((seq, batch));
         foreach (View view in ViewsWithVotes(seq))
         {
-            // Its own may not have left it yet.
-            found |= _voters.TryGetValue((MessageTag.Commit, view, seq, batch), out ulong voters)
-                && BitOperations.PopCount(voters | Bit(replica)) >= config.Quorum - FaultyBut(null);
+            // Its own may not have left it yet, and the primary sends no PREPARE.
+            ulong unsent = Bit(replica) | (_binding == MessageTag.Prepare ? Bit(view.Primary(config.N)) : 0);
+            found |= _voters.TryGetValue((_binding, view, seq, batch), out ulong voters)
+                && BitOperations.PopCount(voters | unsent) >= config.Quorum - FaultyBut(null);
         }
         SimulationException.Require(found || !_countsVoters,
             $"{replica} takes {seq} for committed, for which no quorum voted in one view");
@@ -95,7 +101,7 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
         {
             ulong prepared = _voters.GetValueOrDefault((MessageTag.Prepare, view, seq, batch));
             SimulationException.Require(
-                BitOperations.PopCount(prepared) >= (2 * config.F) - FaultyBut(view.Primary(config.N)),
+                BitOperations.PopCount(prepared) >= config.Quorum - 1 - FaultyBut(view.Primary(config.N)),
                 $"{id} says that {seq} prepared in {view}, for which no quorum voted there");
         }
     }
@@ -111,13 +117,14 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
         for (SeqNum seq = message.StableCheckpoint.Next; seq <= message.StableCheckpoint + config.LogSize;
             seq = seq.Next)
         {
-            if (LastVote(id, MessageTag.Commit, seq, message.View) is { } prepared)
+            if (LastVote(id, _binding, seq, message.View) is { } prepared)
             {
                 SimulationException.Require(
                     HasPrepared(message, seq, prepared) || IsSuperseded(id, seq, prepared, message.View),
                     $"{id} leaves for {message.View} and does not say that {seq} prepared in {prepared}");
             }
-            if (!_format.Signed && LastVote(id, MessageTag.Prepare, seq, message.View) is { } prePrepared)
+            if (!_format.Signed && _binding == MessageTag.Commit
+                && LastVote(id, MessageTag.Prepare, seq, message.View) is { } prePrepared)
             {
                 SimulationException.Require(HasPrePrepared(message, seq, prePrepared),
                     $"{id} leaves for {message.View} and does not say that {seq} pre-prepared in {prePrepared}");
@@ -130,7 +137,7 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
     /// </summary>
     private bool IsSuperseded(ReplicaId id, SeqNum seq, View prepared, View before)
     {
-        Digest batch = _votes[(id.Value, MessageTag.Commit, prepared, seq)];
+        Digest batch = _votes[(id.Value, _binding, prepared, seq)];
         return _committed.Any(other => other.Seq == seq && other.Batch != batch)
             || _newViews.Any(known => known.Replica == id.Value && known.View > prepared && known.View < before
                 && BeginsWithout(known.Message, seq, batch));
@@ -181,9 +188,9 @@ internal sealed class VoteChecker(ClusterConfig config, Func<ReplicaId, bool> is
         }
     }
 
-    /// <summary>How many are faulty, apart from one.</summary>
-    private int FaultyBut(ReplicaId? one) =>
-        Enumerable.Range(0, config.N).Count(i => isFaulty(new ReplicaId(i)) && i != one?.Value);
+    /// <summary>How many may lie, apart from one.</summary>
+    private int FaultyBut(ReplicaId? one) => config.Tolerates == FaultModel.Crashes ? 0
+        : Enumerable.Range(0, config.N).Count(i => isFaulty(new ReplicaId(i)) && i != one?.Value);
 
     private static ulong Bit(ReplicaId id) => 1UL << id.Value;
 }

@@ -76,6 +76,8 @@ internal sealed class WitnessChecker
             {
                 SpaceLimit = next.SpaceLimit,
                 Version = next.Version,
+                ClockNanos = next.ClockNanos,
+                ElapsedNanos = next.ElapsedNanos,
             }, next.Operation, _result);
             if (ordered.TryGetValue(Key(next.Operation), out HistoryEntry? entry))
             {

@@ -177,6 +177,15 @@ internal sealed record SimOptions
         KeyRefreshMillis = KeyRefreshMillis,
     };
 
+    /// <summary>These options with the same f on 2f+1 replicas, none of which lies.</summary>
+    public SimOptions CrashOnly() => this with
+    {
+        Tolerates = FaultModel.Crashes,
+        Replicas = Replicas - ((Replicas - 1) / 3),
+        Liars = null,
+        Intrusions = 0,
+    };
+
     /// <summary>These options with replicas that are compromised and recover, one at a time.</summary>
     public SimOptions WithIntrusions() => this with
     {

@@ -20,6 +20,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
     private readonly List<ReplicaNode> _copies = [];
     private readonly List<FaultyReplica> _liars = [];
     private readonly bool[] _isLeftAlone = new bool[options.Replicas];
+    private readonly bool[] _hasStopped = new bool[options.Replicas];
     private readonly Administrator? _administrator =
         options.ReplacesMachines ? new Administrator(config, replicas, events, network) : null;
     private Intruder? _intruder;
@@ -106,7 +107,8 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
             // Favour the first primary, since only primaries can lie about the order.
             int replica = i == 0 && random.PerMille(400) ? 0 : candidates[random.Below(candidates.Count)];
             candidates.Remove(replica);
-            if (random.PerMille(150))
+            bool mayLie = config.Tolerates == FaultModel.Byzantine;
+            if (random.PerMille(mayLie ? 150 : 400))
             {
                 // It stays correct, but may lose data, so it counts as one of the f faulty replicas.
                 bool decays = random.PerMille(500);
@@ -123,11 +125,34 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
                             node.Disk.LoseImage();
                         }
                     }));
-                continue;
             }
-            agreement.MarkFaulty(new ReplicaId(replica));
-            DrawFault(replica);
+            else if (mayLie)
+            {
+                agreement.MarkFaulty(new ReplicaId(replica));
+                DrawFault(replica);
+            }
+            else
+            {
+                DrawCrash(replica);
+            }
         }
+    }
+
+    /// <summary>The replica is correct until it stops, and also after it has lost its disk.</summary>
+    private void DrawCrash(int replica)
+    {
+        if (random.PerMille(400))
+        {
+            At(random.Below(options.HealMicros), "restart without files",
+                () => StopThenStart(replica, node => node.Disk.LoseAll()));
+            return;
+        }
+        At(random.Below(options.HealMicros), "faulty: stops", () =>
+        {
+            _hasStopped[replica] = true;
+            agreement.MarkStopped(new ReplicaId(replica));
+            replicas[replica].Crash();
+        });
     }
 
     private void DrawFault(int replica)
@@ -328,7 +353,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
             node.Crash();
             events.After(random.Below(LongestRebootMicros), () =>
             {
-                if (node.Crashed)
+                if (node.Crashed && !_hasStopped[replica])
                 {
                     node.Restart(recover: true);
                 }
@@ -348,7 +373,7 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
         damage(node);
         events.After(random.Below(LongestOutageMicros), () =>
         {
-            if (node.Crashed)
+            if (node.Crashed && !_hasStopped[replica])
             {
                 node.Restart();
             }

@@ -153,6 +153,23 @@ internal sealed class ReplicaDisk
         }
     });
 
+    /// <summary>A bit flips in one of the log's records.</summary>
+    public void DamageLog(SimRandom random)
+    {
+        SimProcess process = StartProcess();
+        WasTamperedWith = true;
+        foreach (string name in (string[])["votes.0", "votes.1"])
+        {
+            using VoteLogPart part = VoteLogPart.Open(process, Path.Combine(Directory, name), reserve: 0);
+            part.FindEnd();
+            if (part.Bytes > 0)
+            {
+                _files.Find(name)!.Flip(VoteLogPosition.FirstOffset + random.Below(part.Bytes), 4);
+            }
+        }
+        process.End();
+    }
+
     /// <summary>Corrupts many pages of the image, and in half of the cases updates the digests to match.</summary>
     public void Corrupt(SimRandom random)
     {

@@ -17,7 +17,7 @@ internal sealed class CombinedSimulation : ISimulation
     /// <summary>How long an operator waits where no progress is promised.</summary>
     private const long OperatorMicros = 1_500_000;
     private const long PollMicros = 50_000;
-    private const long ChainStream = 1, SnapshotStream = 2;
+    private const long ChainStream = 1, SnapshotStream = 2, DamageStream = 3;
 
     private readonly long _seed;
     private readonly SimRandom _random;
@@ -90,6 +90,10 @@ internal sealed class CombinedSimulation : ISimulation
         _nemesis.Begin();
         _chainNemesis.Begin();
         _snapshotNemesis.Begin();
+        if (_isCrashOnly)
+        {
+            new DamageNemesis(_world, _fleet, _nemesis, SimRandom.For(_seed, DamageStream)).Begin();
+        }
         _world.SlowLinks?.Schedule(_random.Fork());
         _world.Run(_world.Options.HealMicros);
         _nemesis.End();

@@ -24,6 +24,9 @@ internal enum Flaws
     /// <summary>Its disk is or was full, and its image is out of date.</summary>
     Unsaved = 64,
     WrongClock = 128,
+
+    /// <summary>Its files were damaged, which it may notice only when it reads them.</summary>
+    Damaged = 256,
 }
 
 /// <summary>A replica's machine: its process, and what the faults so far have left of it.</summary>

@@ -1,3 +1,4 @@
+using BfsCore;
 using BfsSim.Mounts.Kernel;
 
 namespace BfsSim.Mounts;
@@ -24,10 +25,15 @@ internal sealed class MountSimulation : ISimulation
     private readonly MountNode[] _mounts;
     private readonly List<RandomProgram> _programs = [];
 
-    public MountSimulation(long seed)
+    public MountSimulation(long seed, FaultModel tolerates = FaultModel.Byzantine)
     {
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
         var scenario = MountScenario.Draw(seed, _random.Fork());
+        if (tolerates == FaultModel.Crashes)
+        {
+            int replicas = _random.Choose(3, 3, 5);
+            scenario = scenario with { Cluster = scenario.Cluster.CrashOnly() with { Replicas = replicas } };
+        }
         _tree = new SharedTree(scenario, _events, _random.Fork());
         _snapshots = new SnapshotChecks(_tree);
         _cluster = new MountCluster(scenario.Cluster, scenario.DriveMegabytes << 20, scenario.Mounts,

@@ -13,6 +13,8 @@ internal static class CrashOnlyMutants
             ">= quorums.SufficientDisks", ">= quorums.Weak"),
         new("crash-accepted", "a VIEW-CHANGE names what its sender has accepted", Source,
             Engine("ViewChange/AcceptedHistory"), "binds: true", "binds: false"),
+        new("crash-damaged-log", "a replica whose log is damaged is blank", Source, "BfsCore/Host/ReplicaStorage.cs",
+            "_votes!.HasLostRecords && !_toleratesLiars", "_votes!.HasLostRecords && _toleratesLiars"),
     ];
 
     private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";

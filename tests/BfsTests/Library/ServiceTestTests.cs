@@ -21,7 +21,18 @@ public sealed class ServiceTestTests
     public void A_right_service_passes() => ServiceTest.Run(() => new Accounts(), Accounts.Draw, s_options);
 
     [Fact]
-    public void So_does_one_of_the_simulator() => ServiceTest.Run(() => new KeyValueService(),
+    public void Crash_only_clusters_pass_a_right_service_and_notice_state_outside_the_region()
+    {
+        ServiceTestOptions options = s_options with { Tolerates = FaultModel.Crashes, Operations = 0 };
+        ServiceTest.Run(() => new Accounts(), Accounts.Draw, options);
+
+        ServiceMistakeException mistake = Assert.Throws<ServiceMistakeException>(
+            () => ServiceTest.Run(() => new WithField(), Accounts.Draw, options with { Seeds = 20 }));
+        Assert.Contains("crash and lose files", mistake.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_simulators_service_passes() => ServiceTest.Run(() => new KeyValueService(),
         random => [(byte)"gpa"[random.Next(3)], 1, (byte)random.Next(5), .. new byte[random.Next(10)]],
         s_options with { IsRefusal = result => result.Span[0] == KeyValueService.Refused });
 

@@ -33,6 +33,31 @@ public sealed class ViewstampedTests
         Assert.Equal(0, cluster.Observer.TentativeExecutions);
     }
 
+    /// <summary>Else it and a lagging backup could undo a read that has shown the batch, if a value recurs.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_primary_answers_no_read_from_before_a_batch_that_a_backup_may_have_committed(bool restarts)
+    {
+        using InMemoryCluster cluster = NewCluster();
+        AddUpTo(cluster, 1);
+        cluster.Filter = (to, from, _) => to != 0 || from >= cluster.Config.N;
+        SeqNum before = cluster.Replicas[0].LastExecuted;
+        Assert.Equal(2, Count(cluster, s_add));
+        if (restarts)
+        {
+            cluster.Restart(0);
+        }
+        Assert.Equal(before, cluster.Replicas[0].LastExecuted);
+
+        // So that it is asked.
+        cluster.Ended.Add(2);
+        Assert.True(cluster.Clients[0].TryInvoke(s_read, RequestKind.ReadOnly, tag: 100));
+        cluster.Pass(Second);
+
+        Assert.Equal(0, cluster.Replicas[0].Counters.ReadOnlyExecuted);
+    }
+
     [Fact]
     public void A_durable_operation_survives_on_one_disk_of_a_majority()
     {
@@ -151,13 +176,27 @@ public sealed class ViewstampedTests
     public void Fixed_seeds_on_three_and_five_replicas_violate_nothing()
     {
         var total = new Tally();
-        for (long seed = 1; seed <= 8; seed++)
+        // 88 restores a symbolic link whose mode was changed.
+        for (long seed = 84; seed <= 91; seed++)
         {
             using ISimulation simulation = SimProfiles.Create(seed, SimProfiles.CrashOnlyName);
             total.Add(simulation.Run().Tally);
         }
         Assert.All((string[])["replicas: 3", "replicas: 5", "nemesis: PartialPowerFailure"],
             name => Assert.True(total[name] > 0, $"no seed had {name}"));
+    }
+
+    [Theory]
+    [Trait("Category", "Slow")]
+    [InlineData(1, SimProfiles.CrashOnlyMixName)]
+    [InlineData(9, SimProfiles.CrashOnlyMixName)]
+    [InlineData(14, SimProfiles.CrashOnlyMixName)]
+    [InlineData(1, SimProfiles.CrashOnlyReadsName)]
+    [InlineData(2, SimProfiles.CrashOnlyMountsName)]
+    public void Reads_leases_and_mounts_keep_their_guarantees(long seed, string profile)
+    {
+        using ISimulation simulation = SimProfiles.Create(seed, profile);
+        Assert.True(simulation.Run().Operations > 0);
     }
 
     private static InMemoryCluster NewCluster(int n = 3, Durability durability = Durability.Disk,

@@ -42,6 +42,31 @@ public sealed class VoteLogFileTests : IDisposable
         Assert.Equal("one a longer one three", Reopened());
     }
 
+    /// <summary>Without a clean stop, the last record may be that of a process that was killed.</summary>
+    [Theory]
+    [InlineData(true, 0, true)]
+    [InlineData(true, 2, true)]
+    [InlineData(false, 1, true)]
+    [InlineData(false, 2, false)]
+    [InlineData(true, 4, false)]
+    public void A_damaged_record_is_told_from_the_end_of_the_log(bool stopsCleanly, int damaged, bool isNoticed)
+    {
+        using (VoteLogFile log = VoteLogFile.Open(_directory))
+        {
+            Append(log, "one", "two", "three");
+            log.Sync(stopsCleanly);
+        }
+        using (FileStream file = File.OpenWrite(Path.Combine(_directory, "votes.0")))
+        {
+            file.Position = VoteLogPosition.FirstOffset + (damaged * VoteLogPosition.SizeOf(3))
+                + VoteLogPosition.RecordHeaderBytes;
+            file.WriteByte(0xff);
+        }
+
+        using VoteLogFile reopened = VoteLogFile.Open(_directory);
+        Assert.Equal(isNoticed, reopened.HasLostRecords);
+    }
+
     [Fact]
     public void Zeros_that_are_written_ahead_of_small_syncs_harm_no_record()
     {

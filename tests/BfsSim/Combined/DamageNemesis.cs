@@ -1,0 +1,33 @@
+namespace BfsSim.Combined;
+
+/// <summary>
+/// Damages the files of a crash-only replica, which then counts among the f. In a Byzantine cluster a liar covers that.
+/// </summary>
+internal sealed class DamageNemesis(World world, Fleet fleet, Nemesis nemesis, SimRandom random)
+{
+    public void Begin()
+    {
+        if (random.PerMille(400))
+        {
+            nemesis.Attempt(random.Below(world.Options.HealMicros), Damage);
+        }
+    }
+
+    private bool Damage()
+    {
+        if (nemesis.Victim(m => m.IsUp && m.Flaws == Flaws.None) is not { } victim)
+        {
+            return false;
+        }
+        (string what, Action damage) = random.Choose<(string, Action)>(
+            ("bad sectors in an image", () => victim.Node.Disk.Decay(random)),
+            ("a lost image", victim.Node.Disk.LoseImage),
+            ("a flipped bit in a log", () => victim.Node.Disk.DamageLog(random)));
+        world.Note($"replica {victim.Address} has {what}");
+        world.Tally.Add($"damage: {what}");
+        fleet.Restart(victim, cleanly: true);
+        (victim.Flaws, victim.MustReplay) = (Flaws.Damaged, default);
+        damage();
+        return true;
+    }
+}
