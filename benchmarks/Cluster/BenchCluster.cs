@@ -35,7 +35,8 @@ internal sealed class BenchCluster : IDisposable
     /// to.</param>
     public BenchCluster(ClusterMode mode, int clients, int replicas = 4, long? stateBytes = null, bool probe = false,
         bool echo = false, bool hosted = false, Growth? content = null,
-        Func<ClusterConfig, ClusterConfig>? change = null, Attack? attack = null)
+        Func<ClusterConfig, ClusterConfig>? change = null, Attack? attack = null,
+        FaultModel tolerates = FaultModel.Byzantine)
     {
         (_probe, _attack) = (probe, attack);
         _service = echo ? EchoServer.Name : hosted ? HostedServer.Name : attack is not null ? SharedService.Name
@@ -43,7 +44,7 @@ internal sealed class BenchCluster : IDisposable
         Directory = new ClusterDirectory(_scratch.In("cluster"));
         try
         {
-            Config = Found(mode, clients, replicas, stateBytes ?? content?.DriveBytes ?? 1 << 20, change);
+            Config = Found(mode, tolerates, clients, replicas, stateBytes ?? content?.DriveBytes ?? 1 << 20, change);
             if (content is not null)
             {
                 GrownState.Make(Directory, Config, content.Value);
@@ -66,13 +67,14 @@ internal sealed class BenchCluster : IDisposable
     public ClusterDirectory Directory { get; }
     public ClusterConfig Config { get; }
 
-    private ClusterConfig Found(ClusterMode mode, int clients, int replicas, long stateBytes,
+    private ClusterConfig Found(ClusterMode mode, FaultModel tolerates, int clients, int replicas, long stateBytes,
         Func<ClusterConfig, ClusterConfig>? change)
     {
         replicas = mode == ClusterMode.NoRep ? 1 : replicas;
         ClusterConfig config = ClusterFounder.Create(Directory, new ClusterPlan
         {
             Mode = mode,
+            Tolerates = tolerates,
             Replicas = replicas,
             BasePort = FreePorts.Find(replicas),
             Clients = clients,

@@ -89,6 +89,9 @@ internal static class BenchmarkCatalog
             BenchmarkOptions.None, SnapshotBenchmark.Parts),
         new("protocols", "What fault tolerance costs: BFT beside a replicated register, Paxos, CASD and Zyzzyva",
             BenchmarkOptions.None, [ProtocolBenchmark.Count, ProtocolBenchmark.Time]) { Print = ProtocolReport.Print },
+        new("crashes", "Three crash-only replicas against four Byzantine ones, with and without flushes",
+            BenchmarkOptions.Copies | BenchmarkOptions.Scale,
+            [CrashOnlyBenchmark.NullOperation, CrashOnlyBenchmark.Files]) { Print = CrashOnlyBenchmark.Print },
     ];
 
     public static int Copies(BenchmarkSize size) =>

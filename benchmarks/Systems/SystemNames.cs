@@ -13,6 +13,13 @@ internal static class SystemNames
 
     /// <summary>Another build of BFS.</summary>
     public const string BfsEarlier = "BFS-earlier";
+
+    /// <summary>BFS on three replicas that only crash.</summary>
+    public const string CrashOnly = "crash-only";
+
+    /// <summary>These two have "durability": "memory".</summary>
+    public const string BfsMemory = "BFS-memory", CrashOnlyMemory = "crash-only-memory";
+
     public const string BfsPr = "BFS-PR";
     public const string BfsPk = "BFS-PK";
     public const string NoRep = "NO-REP";
@@ -33,8 +40,8 @@ internal static class SystemNames
 
     private static readonly string[] Order =
     [
-        Bfs, BfsEarlier, BfsLoopback, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep, Floor, SealedFloor, Local, PassThrough,
-        GlusterFs, MooseFs, CephFs,
+        Bfs, CrashOnly, BfsMemory, CrashOnlyMemory, BfsEarlier, BfsLoopback, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep,
+        Floor, SealedFloor, Local, PassThrough, GlusterFs, MooseFs, CephFs,
     ];
 
     /// <summary>The place of a system among others in tables and plots.</summary>

@@ -23,6 +23,7 @@ internal sealed record Protocol(string Name, int Replicas, int Liars, Func<NodeC
         // Each proposer has decrees of its own, so that they do not compete.
         new("Paxos", 3, 0, c => new Acceptor(c), c => new Proposer(c, firstDecree: (long)c.Self << 40)),
         new("Multi-Paxos", 3, 0, c => new MultiPaxosReplica(c), c => new MultiPaxosClient(c)),
+        Product(SystemNames.CrashOnly, ClusterMode.Bft, replicas: 3, liars: 0) with { Tolerates = FaultModel.Crashes },
         Casd("CASD-omission", FaultClass.Omission),
         Casd("CASD-timing", FaultClass.Timing),
         Casd("CASD-Byzantine", FaultClass.Byzantine),
@@ -33,6 +34,9 @@ internal sealed record Protocol(string Name, int Replicas, int Liars, Func<NodeC
 
     /// <summary>The mode of the product's engine; null for the protocols that exist only here.</summary>
     public ClusterMode? Mode { get; private init; }
+
+    /// <summary>For the product's engine.</summary>
+    public FaultModel Tolerates { get; private init; }
 
     public static Protocol Named(string name) => All.FirstOrDefault(protocol => protocol.Name == name)
         ?? throw new BenchException($"there is no protocol '{name}'") { ExitCode = 2 };

@@ -26,8 +26,8 @@ internal static class ProtocolBenchmark
     public static void Time(BenchmarkSettings settings, Results results)
     {
         results.Note($"Latency is that of one client, and throughput that of {ManyClients}, with null operations.");
-        results.Note("Only BFT and BFT-PK batch requests and keep a log on disk. Zyzzyva, CASD-Byzantine and BFT-PK "
-            + "sign their messages.");
+        results.Note("Only crash-only, BFT and BFT-PK batch requests and keep a log on disk. Zyzzyva, CASD-Byzantine "
+            + "and BFT-PK sign their messages.");
         results.Note($"CASD assumes delays below {UdpNode.Timing.MaxDelayMicros / 1000} ms and clocks within "
             + $"{UdpNode.Timing.MaxSkewMicros / 1000} ms, and its latency follows from that.");
         int runs = settings.Runs ?? (settings.Quick ? 3 : 5);

@@ -16,7 +16,7 @@ internal sealed class ProtocolCluster : IDisposable
     {
         if (protocol.Mode is { } mode)
         {
-            var cluster = new BenchCluster(mode, clients, protocol.Replicas);
+            var cluster = new BenchCluster(mode, clients, protocol.Replicas, tolerates: protocol.Tolerates);
             (_owned, Directory) = (cluster, cluster.Directory);
             return;
         }

@@ -52,6 +52,7 @@ internal sealed class ProtocolSimulation : IDisposable
             Replicas = members.Replicas,
             Clients = members.Clients,
             Mode = protocol.Mode ?? default,
+            Tolerates = protocol.Tolerates,
             ServiceStateBytes = StateBytes,
             SlotsPerClient = 1,
             KeyRefreshMillis = 0,
