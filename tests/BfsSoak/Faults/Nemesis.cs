@@ -78,7 +78,7 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         List<(Injection, ActiveFault)> active = [];
         foreach (Injection injection in episode.Injections)
         {
-            if (injection.Fault == Fault.Power && episode.Forgetful.Length > cluster.Shape.F)
+            if (injection.Fault == Fault.Power && MayRollBack(episode))
             {
                 run.History.Add("soak", Step.Rollback);
             }
@@ -96,6 +96,10 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         }
         return active;
     }
+
+    /// <summary>Crash-only replicas do not wait long for those that remember, if enough have their disks.</summary>
+    private bool MayRollBack(Episode episode) => cluster.Shape.F < (cluster.Shape.IsCrashOnly
+        ? episode.Injections.SelectMany(i => i.Impaired).Distinct().Count() : episode.Forgetful.Length);
 
     /// <summary>Kills the primary, restarts it when it has been replaced, and measures what clients notice.</summary>
     private ActiveFault KillPrimary()
@@ -126,7 +130,8 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         IEnumerable<int> apart = episode.Injections
             .Where(i => i.Fault.ErasesVotes() || i.Fault is Fault.Stop or Fault.Second or Fault.Rescue)
             .SelectMany(i => i.Targets);
-        if (episode.Forgetful.Length > cluster.Shape.F && unpowered.Except(apart).Count() < cluster.Shape.Quorum)
+        if (!cluster.Shape.IsCrashOnly && episode.Forgetful.Length > cluster.Shape.F
+            && unpowered.Except(apart).Count() < cluster.Shape.Quorum)
         {
             VoteIfStuck(unpowered, repaired);
         }

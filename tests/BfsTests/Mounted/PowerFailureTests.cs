@@ -93,9 +93,24 @@ public sealed class PowerFailureTests : IDisposable
     }
 
     [Fact]
+    public void Crash_only_replicas_need_no_operator_however_many_lost_their_power()
+    {
+        Assert.SkipUnless(TestedCluster.IsCrashOnly, "Byzantine replicas may need one; see BFS_TEST_CRASH_ONLY");
+        string drive = _cluster.Start("--size", "256M").Mount();
+        for (int count = 1; count <= TestedCluster.N; count++)
+        {
+            _cluster.Work(drive, $"seq {count}000 > numbers; sync numbers");
+            FailPower(TestedCluster.All[..count]);
+            _cluster.Bfs("cluster", "start").Succeeded();
+            _cluster.Bfs("status", "--wait", "120").Succeeded();
+            _cluster.Work(drive, $"dd if=numbers iflag=direct status=none | cmp - <(seq {count}000)");
+        }
+    }
+
+    [Fact]
     public void When_two_of_four_lost_their_power_an_operator_has_one_of_them_vote()
     {
-        string drive = _cluster.Start("--size", "256M").Mount();
+        string drive = _cluster.Start("--size", "256M", "--tolerate", "byzantine").Mount();
         _cluster.Work(drive, "seq 1000 > numbers; sync numbers");
         FailPower(2, 3);
         _cluster.Bfs("replica", "start", "2").Succeeded();
