@@ -86,6 +86,7 @@ internal static class FileBenchmark
                 foreach (IFileWorkload workload in workloads)
                 {
                     Measure(workload, [.. roots.Where(r => TakesPart(r.System, workload, run))], results, onDone);
+                    results.Keep();
                 }
                 Array.ForEach(systems, s => s.Report(results));
             });

@@ -91,7 +91,11 @@ internal static class BenchmarkCatalog
             BenchmarkOptions.None, [ProtocolBenchmark.Count, ProtocolBenchmark.Time]) { Print = ProtocolReport.Print },
         new("crashes", "Three crash-only replicas against four Byzantine ones, with and without flushes",
             BenchmarkOptions.Copies | BenchmarkOptions.Scale,
-            [CrashOnlyBenchmark.NullOperation, CrashOnlyBenchmark.Files]) { Print = CrashOnlyBenchmark.Print },
+            [CrashOnlyBenchmark.NullOperation, CrashOnlyBenchmark.Files])
+        {
+            Print = CrashOnlyBenchmark.Print,
+            PartNames = CrashOnlyBenchmark.PartNames,
+        },
     ];
 
     public static int Copies(BenchmarkSize size) =>

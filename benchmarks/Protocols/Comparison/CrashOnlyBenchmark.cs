@@ -13,6 +13,7 @@ internal static class CrashOnlyBenchmark
     private const int QuickFileMegabytes = 128;
     private const int FileMegabytes = 512;
     private const int SyncedFileCount = 200;
+    private const string NullPart = "null";
 
     private static readonly Variant[] s_variants =
     [
@@ -29,10 +30,18 @@ internal static class CrashOnlyBenchmark
         ("crash-only: disk / memory", SystemNames.CrashOnly, SystemNames.CrashOnlyMemory),
     ];
 
+    public static IReadOnlyList<string> PartNames =>
+        [NullPart, .. Workloads(new BenchmarkSettings()).Select(workload => workload.Name)];
+
     public static void NullOperation(BenchmarkSettings settings, Results results)
     {
-        int runs = settings.Runs ?? (settings.Quick ? 6 : 10);
-        TimeSpan compile = TimeSpan.FromSeconds(settings.Quick ? 3 : 5), measured = TimeSpan.FromSeconds(0.4);
+        if (!settings.Includes(NullPart))
+        {
+            return;
+        }
+        // Many short turns, so that all clusters meet the same drift.
+        int runs = settings.Quick ? 20 : 60;
+        TimeSpan compile = TimeSpan.FromSeconds(settings.Quick ? 4 : 5), measured = TimeSpan.FromSeconds(0.1);
         byte[] operation = NullService.Operation(0, 0, readOnly: false);
         List<BenchCluster> clusters = [];
         List<(string System, Load Load)> loads = [];
@@ -52,8 +61,9 @@ internal static class CrashOnlyBenchmark
                 {
                     foreach ((string system, Load load) in loads)
                     {
-                        results.Add("null-operation", system, "us",
-                            load.Run(operation, readOnly: false, measured / 3, measured).MedianLatencyMicros);
+                        LoadResult result = load.Run(operation, readOnly: false, measured / 3, measured);
+                        results.Add("null-operation", system, "us", result.MedianLatencyMicros);
+                        results.Add("null-operation-cpu", system, "us", result.ServerCpuMicrosPerOperation.Sum());
                         onDone(system);
                     }
                 }
@@ -67,12 +77,7 @@ internal static class CrashOnlyBenchmark
     }
 
     public static void Files(BenchmarkSettings settings, Results results) => FileBenchmark.Run("file systems",
-        [
-            new AndrewBenchmark("andrew", settings.Copies ?? BenchmarkCatalog.Copies(settings.Size)),
-            new PostMarkProgram(new PostMarkSize(settings.Scale ?? BenchmarkCatalog.Scale(settings.Size))),
-            new SyncedFiles(SyncedFileCount),
-            new SequentialFiles("sequential", settings.Quick ? QuickFileMegabytes : FileMegabytes, once: false),
-        ],
+        [.. Workloads(settings).Where(workload => settings.Includes(workload.Name))],
         settings.Runs ?? (settings.Quick ? 1 : 2), settings, results,
         [.. s_variants.Select(v => new BfsDrive(v.Name, ["--tolerate", v.Option], v.Configure))]);
 
@@ -90,6 +95,14 @@ internal static class CrashOnlyBenchmark
         }
         console.Write(table);
     }
+
+    private static IFileWorkload[] Workloads(BenchmarkSettings settings) =>
+    [
+        new PostMarkProgram(new PostMarkSize(settings.Scale ?? BenchmarkCatalog.Scale(settings.Size))),
+        new SyncedFiles(SyncedFileCount),
+        new LargeFileRates(settings.Quick ? QuickFileMegabytes : FileMegabytes),
+        new AndrewBenchmark("andrew", settings.Copies ?? BenchmarkCatalog.Copies(settings.Size)),
+    ];
 
     private sealed record Variant(string Name, FaultModel Faults, Durability Durability)
     {
