@@ -122,7 +122,8 @@ public sealed class DamagedFilesTests : IDisposable
         File.WriteAllText(_cluster.Files.ReplicaKey(new ReplicaId(Victim)), "not a key");
         CommandResult start = _cluster.Bfs("cluster", "start", "--for-mount").Succeeded();
         Assert.Contains($"replica {Victim} did not start", start.Error, StringComparison.Ordinal);
-        Assert.Contains("started replicas 0, 1, 3", start.Output, StringComparison.Ordinal);
+        Assert.Contains($"started replicas {string.Join(", ", TestedCluster.All.Except([Victim]))};", start.Output,
+            StringComparison.Ordinal);
     }
 
     [Fact]
