@@ -1,5 +1,4 @@
-using System.Net;
-using System.Net.Sockets;
+using System.Net.NetworkInformation;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
@@ -20,6 +19,7 @@ internal sealed partial class Cluster : IDisposable
     /// <summary>For replicas that move. The NAT routers forward these ports too.</summary>
     private const int FirstSparePort = 7010;
     private const int SparePorts = 90;
+    private const int FirstLoopbackPort = 27_000;
 
     private readonly Run _run;
     private readonly Equipment _equipment;
@@ -254,10 +254,12 @@ internal sealed partial class Cluster : IDisposable
 
     public void Dispose() => _watcher?.Dispose();
 
-    private static int FreePort()
+    /// <summary>Below the ephemeral range, from which the kernel could give it to any socket meanwhile.</summary>
+    private int FreePort()
     {
-        using var socket = new UdpClient(new IPEndPoint(IPAddress.Loopback, 0));
-        return ((IPEndPoint)socket.Client.LocalEndPoint!).Port;
+        HashSet<int> used = [.. IPGlobalProperties.GetIPGlobalProperties().GetActiveUdpListeners().Select(l => l.Port)];
+        int first = FirstLoopbackPort + (Environment.ProcessId % 50 * 100) + (_portsUsed++ % SparePorts);
+        return Enumerable.Range(first, SparePorts).First(port => !used.Contains(port));
     }
 
     private string[] PlaceOf(Replica replica) =>

@@ -18,8 +18,8 @@ public sealed class ChannelTests
         private readonly Socket _beforeA = NewSocket();
         private readonly Socket _beforeB = NewSocket();
         private readonly Random _random = new(1);
-        private readonly int _portA = FreePort();
-        private readonly int _portB = FreePort();
+        private readonly int _portA = LoopbackPeers.FreePort();
+        private readonly int _portB = LoopbackPeers.FreePort();
 
         public Pair(Encryption encryption = Encryption.Always, bool isOldB = false)
         {
@@ -99,12 +99,6 @@ public sealed class ChannelTests
         }
 
         private static int PortOf(Socket socket) => ((IPEndPoint)socket.LocalEndPoint!).Port;
-
-        private static int FreePort()
-        {
-            using Socket socket = NewSocket();
-            return PortOf(socket);
-        }
     }
 
     private sealed class Inbox(List<byte[]> messages) : IMessageHandler

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using BfsBench;
 using BfsCore;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
@@ -34,11 +35,7 @@ internal sealed class LoopbackPeers : IDisposable
 
     public static int PortOf(Socket socket) => ((IPEndPoint)socket.LocalEndPoint!).Port;
 
-    public static int FreePort()
-    {
-        using Socket socket = Bind();
-        return PortOf(socket);
-    }
+    public static int FreePort() => FreePorts.Find(1);
 
     private int HoldPort()
     {

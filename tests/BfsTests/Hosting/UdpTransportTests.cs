@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using BfsBench;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
@@ -13,18 +14,13 @@ public sealed class UdpTransportTests
     private static ClusterConfig Config(int datagramBytes = 65_507)
     {
         using InMemoryCluster cluster = new();
-        int port = FreePorts();
+        int port = FreePorts.Find(cluster.Config.N);
         return cluster.Config with
         {
             DatagramBytes = datagramBytes,
             Replicas = [.. cluster.Config.Replicas.Select(r => r with { Port = port + r.Id.Value })],
         };
     }
-
-    private static int FreePorts() =>
-        20_000 + (Environment.ProcessId * 7 % 300 * 100) + (Interlocked.Increment(ref _next) * 4);
-
-    private static int _next;
 
     private static byte[] Message(int bytes, byte fill = 7)
     {

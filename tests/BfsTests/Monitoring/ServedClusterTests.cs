@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
-using System.Net;
-using System.Net.Sockets;
+using BfsBench;
 using BfsClient.Admin.Status;
 using BfsCore;
 using BfsCore.Hosting;
@@ -147,12 +146,7 @@ public sealed class ServedClusterTests(ServedClusterTests.Served served) : IClas
 
         private Process StartServer()
         {
-            int port;
-            using (var free = new TcpListener(IPAddress.Loopback, 0))
-            {
-                free.Start();
-                port = ((IPEndPoint)free.LocalEndpoint).Port;
-            }
+            int port = FreePorts.Find(1);
             _url = $"http://127.0.0.1:{port}/";
             Process server = Cluster.Launch("dotnet", ClusterFixture.Program, "metrics", "--port", $"{port}");
             Assert.NotNull(server.StandardOutput.ReadLine());

@@ -1,7 +1,7 @@
 using System.Diagnostics;
-using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using BfsBench;
 using BfsClient.Admin.Service;
 using BfsTests.Fuse;
 
@@ -41,7 +41,7 @@ public sealed class ServiceTests : IDisposable
         _cluster.SetWatchdog(0);
         string drive = _cluster.NewMountPoint("my drive");
         Assert.Equal(2, _cluster.Bfs("service", "install", "--dry-run", "--metrics", "70000").ExitCode);
-        int port = FreePort();
+        int port = FreePorts.Find(1);
         string[] units = _cluster.Bfs("service", "install", "--dry-run", "--mount", drive, "--metrics", $"{port}")
             .Succeeded().Output.Split('\n');
         string[] commands = [.. units.Where(line => line.StartsWith(Start, StringComparison.Ordinal))
@@ -151,13 +151,6 @@ public sealed class ServiceTests : IDisposable
         using HttpResponseMessage response = client.Send(request);
         using var reader = new StreamReader(response.Content.ReadAsStream());
         return reader.ReadToEnd();
-    }
-
-    private static int FreePort()
-    {
-        using var listener = new TcpListener(IPAddress.Loopback, 0);
-        listener.Start();
-        return ((IPEndPoint)listener.LocalEndpoint).Port;
     }
 
     /// <summary>Starts a service, and waits until it says that it is ready.</summary>
