@@ -76,7 +76,8 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         await cluster.Scheduler.SleepAsync(200 * Millisecond);
         KernelThread killed = mount.Kernel.NewThread(2);
         Task<Outcome<ulong>> removal = mount.Kernel.Paths.RemoveAsync(killed, "a/tree/0/100");
-        await cluster.Scheduler.SleepAsync(5 * Millisecond);
+        // After its lookup, and before the grant.
+        await cluster.Scheduler.SleepAsync(15 * Millisecond);
         killed.Signal(kills: true);
         Assert.Equal(Errno.EINTR, (await removal).Error);
         await cluster.Scheduler.SleepAsync(Second);
