@@ -86,6 +86,9 @@ internal enum Feature
     /// <summary>Many clients hold delegations at once, each of some inodes.</summary>
     PartialDelegations = 8,
     Snapshots = 8,
+
+    /// <summary>A Write carries up to 1 MiB, and its whole blocks go to new places.</summary>
+    BulkWrites = 8,
 }
 
 /// <summary>
