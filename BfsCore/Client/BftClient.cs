@@ -28,6 +28,7 @@ public sealed class BftClient
     private readonly ClientKeys _keys;
     private readonly KeySchedule _schedule;
     private readonly ClientMembers _members;
+    private readonly LossDetector _losses;
     private readonly RequestSender _requests;
     private readonly ReplyCollector _replies;
     private readonly ClientAccusations _accusations;
@@ -42,7 +43,7 @@ public sealed class BftClient
         _keys = new ClientKeys(id, config, network, entropy, exchange);
         _schedule = new KeySchedule(config, _clock, links);
         _members = new ClientMembers(id, config, network, exchange, _keys, change => MembersChanged?.Invoke(change));
-        var losses = new LossDetector();
+        LossDetector losses = _losses = new();
         Lease = new ClientLease(config.N, config.Quorum, SendLease, () => losses.HasVerifiers);
         var context = new ClientContext(id, config, _clock, _slotPool, _keys, _members, Lease, losses);
         _requests = new RequestSender(context, network, entropy, _schedule, links);
@@ -107,6 +108,15 @@ public sealed class BftClient
     /// <summary>Whether replies are due: an operation is in flight.</summary>
     public bool ExpectsMessages => !_slotPool.AreIdle;
 
+    /// <summary>The service's <see cref="IService.MaxOperationBytes"/>.</summary>
+    internal int MaxOperationBytes { get; init; } = Limits.MaxOperationBytes;
+
+    /// <summary>
+    /// Whether bulk requests pay now. They complete in any case once this has been true: all replicas read them.
+    /// </summary>
+    internal bool CarriesBulk =>
+        BulkLimits.IsBulk(MaxOperationBytes) && _losses.HasVerifiers && _network.CarriesBulk;
+
     /// <summary>The configuration with the changes that this client has followed.</summary>
     internal ClusterConfig Members => _members.Members;
 
@@ -152,11 +162,12 @@ public sealed class BftClient
     public bool TryInvoke(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
     {
         RefreshKeysIfDue();
-        if (_slotPool.TryTake() is not { } slot)
+        if (_slotPool.TryTake(BulkLimits.IsBulk(operation.Length)) is not { } slot)
         {
             return false;
         }
-        BfsAssert.That(operation.Length <= Limits.MaxOperationBytes);
+        BfsAssert.That(operation.Length <= (kind == RequestKind.ReadOnly ? Limits.MaxOperationBytes
+            : MaxOperationBytes));
         slot.Begin(tag, kind == RequestKind.ReadOnly && !_config.ReadOnlyOptimization ? RequestKind.Ordered : kind);
         _requests.Submit(slot, operation);
         return true;
