@@ -19,10 +19,11 @@ internal static class SimProfiles
         LateMountName = "late-mount", FullName = "full", ReplacedName = "replaced",
         RelabellerName = "relabeller", UndoneName = "undone", HopperName = "hopper", UpgradedName = "upgraded",
         NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined", MountsName = "mounts",
-        SlowLinksName = "slow-links", CrashOnlyName = "crash-only";
+        SlowLinksName = "slow-links", CrashOnlyName = "crash-only", BulkName = "bulk";
 
     /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
-    public static IEnumerable<string> Names => [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName];
+    public static IEnumerable<string> Names =>
+        [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName, BulkName];
 
     /// <param name="profile">One of <see cref="Names"/>; null for the common mix.</param>
     internal static ISimulation Create(long seed, string? profile) => profile switch
@@ -30,6 +31,8 @@ internal static class SimProfiles
         CombinedName => new Combined.CombinedSimulation(seed),
         SlowLinksName => new Combined.CombinedSimulation(seed, slowLinks: true),
         CrashOnlyName => new Combined.CombinedSimulation(seed, tolerates: FaultModel.Crashes),
+        BulkName => new Combined.CombinedSimulation(seed, bulk: true,
+            tolerates: seed % 5 == 0 ? FaultModel.Crashes : FaultModel.Byzantine),
         MountsName => new Mounts.MountSimulation(seed),
         _ => Simulate(seed, profile is null ? null : All[profile]),
     };

@@ -6,7 +6,7 @@ public static partial class MutantList
     private static readonly Mutant[] _liars =
     [
         new("read-prepared", "a read is answered from a state that has all that had prepared when it came", "§5.1.3",
-            Engine("Ordering/Agreement"), "machine.NotePrepared(entry.Seq);", "")
+            Engine("Ordering/CommitRules"), "machine.NotePrepared(entry.Seq);", "")
         {
             Profile = SimProfiles.ReturningName,
         },
