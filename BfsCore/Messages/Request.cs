@@ -70,7 +70,7 @@ public readonly ref struct Request
     public Digest Digest => MessageHeader.Digest(Message, DigestAt);
     public ClientId Client => new((int)U32(Message, 48));
     public int Slot => SlotOf(Message);
-    public RequestKind Kind => (RequestKind)U16(Message, 54);
+    public RequestKind Kind => KindOf(Message);
     public bool ReadOnly => Kind == RequestKind.ReadOnly;
     public bool Durable => Kind == RequestKind.Durable;
     public ulong Session => U64(Message, 56);
@@ -90,6 +90,8 @@ public readonly ref struct Request
     internal bool IsBulk => BulkLimits.IsBulk(OperationBytes);
 
     internal static int SlotOf(ReadOnlySpan<byte> request) => U16(request, 52);
+
+    internal static RequestKind KindOf(ReadOnlySpan<byte> request) => (RequestKind)U16(request, 54);
 
     /// <summary>Size without a signature.</summary>
     public static int SizeFor(int operationBytes, MessageFormat format) =>
@@ -184,6 +186,15 @@ public readonly ref struct Request
         Span<Digest> blocks = room[..ContentDigest.BlocksIn(OperationBytes)];
         known = new Request(Message) { Blocks = blocks };
         return ComputeDigest(Message, OperationBytes, blocks) == Digest;
+    }
+
+    /// <summary>The same with block digests that the host has computed from this message.</summary>
+    internal bool DigestIsRightWith(ReadOnlySpan<Digest> blocks, out Request known)
+    {
+        BfsAssert.That(blocks.Length == ContentDigest.BlocksIn(OperationBytes));
+        known = new Request(Message) { Blocks = blocks };
+        return ContentDigest.Combine(Message[DigestedFrom..HeaderBytes], ContentDigest.HeadOf(Operation), blocks)
+            == Digest;
     }
 
     /// <summary>

@@ -243,9 +243,15 @@ public sealed class Replica : IServerEngine
     public void Start(Instant now) => _scheduler.Start(now);
 
     /// <summary>One message from the network. Any bytes are allowed.</summary>
-    public void Step(ReadOnlySpan<byte> message, SourceAddress source)
+    public void Step(ReadOnlySpan<byte> message, SourceAddress source) => StepHashed(message, source, default);
+
+    /// <param name="blocks">
+    /// Of a request: the digests of its operation's blocks, which the host has computed on another thread. They save
+    /// time and change nothing else. Empty if there are none.
+    /// </param>
+    internal void StepHashed(ReadOnlySpan<byte> message, SourceAddress source, ReadOnlySpan<Digest> blocks)
     {
-        if (_dispatcher.Dispatch(message, source))
+        if (_dispatcher.Dispatch(message, source, blocks))
         {
             _scheduler.Settle();
         }

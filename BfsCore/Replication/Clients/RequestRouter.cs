@@ -10,7 +10,9 @@ internal sealed class RequestRouter(ReplicaCore core, StateMachine machine, Requ
     /// <summary>The digests of the present request's blocks.</summary>
     private readonly Digest[] _blocks = new Digest[ContentDigest.BlocksIn(BulkLimits.MaxOperationBytes)];
 
-    public void OnRequest(ReadOnlySpan<byte> message) => Route(message, relayedBy: null);
+    /// <param name="blocks">The digests of its blocks, if the host has computed them; else empty.</param>
+    public void OnRequest(ReadOnlySpan<byte> message, ReadOnlySpan<Digest> blocks) =>
+        Route(message, relayedBy: null, blocks);
 
     public void OnRelay(ReadOnlySpan<byte> message)
     {
@@ -41,7 +43,7 @@ internal sealed class RequestRouter(ReplicaCore core, StateMachine machine, Requ
         }
     }
 
-    private void Route(ReadOnlySpan<byte> message, ReplicaId? relayedBy)
+    private void Route(ReadOnlySpan<byte> message, ReplicaId? relayedBy, ReadOnlySpan<Digest> blocks = default)
     {
         if (!Request.TryParse(message, core.Format, out Request request))
         {
@@ -66,7 +68,8 @@ internal sealed class RequestRouter(ReplicaCore core, StateMachine machine, Requ
         {
             return;
         }
-        if (!request.DigestIsRight(_blocks, out request))
+        if (!(blocks.IsEmpty ? request.DigestIsRight(_blocks, out request)
+            : request.DigestIsRightWith(blocks, out request)))
         {
             core.Inbox.Drop(DropReason.BadDigest, core.Config.RequesterAt(requester));
             return;
