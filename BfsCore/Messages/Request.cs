@@ -89,6 +89,10 @@ public readonly ref struct Request
 
     internal bool IsBulk => BulkLimits.IsBulk(OperationBytes);
 
+    internal static Digest DigestOf(ReadOnlySpan<byte> request) => new Request(request).Digest;
+
+    internal static int OperationBytesOf(ReadOnlySpan<byte> request) => new Request(request).OperationBytes;
+
     internal static int SlotOf(ReadOnlySpan<byte> request) => U16(request, 52);
 
     /// <summary>Size without a signature.</summary>
