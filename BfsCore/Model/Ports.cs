@@ -148,4 +148,14 @@ public interface IVoteLog
     /// to be waited for.
     /// </summary>
     long Synced => long.MaxValue;
+
+    /// <summary>
+    /// Starts writing out the data of what was executed so far, so that a later sync is short. It makes nothing
+    /// durable. The host calls <see cref="Replication.Replica.Tick"/> when <see cref="WrittenBack"/> has changed.
+    /// </summary>
+    /// <returns>This request's number.</returns>
+    internal long RequestWriteback() => RequestSync();
+
+    /// <summary>The number of the last completed <see cref="RequestWriteback"/>.</summary>
+    internal long WrittenBack => Synced;
 }

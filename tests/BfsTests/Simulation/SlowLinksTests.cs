@@ -15,6 +15,7 @@ public sealed class SlowLinksTests
         Background.For(FixedSeeds, i => results[i] = Run(1 + i));
         Assert.Empty(FeatureSet.All.Except(results.Where(result => result.Tally[SlowLinks.QueuedName] > 0)
             .SelectMany(result => ((CombinedResult)result).Occurred.Members)));
+        Assert.Contains(results, result => result.Tally["lies of CreditLiar"] > 0);
     }
 
     [Fact]
