@@ -47,13 +47,13 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     private readonly (long Micros, long AtMicros)[] _delays = new (long, long)[clients];
     private readonly TouchedParts _parts = new();
 
-    // For each slot, what its reply waits for; null if it does not wait.
-    private readonly AwaitedInvalidations?[] _waitsFor = new AwaitedInvalidations?[places];
+    // For each slot, 1 + the change that its reply waits for; 0 if it does not wait.
+    private readonly long[] _waitsFor = new long[places];
     private readonly List<int> _waiting = [];
     private long _changes;
 
-    // The parts touched with or after an unacknowledged change, each with what must be acknowledged first.
-    private readonly Dictionary<int, AwaitedInvalidations> _unsettled = [];
+    // The parts touched with or after an unacknowledged change, each with the change that must be acknowledged first.
+    private readonly Dictionary<int, long> _unsettled = [];
 
     // The last change that may have affected any part.
     private long _everything;
@@ -154,12 +154,11 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     /// Processes the <see cref="Parts"/> that an executed operation touched: invalidates the changed ones at the other
     /// clients that may have cached them.
     /// </summary>
-    /// <returns>What must be acknowledged before the reply is sent.</returns>
-    public AwaitedInvalidations Executed(int client)
+    /// <returns>The last change that must be acknowledged before the reply is sent; 0 if none.</returns>
+    public long Executed(int client)
     {
         _changes += _parts.AnyChanged ? 1 : 0;
-        bool settled = true;
-        AwaitedInvalidations awaited = _parts.IsAll ? AwaitedInvalidations.OfAll(_changes) : default;
+        bool settled = true, invalidated = false;
         foreach (LeaseHolder holder in _holders)
         {
             if (holder.Client == client)
@@ -172,38 +171,35 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             }
             settled &= holder.IsAcknowledged;
             // Until it acknowledges a full invalidation, a client may still cache parts that are no longer promised.
-            if (_parts.AnyChanged && (holder.IsAllInvalidated || holder.LastPending == _changes))
-            {
-                awaited = awaited.Union(AwaitedInvalidations.Of(holder, _changes));
-            }
+            invalidated |= _parts.AnyChanged && (holder.IsAllInvalidated || holder.LastPending == _changes);
         }
         if (settled)
         {
             _unsettled.Clear();
-            return default;
+            return 0;
         }
-        return Settle(awaited);
+        return Settle(invalidated || _parts.IsAll ? _changes : 0);
     }
 
     /// <summary>
     /// Propagates dependencies: an operation may see, in one part, a change whose invalidation of another part is
     /// unacknowledged. Its reply must wait, and so must those of all later operations that depend on it.
     /// </summary>
-    private AwaitedInvalidations Settle(AwaitedInvalidations awaited)
+    private long Settle(long last)
     {
         foreach (uint touched in _parts.Touched)
         {
-            awaited = awaited.Union(_unsettled.GetValueOrDefault((int)(touched >> 1)));
+            last = Math.Max(last, _unsettled.GetValueOrDefault((int)(touched >> 1)));
         }
-        if (awaited.LastChange > 0)
+        if (last > 0)
         {
             foreach (uint touched in _parts.Touched)
             {
-                _unsettled[(int)(touched >> 1)] = awaited;
+                _unsettled[(int)(touched >> 1)] = last;
             }
-            _everything = _parts.IsAll ? awaited.LastChange : _everything;
+            _everything = _parts.IsAll ? last : _everything;
         }
-        return awaited;
+        return last;
     }
 
     private void Promise(LeaseHolder holder)
@@ -252,34 +248,36 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         holder.ResendMicros = _nowMicros;
     }
 
-    /// <summary>Whether a reply must wait; all replies do during the quiet period.</summary>
-    public bool MustWait(AwaitedInvalidations awaited)
+    /// <summary>Whether a reply that shows this change must wait; all replies do during the quiet period.</summary>
+    public bool MustWait(long change)
     {
         bool must = _nowMicros < _quietUntilMicros;
         foreach (LeaseHolder holder in _holders)
         {
-            must |= awaited.IsPendingAt(holder) || holder.FirstPending <= _everything;
+            must |= holder.FirstPending <= Math.Max(change, _everything);
         }
         return must;
     }
 
-    /// <summary>Whether a slot's reply may be sent; if not, it waits for the acknowledgments.</summary>
-    public bool MayReply(int place, AwaitedInvalidations awaited)
+    /// <summary>
+    /// Whether a slot's reply that shows this change may be sent; if not, it waits for the acknowledgments.
+    /// </summary>
+    public bool MayReply(int place, long change)
     {
-        bool waits = MustWait(awaited);
-        if (waits && !IsWaiting(place))
+        bool waits = MustWait(change);
+        if (waits && _waitsFor[place] == 0)
         {
             _waiting.Add(place);
         }
-        else if (!waits && IsWaiting(place))
+        else if (!waits && _waitsFor[place] != 0)
         {
             _waiting.Remove(place);
         }
-        _waitsFor[place] = waits ? awaited : null;
+        _waitsFor[place] = waits ? change + 1 : 0;
         return !waits;
     }
 
-    public bool IsWaiting(int place) => _waitsFor[place] is not null;
+    public bool IsWaiting(int place) => _waitsFor[place] != 0;
 
     /// <summary>Dequeues a slot whose reply may now be sent.</summary>
     public bool TryTakeReady(out int place)
@@ -287,9 +285,9 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         for (int i = 0; i < _waiting.Count; i++)
         {
             place = _waiting[i];
-            if (!MustWait(_waitsFor[place]!.Value))
+            if (!MustWait(_waitsFor[place] - 1))
             {
-                _waitsFor[place] = null;
+                _waitsFor[place] = 0;
                 _waiting.RemoveAt(i);
                 return true;
             }

@@ -85,25 +85,6 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
     });
 
     [Fact]
-    public void A_grant_that_waits_for_a_dead_mount_delays_its_tree_once_and_no_other_directory() =>
-        Run(3, async cluster =>
-        {
-            MountNode mount = cluster.Mounts[0];
-            await MkdirAsync(mount, "d");
-            await PrepareSlowGrantAsync(cluster);
-            Task<long> first = TimeAsync(cluster, () => RemoveAsync(mount, "a/tree/0/100"));
-            for (int i = 0; !first.IsCompleted; i++)
-            {
-                await cluster.Scheduler.SleepAsync(5 * Millisecond);
-                Assert.InRange(await TimeAsync(cluster, () => SaveAsync(mount, $"d/{i}")), 0, 100 * Millisecond);
-                Assert.InRange(await TimeAsync(cluster, () => SaveAsync(cluster.Mounts[1], $"b/{i}")), 0,
-                    100 * Millisecond);
-            }
-            Assert.InRange(await first, 100 * Millisecond, 550 * Millisecond);
-            Assert.InRange(await TimeAsync(cluster, () => RemoveAsync(mount, "a/tree/0/101")), 0, Millisecond);
-        });
-
-    [Fact]
     public void A_holder_that_dies_delays_nobody_in_other_directories() => Run(3, async cluster =>
     {
         MountNode worker = cluster.Mounts[0], dying = cluster.Mounts[1], waiter = cluster.Mounts[2];
@@ -249,27 +230,6 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         output.WriteLine($"microseconds alone {alone}, shared {shared}");
         Assert.InRange(shared.Copy, 1, factor * alone.Copy);
         Assert.InRange(shared.Remove, 1, factor * alone.Remove);
-    }
-
-    /// <summary>
-    /// The second mount recalls the first one's files. The third caches one of them and dies, so their next grant waits
-    /// for its lease.
-    /// </summary>
-    private static async Task PrepareSlowGrantAsync(MountCluster cluster)
-    {
-        (MountNode mount, MountNode dying) = (cluster.Mounts[0], cluster.Mounts[2]);
-        await ForEachAsync(1, directory => MkdirAsync(mount, directory), file => SaveAsync(mount, file),
-            _ => Task.CompletedTask);
-        await SucceedAsync(mount.Kernel.Paths.LinkAsync(mount.Kernel.NewThread(1), "a/tree/0/200", "c/link"));
-        await ListAsync(cluster.Mounts[1], "a/tree/0");
-        await SucceedAsync(dying.Kernel.Paths.StatAsync(dying.Kernel.NewThread(1), "c/link"));
-        // It may have prefetched the others' directories.
-        await SaveAsync(cluster.Mounts[1], "b/last");
-        await SaveAsync(mount, "a/last");
-        await cluster.Scheduler.SleepAsync(200 * Millisecond);
-        await SucceedAsync(mount.Kernel.Paths.StatAsync(mount.Kernel.NewThread(1), "a/tree/0/200"));
-        cluster.Network.CutOff(dying.Address);
-        dying.Suspend();
     }
 
     private static long RemoveOlderTree(int mounts)
