@@ -18,7 +18,7 @@ internal sealed class CreateCommand
     private readonly Option<string> _cluster = Cli.ClusterOption();
     private readonly PlacementOptions _placement = new();
     private readonly ExpiresOption _expires = new();
-    private readonly TolerateOption _tolerate = new();
+    private readonly PlanOptions _plan = new();
 
     private readonly Option<string[]> _hosts = new("--hosts", "--host")
     {
@@ -34,13 +34,6 @@ internal sealed class CreateCommand
         Description = "First UDP port; replica N uses port BASE+N",
         HelpName = "BASE",
         DefaultValueFactory = _ => 7000,
-    };
-
-    private readonly Option<string> _size = new("--size")
-    {
-        Description = "Size of the drive, including its metadata; uses disk space only as files are written",
-        HelpName = "16G",
-        DefaultValueFactory = _ => "16G",
     };
 
     private readonly Option<int> _clients = new("--clients")
@@ -84,13 +77,13 @@ internal sealed class CreateCommand
         Command command = new Command("create", "Create a cluster on several machines: print an invitation for \"bfs "
             + "join\" on each of them, and wait for them. No private key leaves its machine.")
         {
-            _cluster, _hosts, _port, _size, _clients, _owner, _signatures, _publicKeys, _administrators,
+            _cluster, _hosts, _port, _clients, _owner, _signatures, _publicKeys, _administrators,
         }.WithExamples("""
             bfs cluster create --hosts a.example,b.example,c.example,d.example
             bfs cluster create --hosts a.example,b.example,c.example,d.example --signatures 3 --size 500G
             bfs cluster create --hosts a.example,b.example,c.example --tolerate crashes
             """);
-        _tolerate.AddTo(command);
+        _plan.AddTo(command);
         _expires.AddTo(command);
         _placement.AddTo(command);
         command.SetAction(parsed =>
@@ -146,7 +139,7 @@ internal sealed class CreateCommand
     {
         string[] hosts = [.. parsed.GetValue(_hosts)!.SelectMany(list =>
             list.Split([',', ' ', '\t', '\r', '\n'], StringSplitOptions.RemoveEmptyEntries))];
-        FaultModel faults = _tolerate.In(parsed);
+        FaultModel faults = _plan.Faults(parsed);
         hosts = hosts is [var only] ? [.. Enumerable.Repeat(only, faults.MinReplicas())] : hosts;
         (uint Uid, uint Gid)? owner = parsed.GetValue(_owner) is { } text ? ParseOwner(text) : null;
         var plan = new ClusterPlan
@@ -159,8 +152,7 @@ internal sealed class CreateCommand
             SpareClients = parsed.GetValue(_clients),
             OwnerUid = owner?.Uid ?? 0,
             OwnerGid = owner?.Gid ?? 0,
-            ServiceStateBytes = ByteSize.Parse(parsed.GetValue(_size)!)
-                ?? throw Refusal(ByteSize.Refusal("--size", parsed.GetValue(_size)!)),
+            ServiceStateBytes = _plan.SizeBytes(parsed),
         };
         try
         {
@@ -168,7 +160,7 @@ internal sealed class CreateCommand
         }
         catch (ClusterFileException e)
         {
-            throw Refusal(e.Message + TolerateOption.Alternative(plan));
+            throw Refusal(e.Message + PlanOptions.Alternative(plan));
         }
         return LocalHosts.LoopbackProblem(hosts) is { } problem ? throw Refusal(problem)
             : parsed.GetValue(_signatures) < 1 ? throw Refusal("--signatures must be at least 1")

@@ -25,20 +25,13 @@ internal sealed class InitCommand
     private const int PortRanges = 200;
 
     private readonly Option<string> _cluster = Cli.ClusterOption();
-    private readonly TolerateOption _tolerate = new();
+    private readonly PlanOptions _plan = new();
 
     private readonly Option<int?> _replicas = new("--replicas")
     {
         Description = "Number of replicas: 3f+1 to tolerate f faulty ones, or 2f+1 with --tolerate crashes (default: "
             + "one for each host; on a single host 4, or 3)",
         HelpName = "N",
-    };
-
-    private readonly Option<string> _size = new("--size")
-    {
-        Description = "Size of the drive, including its metadata; uses disk space only as files are written",
-        HelpName = "16G",
-        DefaultValueFactory = _ => "16G",
     };
 
     private readonly Option<int?> _port = new("--port")
@@ -81,7 +74,7 @@ internal sealed class InitCommand
         Command command = new Command("init", "Create a cluster here: keys for all replicas and clients, and "
             + "cluster.json. For several machines, prefer \"bfs cluster create\".")
         {
-            _cluster, _replicas, _size, _port, _clients, _noRep, _hosts, _multicast, _bftPk,
+            _cluster, _replicas, _port, _clients, _noRep, _hosts, _multicast, _bftPk,
         }.WithExamples("""
             bfs cluster init
             bfs cluster init --cluster /srv/bfs --replicas 7 --size 64G
@@ -89,14 +82,14 @@ internal sealed class InitCommand
             bfs cluster init --host a.example,b.example,c.example,d.example --port 7000
               (then copy cluster.json to each machine, and move its keys and its replica-N there)
             """);
-        _tolerate.AddTo(command);
+        _plan.AddTo(command);
         command.SetAction(parsed => Init(Cli.Directory(parsed, _cluster), Plan(parsed), parsed.GetValue(_port)));
         return command;
     }
 
     private ClusterPlan Plan(ParseResult parsed)
     {
-        (ClusterMode mode, FaultModel faults) = (Mode(parsed), _tolerate.In(parsed));
+        (ClusterMode mode, FaultModel faults) = (Mode(parsed), _plan.Faults(parsed));
         string[] hosts = parsed.GetValue(_hosts)!
             .Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
         return new ClusterPlan
@@ -112,17 +105,16 @@ internal sealed class InitCommand
             // The cluster's creator must be able to use the drive.
             OwnerUid = Native.EffectiveUser(),
             OwnerGid = Native.EffectiveGroup(),
-            ServiceStateBytes = ByteSize.Parse(parsed.GetValue(_size)!)
-                ?? throw Refusal(ByteSize.Refusal("--size", parsed.GetValue(_size)!)),
+            ServiceStateBytes = _plan.SizeBytes(parsed),
         };
     }
 
     private ClusterMode Mode(ParseResult parsed) => (parsed.GetValue(_noRep), parsed.GetValue(_bftPk)) switch
     {
         (true, true) => throw Refusal("--bft-pk and --no-rep cannot be combined"),
-        (true, _) when _tolerate.IsGiven(parsed) =>
+        (true, _) when _plan.NamesFaults(parsed) =>
             throw Refusal("--no-rep is one server, which tolerates no fault: leave out --no-rep or --tolerate"),
-        (_, true) when _tolerate.In(parsed) == FaultModel.Crashes =>
+        (_, true) when _plan.Faults(parsed) == FaultModel.Crashes =>
             throw Refusal("--bft-pk signs messages against liars: leave out --bft-pk or --tolerate crashes"),
         (true, _) => ClusterMode.NoRep,
         (_, true) => ClusterMode.BftPk,
@@ -145,7 +137,7 @@ internal sealed class InitCommand
         }
         catch (ClusterFileException e) when (!File.Exists(directory.ClusterFile))
         {
-            throw new CommandException(e.Message + TolerateOption.Alternative(plan), e) { ExitCode = 2 };
+            throw new CommandException(e.Message + PlanOptions.Alternative(plan), e) { ExitCode = 2 };
         }
         Output.Say(config.Mode == ClusterMode.NoRep
             ? $"made an unreplicated server in {directory.Path}: {ByteSize.Text(config.ServiceStateBytes)}, UDP port "

@@ -5,10 +5,17 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands;
 
-/// <summary>--tolerate, for one command that creates a cluster.</summary>
-internal sealed class TolerateOption
+/// <summary>--size and --tolerate, for one command that creates a cluster.</summary>
+internal sealed class PlanOptions
 {
-    private readonly Option<string> _option = new("--tolerate")
+    private readonly Option<string> _size = new("--size")
+    {
+        Description = "Size of the drive, including its metadata; uses disk space only as files are written",
+        HelpName = "16G",
+        DefaultValueFactory = _ => "16G",
+    };
+
+    private readonly Option<string> _tolerate = new("--tolerate")
     {
         Description = $"\"{FaultModels.Byzantine}\": f of 3f+1 replicas may crash or lie. \"{FaultModels.Crashes}\": f "
             + "of 2f+1 may crash, but one that lies can corrupt the drive. It cannot be changed later",
@@ -16,13 +23,20 @@ internal sealed class TolerateOption
         DefaultValueFactory = _ => FaultModels.Byzantine,
     };
 
-    public void AddTo(Command command) => command.Add(_option);
+    public void AddTo(Command command)
+    {
+        command.Add(_size);
+        command.Add(_tolerate);
+    }
 
-    public bool IsGiven(ParseResult parsed) => parsed.GetResult(_option) is { Implicit: false };
+    public long SizeBytes(ParseResult parsed) => ByteSize.Parse(parsed.GetValue(_size)!)
+        ?? throw new CommandException(ByteSize.Refusal("--size", parsed.GetValue(_size)!)) { ExitCode = 2 };
 
-    public FaultModel In(ParseResult parsed) => FaultModels.Parse(parsed.GetValue(_option)!)
+    public bool NamesFaults(ParseResult parsed) => parsed.GetResult(_tolerate) is { Implicit: false };
+
+    public FaultModel Faults(ParseResult parsed) => FaultModels.Parse(parsed.GetValue(_tolerate)!)
         ?? throw new CommandException($"--tolerate takes \"{FaultModels.Crashes}\" (2f+1 replicas that you trust) or "
-            + $"\"{FaultModels.Byzantine}\" (3f+1, f of which may lie), not '{parsed.GetValue(_option)}'")
+            + $"\"{FaultModels.Byzantine}\" (3f+1, f of which may lie), not '{parsed.GetValue(_tolerate)}'")
         { ExitCode = 2 };
 
     /// <summary>The end of a refusal: how to get a cluster of that size, if the other fault model has one.</summary>
