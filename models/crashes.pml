@@ -27,6 +27,8 @@
 #define ONE_DISK          6 /* It takes one disk for enough. */
 #define NEVER_UNDONE      7 /* No fault: asks whether every batch that committed survives a cold restart. */
 #define SYNC_EACH_VOTE    8 /* The same question, if every vote is synced before it is sent. */
+#define FOUNDS_AT_ONCE    9 /* A blank replica votes in view 0 if the others have no history. */
+#define FOUNDS_ALONE     10 /* It moves to a later view, but does not wait until the others have followed. */
 #ifndef VARIANT
 #define VARIANT 0
 #endif
@@ -59,6 +61,12 @@ bool isDecided[VIEWS];
 /* Who has said "on my disk", by view and batch. */
 byte disks[VIEWS * 3];
 
+/* Who has said so on its present disk. That is the least that counts as history. */
+bool hasHistory[N];
+
+/* Where a blank replica waits for the others in a first start; zero before. */
+byte firstView;
+
 /* The batch that must survive, and from which view on. */
 byte kept, keptSince;
 byte blanks;
@@ -72,6 +80,9 @@ bool durable = true, one_batch = true;
 #define Disks(r)           disks[(Is(DISKS_OF_ANY_VIEW) -> 0 : view[r]) * 3 + BatchOf(accepted[r])]
 #define OthersView(r)      Max(view[((r) + 1) % N], view[((r) + 2) % N])
 #define OthersRemember(r)  (isVoting[((r) + 1) % N] && isVoting[((r) + 2) % N])
+#define Others(r, holds)   (holds(((r) + 1) % N) && holds(((r) + 2) % N))
+#define IsUnused(r)        (!hasHistory[r])
+#define HasFollowed(r)     (view[r] >= firstView || Is(FOUNDS_ALONE))
 
 /* A blank replica relies on having been at most one view ahead of the others. */
 #define MayLeave(r)        (view[r] < VIEWS - 1 && (!BLANKS || view[r] <= OthersView(r)))
@@ -132,7 +143,7 @@ end:
        onDisk[_pid] != accepted[_pid] -> onDisk[_pid] = accepted[_pid];
        if
        :: !KEEPS_ALL && HasVoted(_pid) ->
-          Disks(_pid) = Disks(_pid) | Bit(_pid);
+          Disks(_pid) = Disks(_pid) | Bit(_pid); hasHistory[_pid] = BLANKS;
           if
           :: IsQuorum(Disks(_pid)) || Is(ONE_DISK) -> keep(view[_pid], BatchOf(accepted[_pid]))
           :: else
@@ -151,7 +162,7 @@ end:
        leads[_pid] = leads[_pid] && Is(VOTES_AT_ONCE)
      }
   :: d_step { blanks < BLANKS -> blanks++;
-       accepted[_pid] = 0; onDisk[_pid] = 0; view[_pid] = 0; stored[_pid] = 0;
+       accepted[_pid] = 0; onDisk[_pid] = 0; view[_pid] = 0; stored[_pid] = 0; hasHistory[_pid] = false;
        isBlank[_pid] = true; isVoting[_pid] = false; leads[_pid] = false
      }
   :: d_step { /* A rejoin, for a number above the bound. A blank replica moves beyond the others' view. */
@@ -162,6 +173,17 @@ end:
        :: else
        fi;
        isVoting[_pid] = true; isBlank[_pid] = false
+     }
+  :: d_step { /* What looks like a first start: it moves beyond the others' view. */
+       isBlank[_pid] && firstView == 0 && Others(_pid, IsUnused) && OthersView(_pid) < VIEWS - 1 ->
+       firstView = OthersView(_pid) + 1
+     }
+  :: d_step { isBlank[_pid] && firstView != 0 && Others(_pid, IsUnused) && Others(_pid, HasFollowed) ->
+       view[_pid] = firstView - 1; leave(_pid);
+       isVoting[_pid] = true; isBlank[_pid] = false; firstView = 0
+     }
+  :: d_step { Is(FOUNDS_AT_ONCE) && isBlank[_pid] && Others(_pid, IsUnused) && OthersView(_pid) == 0 ->
+       isVoting[_pid] = true; isBlank[_pid] = false; leads[_pid] = Primary(0) == _pid
      }
   :: d_step { /* A cold restart, at any time: the timeout that precedes it is not relied on. */
        !PATIENT && !isVoting[_pid] && (!isBlank[_pid] || Is(BLANKS_COUNT)) && MayLeave(_pid) ->

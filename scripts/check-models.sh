@@ -54,6 +54,8 @@ quick crashes    one_batch    VIEWS=2 VARIANT=VOTES_AT_ONCE
 quick crashes    durable      VIEWS=2 PATIENT=1 VARIANT=VIEW_NOT_STORED
 small crashes    one_batch    VIEWS=2 BLANKS=1 VARIANT=BLANKS_COUNT
 small crashes    durable      VIEWS=2 BLANKS=1 VARIANT=BLANK_IN_OLD_VIEW
+small crashes    durable      VIEWS=2 BLANKS=1 VARIANT=FOUNDS_AT_ONCE
+small crashes    durable      VIEWS=2 BLANKS=1 VARIANT=FOUNDS_ALONE
 small crashes    durable      VIEWS=2 VARIANT=ONE_DISK
 small crashes    durable      VIEWS=2 VARIANT=NEVER_UNDONE
 small crashes    holds        VIEWS=3 VARIANT=SYNC_EACH_VOTE

@@ -101,20 +101,19 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
 
     private void OnQuorumLost(StableEstimate others)
     {
-        bool firstStart = others.AllAreBlank && !HasHistory && core.View.Current.Value == 0 && !IsColdRestart(others)
-            && rule.MayUseFirstView;
+        bool firstStart = rule.IsFirstStart(others, HasHistory) && !IsColdRestart(others);
         if (core.Mode.IsEstimating)
         {
             recovery.OnEstimated(queries.OwnProgress().Checkpoint);
         }
-        if (firstStart)
+        if (!firstStart)
+        {
+            RestartCold();
+        }
+        else if (rule.TryAgreeOnFirstView(others))
         {
             queries.Stop();
             BeginFirstView();
-        }
-        else
-        {
-            RestartCold();
         }
     }
 

@@ -20,10 +20,16 @@ internal interface IRejoinRule
     /// <summary>A non-voting replica is about to log through which number it must not vote.</summary>
     void OnBoundFound(StableEstimate others);
 
-    /// <summary>Whether a replica without any history may vote in the first view.</summary>
-    bool MayUseFirstView { get; }
+    /// <summary>Whether a batch that a VIEW-CHANGE names keeps blank replicas from starting the cluster.</summary>
+    bool ReportedVotesAreHistory { get; }
 
-    /// <summary>Prepares for that; called again at each tick until it returns true.</summary>
+    /// <summary>No quorum is left: whether this replica takes that for the first start of its cluster.</summary>
+    bool IsFirstStart(StableEstimate others, bool hasHistory);
+
+    /// <summary>Whether the others' answers let it vote in a first start. If not, they are asked again.</summary>
+    bool TryAgreeOnFirstView(StableEstimate others);
+
+    /// <summary>Prepares to vote there; called again at each tick until it returns true.</summary>
     bool TryBeginFirstView();
 }
 
@@ -34,7 +40,7 @@ internal sealed class ByzantineRejoin(ReplicaCore core) : IRejoinRule
 
     public long MaxRoundMicros => long.MaxValue;
 
-    public bool MayUseFirstView => true;
+    public bool ReportedVotesAreHistory => true;
 
     public void BeginRound()
     {
@@ -48,6 +54,11 @@ internal sealed class ByzantineRejoin(ReplicaCore core) : IRejoinRule
     public void OnBoundFound(StableEstimate others)
     {
     }
+
+    public bool IsFirstStart(StableEstimate others, bool hasHistory) =>
+        others.AllAreBlank && !hasHistory && core.View.Current.Value == 0;
+
+    public bool TryAgreeOnFirstView(StableEstimate others) => true;
 
     public bool TryBeginFirstView() => true;
 }
@@ -65,14 +76,15 @@ internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
     private int _rounds;
 
     private bool _couldRestart;
+    private View? _firstView;
     private long? _firstSync;
 
     public bool ExpectsLies => false;
 
     public long MaxRoundMicros => 250_000;
 
-    /// <summary>Any other replica may have proposed in it, and no liar is provided for.</summary>
-    public bool MayUseFirstView => core.Mode.IsBlank;
+    /// <summary>They are only accepted. A primary that ran alone has some, and no client knows of them.</summary>
+    public bool ReportedVotesAreHistory => false;
 
     public void BeginRound() => (_rounds, _couldRestart) = (_rounds + (_couldRestart ? 1 : 0), false);
 
@@ -102,14 +114,23 @@ internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
     /// </summary>
     public void OnBoundFound(StableEstimate others)
     {
-        if (!core.Mode.IsBlank)
+        if (core.Mode.IsBlank)
         {
-            return;
+            LeaveForUnusedView(others);
         }
-        View view = (others.HighestView > core.View.Current ? others.HighestView : core.View.Current).Next;
-        view = view.Primary(core.N) == core.Id ? view.Next : view;
-        core.Ports.Store.SaveView(view);
-        core.Agenda.PostLeave(view, ViewChangeReason.Forgotten);
+    }
+
+    /// <summary>A replica that has its disk restarts cold instead.</summary>
+    public bool IsFirstStart(StableEstimate others, bool hasHistory) => core.Mode.IsBlank;
+
+    /// <summary>
+    /// A new replica cannot be told from one that lost its disk during the first batch, whose proposal, vote or reply
+    /// may still be in flight. Those count for nothing once all others have left their views without a commit.
+    /// </summary>
+    public bool TryAgreeOnFirstView(StableEstimate others)
+    {
+        _firstView ??= LeaveForUnusedView(others);
+        return others.AllHaveReached(_firstView.Value);
     }
 
     /// <summary>Its disk must say first that it has voted, or it would be blank again after a power failure.</summary>
@@ -121,5 +142,14 @@ internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
             _firstSync = core.Ports.Log.RequestSync();
         }
         return core.Ports.Log.Synced >= _firstSync;
+    }
+
+    private View LeaveForUnusedView(StableEstimate others)
+    {
+        View view = (others.HighestView > core.View.Current ? others.HighestView : core.View.Current).Next;
+        view = view.Primary(core.N) == core.Id ? view.Next : view;
+        core.Ports.Store.SaveView(view);
+        core.Agenda.PostLeave(view, ViewChangeReason.Forgotten);
+        return view;
     }
 }

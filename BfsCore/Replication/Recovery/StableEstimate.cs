@@ -16,6 +16,7 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
     private readonly Quorums _quorums = Quorums.Byzantine(f);
     private readonly SeqNum[] _checkpoint = new SeqNum[n];
     private readonly SeqNum[] _prepared = new SeqNum[n];
+    private readonly View[] _view = new View[n];
     private ulong _answered;
     private ulong _nonVoting;
     private ulong _blank;
@@ -33,6 +34,7 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
         bool first = (_answered & bit) == 0;
         _checkpoint[j] = first || checkpoint < _checkpoint[j] ? checkpoint : _checkpoint[j];
         _prepared[j] = first || prepared > _prepared[j] ? prepared : _prepared[j];
+        _view[j] = view;
         _answered |= bit;
         HighestView = view > HighestView ? view : HighestView;
         _nonVoting = silent ? _nonVoting | bit : _nonVoting & ~bit;
@@ -90,6 +92,9 @@ public sealed class StableEstimate(int n, int f, ReplicaId self)
     internal View HighestView { get; private set; }
 
     internal SeqNum HighestCheckpoint => _checkpoint.Where((_, replica) => Has(replica)).DefaultIfEmpty().Max();
+
+    /// <summary>Whether each other replica's last answer came from this view or a later one.</summary>
+    internal bool AllHaveReached(View view) => _view.Where((_, replica) => replica != self.Value).All(v => v >= view);
 
     /// <summary>No replica that answered has any history.</summary>
     public bool AllAreBlank => _blank == _answered;

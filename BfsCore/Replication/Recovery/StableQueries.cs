@@ -39,7 +39,8 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
         }
         for (SeqNum seq = prepared.Next; seq <= core.Marks.High; seq = seq.Next)
         {
-            prepared = core.Log.Find(seq) is { Prepared: true } || sets.HasPrepared(seq) ? seq : prepared;
+            bool isReported = rule.ReportedVotesAreHistory && sets.HasPrepared(seq);
+            prepared = core.Log.Find(seq) is { Prepared: true } || isReported ? seq : prepared;
         }
         return (checkpoint, SeqNum.Max(prepared, retained.Last));
     }

@@ -22,7 +22,7 @@ public sealed class ViewstampedTests
         var tags = new HashSet<MessageTag>();
         cluster.Filter = (_, _, bytes) =>
         {
-            tags.Add((MessageTag)BitConverter.ToUInt16(bytes));
+            tags.Add(TagOf(bytes));
             return true;
         };
 
@@ -135,6 +135,106 @@ public sealed class ViewstampedTests
     }
 
     [Theory]
+    [InlineData(3)]
+    [InlineData(5)]
+    public void A_primary_that_loses_its_disk_during_the_first_batch_proposes_no_other_in_that_view(int n)
+    {
+        using InMemoryCluster cluster = NewCluster(n, starts: false);
+        List<(View View, SeqNum Seq, Digest Digest)> proposals = [];
+        bool isDelivered = false;
+        cluster.Filter = (to, _, bytes) =>
+        {
+            if (!PrePrepare.TryParse(bytes, cluster.Config.Format, out PrePrepare proposal))
+            {
+                return true;
+            }
+            proposals.Add((proposal.View, proposal.Seq, proposal.Digest));
+            // On five replicas, one backup can accept it without committing it.
+            return isDelivered || proposal.View.Value > 0 || (to, n) == (1, 5);
+        };
+        Assert.Null(cluster.Start().Invoke(s_add));
+        Assert.NotEmpty(proposals);
+
+        LoseDiskAndResume(cluster, 0);
+        isDelivered = true;
+        cluster.Pass(3 * Second);
+
+        Assert.Equal(2, Count(cluster, s_add));
+        Assert.All(proposals.Distinct().GroupBy(p => (p.View, p.Seq)), ofNumber => Assert.Single(ofNumber));
+    }
+
+    [Fact]
+    public void A_backup_that_loses_its_disk_during_the_first_batch_denies_no_vote_that_still_counts()
+    {
+        using InMemoryCluster cluster = NewCluster(starts: false);
+        List<byte[]> votes = [];
+        int reached = 1;
+        cluster.Filter = (to, from, bytes) =>
+        {
+            if (TagOf(bytes) == MessageTag.Prepare && reached == 1 && to == 0)
+            {
+                votes.Add(bytes);
+            }
+            return TagOf(bytes) switch
+            {
+                MessageTag.PrePrepare when from == 0 => to == reached,
+                MessageTag.Prepare or MessageTag.Commit or MessageTag.Committed or MessageTag.Batch => false,
+                _ => true,
+            };
+        };
+        Assert.True(cluster.Start().Clients[0].TryInvoke(s_add, RequestKind.Durable, tag: 100));
+        cluster.Pass(20_000);
+        Assert.Equal(1, cluster.Replicas[1].LastExecuted.Value);
+        reached = -1;
+        cluster.Observer.Forget();
+        LoseDiskAndResume(cluster, 1);
+
+        // The vote arrives late. With the reply from the lost disk, the primary's would make the operation durable.
+        cluster.Filter = (to, from, _) => to == 0 || (from == 0 && to >= cluster.Config.N);
+        cluster.Inject(0, 1, votes[0]);
+        cluster.Pass(20_000);
+        cluster.Ended.Add(0);
+        cluster.Filter = (_, _, _) => true;
+        cluster.Pass(5 * Second);
+
+        Assert.Equal(2, Count(cluster, s_add));
+    }
+
+    [Theory]
+    [InlineData(3)]
+    [InlineData(5)]
+    public void New_replicas_start_a_cluster_when_all_of_them_answer(int n)
+    {
+        using InMemoryCluster cluster = NewCluster(n, starts: false);
+        cluster.Replicas.ForEach(replica => replica.RejoinAsBlank());
+        cluster.Ended.Add(1);
+        cluster.Start().Pass(10 * Second);
+        Assert.All(cluster.Replicas, replica => Assert.True(replica.IsSilent));
+
+        cluster.Ended.Clear();
+        cluster.Pass(2 * Second);
+
+        Assert.All(cluster.Replicas, replica => Assert.False(replica.IsSilent));
+        Assert.Equal(1, Count(cluster, s_add));
+    }
+
+    /// <summary>The replica on the machine that made the cluster votes at once; copied ones are blank.</summary>
+    [Fact]
+    public void A_request_that_only_the_first_replica_has_seen_does_not_keep_new_ones_from_starting()
+    {
+        using InMemoryCluster cluster = NewCluster(starts: false);
+        cluster.Ended.UnionWith([1, 2]);
+        Assert.Null(cluster.Start().Invoke(s_add));
+        cluster.Pass(30 * Second);
+
+        LoseDisk(cluster, 1);
+        LoseDisk(cluster, 2);
+        cluster.Pass(10 * Second);
+
+        Assert.Equal(2, Count(cluster, s_add));
+    }
+
+    [Theory]
     [InlineData(true)]
     [InlineData(false)]
     public void A_damaged_state_gives_no_wrong_result_and_is_repaired_from_one_replica(bool readOnlyOptimization)
@@ -200,14 +300,35 @@ public sealed class ViewstampedTests
     }
 
     private static InMemoryCluster NewCluster(int n = 3, Durability durability = Durability.Disk,
-        bool readOnlyOptimization = true) => new InMemoryCluster(config => config with
+        bool readOnlyOptimization = true, bool starts = true)
+    {
+        var cluster = new InMemoryCluster(config => config with
         {
             Tolerates = FaultModel.Crashes,
             Durability = durability,
             ReadOnlyOptimization = readOnlyOptimization,
             CheckpointPeriod = 4,
             LogSize = 8,
-        }, n, speaks: ProtocolVersion.Latest).Start();
+        }, n, speaks: ProtocolVersion.Latest);
+        return starts ? cluster.Start() : cluster;
+    }
+
+    private static MessageTag TagOf(byte[] message) => (MessageTag)BitConverter.ToUInt16(message);
+
+    private static void LoseDisk(InMemoryCluster cluster, int replica)
+    {
+        cluster.Stores[replica] = new MemoryStore();
+        cluster.LoseLog(replica);
+    }
+
+    private static void LoseDiskAndResume(InMemoryCluster cluster, int replica)
+    {
+        LoseDisk(cluster, replica);
+        for (long end = cluster.NowMicros + (3 * Second); cluster.Replicas[replica].IsSilent; cluster.Pass(10_000))
+        {
+            Assert.True(cluster.NowMicros < end, "the replica did not resume voting");
+        }
+    }
 
     /// <summary>Replicas 0 and 1 complete an operation. Then 1 loses its power, and 0 cannot be reached.</summary>
     private static InMemoryCluster ForgetAnOperation()
