@@ -32,6 +32,9 @@ public sealed class TouchedParts
     /// <summary>With <see cref="IsAll"/>, whether any was changed.</summary>
     internal bool AnyChanged { get; private set; }
 
+    /// <summary>All parts were copied, as by a snapshot, which fixes their place in the order of changes.</summary>
+    internal bool IsAllCopied { get; private set; }
+
     /// <summary>Each part's number times two, plus one if it was changed.</summary>
     internal ReadOnlySpan<uint> Touched => _parts.AsSpan(0, _count);
 
@@ -59,7 +62,10 @@ public sealed class TouchedParts
     /// </summary>
     internal void DeleteObject(uint number) => Add(number, TagOf(number), isChanged: false, isDeleted: true);
 
-    internal void Clear() => (_count, IsAll, AnyChanged) = (0, false, false);
+    /// <summary>See <see cref="IsAllCopied"/>. It invalidates nothing.</summary>
+    internal void CopyAll() => IsAllCopied = true;
+
+    internal void Clear() => (_count, IsAll, AnyChanged, IsAllCopied) = (0, false, false, false);
 
     private static ushort TagOf(uint number) => (ushort)Math.Min((number / Count) + 1, AnyTag);
 

@@ -169,7 +169,7 @@ public sealed class NoRepServer : IServerEngine
         }
         int place = (client * _config.SlotsPerClient) + request.Slot;
         int order = _replies.Compare(client, request.Slot, request.Session, request.Timestamp);
-        long change = order > 0 ? ExecuteInOrder(request, client) : 0;
+        AwaitedInvalidations awaited = order > 0 ? ExecuteInOrder(request, client) : default;
         _replyAddresses[place] = source;
         if (order > 0)
         {
@@ -179,15 +179,15 @@ public sealed class NoRepServer : IServerEngine
                 _durable[place] = _log.RequestSync();
             }
         }
-        if (order >= 0 && (order > 0 || !_leases.IsWaiting(place)) && _leases.MayReply(place, change)
+        if (order >= 0 && (order > 0 || !_leases.IsWaiting(place)) && _leases.MayReply(place, awaited)
             && !_durable.ContainsKey(place))
         {
             SendLastReply(place);
         }
     }
 
-    /// <returns>The change whose invalidations must be acknowledged before the reply is sent.</returns>
-    private long ExecuteInOrder(in Request request, int client)
+    /// <returns>What must be acknowledged before the reply is sent.</returns>
+    private AwaitedInvalidations ExecuteInOrder(in Request request, int client)
     {
         if (_log is not null)
         {

@@ -71,7 +71,7 @@ internal sealed class OrderedRequests(ReplicaCore core, StateMachine machine, Le
             durable.SendReady();
             durable.Report(urgent: true);
         }
-        else if (!leases.IsWaiting(place) && leases.MayReply(place, 0))
+        else if (!leases.IsWaiting(place) && leases.MayReply(place, default))
         {
             replies.SendLast(client, request.Slot, request.Session, request.Timestamp, onOwnDisk: false);
             core.Counters.Retransmitted++;

@@ -47,15 +47,15 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     private readonly (long Micros, long AtMicros)[] _delays = new (long, long)[clients];
     private readonly TouchedParts _parts = new();
 
-    // For each slot, 1 + the change that its reply waits for; 0 if it does not wait.
-    private readonly long[] _waitsFor = new long[places];
+    // For each slot, what its reply waits for; null if it does not wait.
+    private readonly AwaitedInvalidations?[] _waitsFor = new AwaitedInvalidations?[places];
     private readonly List<int> _waiting = [];
     private long _changes;
 
-    // The parts touched with or after an unacknowledged change, each with the change that must be acknowledged first.
-    private readonly Dictionary<int, long> _unsettled = [];
+    // The parts that operations with withheld replies have touched.
+    private readonly Dictionary<int, Dependencies> _unsettled = [];
 
-    // The last change that may have affected any part.
+    // Every reply waits for the invalidations of this change and of all earlier ones.
     private long _everything;
     private long _nowMicros;
     private long _quietUntilMicros;
@@ -154,11 +154,12 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     /// Processes the <see cref="Parts"/> that an executed operation touched: invalidates the changed ones at the other
     /// clients that may have cached them.
     /// </summary>
-    /// <returns>The last change that must be acknowledged before the reply is sent; 0 if none.</returns>
-    public long Executed(int client)
+    /// <returns>What must be acknowledged before the reply is sent.</returns>
+    public AwaitedInvalidations Executed(int client)
     {
         _changes += _parts.AnyChanged ? 1 : 0;
-        bool settled = true, invalidated = false;
+        bool settled = true;
+        AwaitedInvalidations awaited = default;
         foreach (LeaseHolder holder in _holders)
         {
             if (holder.Client == client)
@@ -171,35 +172,43 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             }
             settled &= holder.IsAcknowledged;
             // Until it acknowledges a full invalidation, a client may still cache parts that are no longer promised.
-            invalidated |= _parts.AnyChanged && (holder.IsAllInvalidated || holder.LastPending == _changes);
+            if (_parts.AnyChanged && (holder.IsAllInvalidated || holder.LastPending == _changes))
+            {
+                awaited = awaited.Union(AwaitedInvalidations.Of(holder, _changes));
+            }
         }
         if (settled)
         {
             _unsettled.Clear();
-            return 0;
+            return default;
         }
-        return Settle(invalidated || _parts.IsAll ? _changes : 0);
+        // Every later operation depends on one that has seen all parts.
+        _everything = _parts.IsAll || _parts.IsAllCopied ? _changes : _everything;
+        return Settle(awaited);
     }
 
     /// <summary>
     /// Propagates dependencies: an operation may see, in one part, a change whose invalidation of another part is
-    /// unacknowledged. Its reply must wait, and so must those of all later operations that depend on it.
+    /// unacknowledged. Its reply must wait, and so must those of all later operations that conflict with it. Two reads
+    /// of a part do not conflict.
     /// </summary>
-    private long Settle(long last)
+    private AwaitedInvalidations Settle(AwaitedInvalidations awaited)
     {
         foreach (uint touched in _parts.Touched)
         {
-            last = Math.Max(last, _unsettled.GetValueOrDefault((int)(touched >> 1)));
+            Dependencies part = _unsettled.GetValueOrDefault((int)(touched >> 1));
+            awaited = awaited.Union((touched & 1) != 0 ? part.OfChange : part.OfRead);
         }
-        if (last > 0)
+        if (awaited.LastChange > 0)
         {
             foreach (uint touched in _parts.Touched)
             {
-                _unsettled[(int)(touched >> 1)] = last;
+                Dependencies part = _unsettled.GetValueOrDefault((int)(touched >> 1));
+                _unsettled[(int)(touched >> 1)] =
+                    new((touched & 1) != 0 ? awaited : part.OfRead, part.OfChange.Union(awaited));
             }
-            _everything = _parts.IsAll ? last : _everything;
         }
-        return last;
+        return awaited;
     }
 
     private void Promise(LeaseHolder holder)
@@ -248,36 +257,34 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         holder.ResendMicros = _nowMicros;
     }
 
-    /// <summary>Whether a reply that shows this change must wait; all replies do during the quiet period.</summary>
-    public bool MustWait(long change)
+    /// <summary>Whether a reply must wait; all replies do during the quiet period.</summary>
+    public bool MustWait(AwaitedInvalidations awaited)
     {
         bool must = _nowMicros < _quietUntilMicros;
         foreach (LeaseHolder holder in _holders)
         {
-            must |= holder.FirstPending <= Math.Max(change, _everything);
+            must |= awaited.IsPendingAt(holder) || holder.FirstPending <= _everything;
         }
         return must;
     }
 
-    /// <summary>
-    /// Whether a slot's reply that shows this change may be sent; if not, it waits for the acknowledgments.
-    /// </summary>
-    public bool MayReply(int place, long change)
+    /// <summary>Whether a slot's reply may be sent; if not, it waits for the acknowledgments.</summary>
+    public bool MayReply(int place, AwaitedInvalidations awaited)
     {
-        bool waits = MustWait(change);
-        if (waits && _waitsFor[place] == 0)
+        bool waits = MustWait(awaited);
+        if (waits && !IsWaiting(place))
         {
             _waiting.Add(place);
         }
-        else if (!waits && _waitsFor[place] != 0)
+        else if (!waits && IsWaiting(place))
         {
             _waiting.Remove(place);
         }
-        _waitsFor[place] = waits ? change + 1 : 0;
+        _waitsFor[place] = waits ? awaited : null;
         return !waits;
     }
 
-    public bool IsWaiting(int place) => _waitsFor[place] != 0;
+    public bool IsWaiting(int place) => _waitsFor[place] is not null;
 
     /// <summary>Dequeues a slot whose reply may now be sent.</summary>
     public bool TryTakeReady(out int place)
@@ -285,9 +292,9 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         for (int i = 0; i < _waiting.Count; i++)
         {
             place = _waiting[i];
-            if (!MustWait(_waitsFor[place] - 1))
+            if (!MustWait(_waitsFor[place]!.Value))
             {
-                _waitsFor[place] = 0;
+                _waitsFor[place] = null;
                 _waiting.RemoveAt(i);
                 return true;
             }
@@ -354,4 +361,7 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         entropy.Fill(bytes);
         return BinaryPrimitives.ReadUInt64LittleEndian(bytes) | 1;
     }
+
+    /// <summary>What the next read of a part waits for, and what its next change.</summary>
+    private readonly record struct Dependencies(AwaitedInvalidations OfRead, AwaitedInvalidations OfChange);
 }

@@ -96,6 +96,7 @@ internal sealed class SnapshotTaker(Volume volume, SpaceCheck space, DelegationO
         state.ProtectedUntilNanos = Math.Max(state.ProtectedUntilNanos, snapshot.ProtectedUntilNanos);
         volume.Catalog.SetFlags(place, missesMount ? SnapshotFlags.MissesMount : SnapshotFlags.None, caller.ClockNanos);
         volume.Touched?.ChangeObject(SnapshotWire.Directory.Inode);
+        volume.Touched?.CopyAll();
         return true;
     }
 

@@ -9,9 +9,9 @@ public static partial class MutantList
     [
         new("lease-wait", "no reply shows a change before the caches of lease holders are invalidated",
             "protocol.md, Leases", Engine("StateMachine/LeaseTable"),
-            "holder.FirstPending <= Math.Max(change, _everything)", "holder.FirstPending < 0"),
+            "awaited.IsPendingAt(holder) || holder.FirstPending <= _everything", "holder.FirstPending < 0"),
         new("lease-reads", "nor does a read", "protocol.md, Leases", Engine("Clients/ReadOnlyRequests"),
-            "leases.MustWait(leases.Executed(client))", "leases.MustWait(leases.Executed(client) * 0)"),
+            "MustWait(leases.Executed(client))", "MustWait(leases.Executed(client) with { Clients = 0 })"),
         new("lease-restart", "a replica that may have forgotten promises answers when they have ended",
             "protocol.md, Leases", Engine("StateMachine/LeaseTable"), "bool must = _nowMicros < _quietUntilMicros;",
             "bool must = _nowMicros < 0;")

@@ -12,7 +12,7 @@ public sealed class LeaseTableTests
 
     public LeaseTableTests()
     {
-        _table = new LeaseTable(clients: 2, places: 2, new TestEntropy(1), (holder, renews) =>
+        _table = new LeaseTable(clients: 3, places: 2, new TestEntropy(1), (holder, renews) =>
             _sent.Add((holder.Incarnation, holder.LastPending, renews)));
         _table.Tick(1_000);
         Ask(asked: 10, life: 0);
@@ -20,16 +20,16 @@ public sealed class LeaseTableTests
 
     private ulong Life => _sent[^1].Life;
 
-    private void Ask(long asked, ulong life, long told = 0, bool grants = true)
+    private void Ask(long asked, ulong life, long told = 0, bool grants = true, int client = 0)
     {
         byte[] message = new byte[Lease.SizeBytes];
         Lease.Write(message, asked, life, told, new ClientId(Limits.FirstClientId));
         Assert.True(Lease.TryParse(message, out Lease lease));
-        _table.OnLease(0, lease, grants);
+        _table.OnLease(client, lease, grants);
     }
 
     /// <summary>An operation of a client that reads or changes part 7.</summary>
-    private long Execute(int client, bool changes)
+    private AwaitedInvalidations Execute(int client, bool changes)
     {
         TouchedParts parts = _table.Parts!;
         parts.Read(7);
@@ -40,11 +40,60 @@ public sealed class LeaseTableTests
         return _table.Executed(client);
     }
 
+    private AwaitedInvalidations Execute(int client, uint[] reads, uint[] changes)
+    {
+        TouchedParts parts = _table.Parts!;
+        Array.ForEach(reads, parts.Read);
+        Array.ForEach(changes, parts.Change);
+        return _table.Executed(client);
+    }
+
+    [Fact]
+    public void A_reply_waits_for_a_silent_client_only_if_it_depends_on_what_that_client_has_cached()
+    {
+        Ask(asked: 10, life: 0, client: 1);
+        ulong life = Life;
+        Execute(0, reads: [7], changes: []);
+        Execute(1, reads: [8, 9], changes: []);
+        AwaitedInvalidations first = Execute(2, reads: [], changes: [7]), unrelated = Execute(2, [], changes: [8]);
+        AwaitedInvalidations derived = Execute(2, reads: [7], changes: [9]), later = Execute(2, [9], changes: []);
+        Assert.All([first, unrelated, derived, later], awaited => Assert.True(_table.MustWait(awaited)));
+
+        Ask(asked: 20, life, told: derived.LastChange, client: 1);
+        Assert.False(_table.MustWait(unrelated));
+        Assert.All([first, derived, later], awaited => Assert.True(_table.MustWait(awaited)));
+    }
+
+    [Fact]
+    public void What_a_withheld_operation_has_only_read_may_be_read_but_not_changed()
+    {
+        Execute(0, reads: [7], changes: []);
+        Assert.True(_table.MustWait(Execute(1, reads: [0], changes: [7])));
+        Assert.False(_table.MustWait(Execute(2, reads: [0], changes: [8])));
+        Assert.True(_table.MustWait(Execute(2, reads: [], changes: [0])));
+        Assert.True(_table.MustWait(Execute(2, reads: [0], changes: [])));
+    }
+
+    [Fact]
+    public void After_a_copy_of_the_state_every_reply_waits_for_the_earlier_invalidations()
+    {
+        Execute(0, reads: [7], changes: []);
+        AwaitedInvalidations change = Execute(1, reads: [], changes: [7]);
+        Assert.False(_table.MustWait(Execute(2, reads: [8], changes: [])));
+        _table.Parts!.CopyAll();
+        Assert.True(_table.MustWait(_table.Executed(1)));
+        AwaitedInvalidations ofCopy = Execute(2, reads: [8], changes: []);
+        Assert.True(_table.MustWait(ofCopy));
+
+        Ask(asked: 20, Life, told: change.LastChange);
+        Assert.False(_table.MustWait(ofCopy));
+    }
+
     [Fact]
     public void A_lease_asked_for_anew_releases_no_reply()
     {
         Execute(0, changes: false);
-        long change = Execute(1, changes: true);
+        AwaitedInvalidations change = Execute(1, changes: true);
         Assert.True(_table.MustWait(change));
         Ask(asked: 20, life: 0);
         Assert.True(_table.MustWait(change));
@@ -67,7 +116,7 @@ public sealed class LeaseTableTests
     public void No_reply_leaves_after_a_state_was_fetched_before_clients_know()
     {
         _table.EverythingChanges();
-        Assert.False(_table.MayReply(place: 1, change: 0));
+        Assert.False(_table.MayReply(place: 1, awaited: default));
         _table.Tick(2_000);
         Ask(asked: 20, Life, _sent[^1].Told);
         Assert.True(_table.TryTakeReady(out int place));
@@ -78,7 +127,7 @@ public sealed class LeaseTableTests
     public void Who_begins_ever_new_lives_gets_no_more_time()
     {
         Execute(0, changes: false);
-        long change = Execute(1, changes: true);
+        AwaitedInvalidations change = Execute(1, changes: true);
         for (int i = 1; i <= 60; i++)
         {
             _table.Tick(1_000 + (i * 10_000));
@@ -92,7 +141,7 @@ public sealed class LeaseTableTests
     public void Who_is_out_of_agreement_promises_nothing_new_and_hears_what_clients_know()
     {
         Execute(0, changes: false);
-        long change = Execute(1, changes: true);
+        AwaitedInvalidations change = Execute(1, changes: true);
         _table.Tick(2_000);
         Ask(asked: 20, Life, _sent[^1].Told, grants: false);
         Assert.False(_table.MustWait(change));
@@ -190,7 +239,7 @@ public sealed class LeaseTableTests
     private long RefusedAfterBadEnd(ref long now)
     {
         Execute(0, changes: false);
-        long change = Execute(1, changes: true);
+        AwaitedInvalidations change = Execute(1, changes: true);
         while (_table.MustWait(change))
         {
             _table.Tick(now += 10_000);

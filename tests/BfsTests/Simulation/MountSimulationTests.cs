@@ -8,7 +8,7 @@ public sealed class MountSimulationTests
 {
     /// <summary>Short runs, each of which fails without some protection (docs/assurance.md).</summary>
     private static readonly long[] s_seeds =
-        [47, 59, 66, 78, 232, 330, 441, 1494, 1563, 2296, 3707, 8287, 116725, 119340, 500247, 1000449, 2000007];
+        [47, 59, 66, 78, 232, 330, 441, 1494, 1563, 2296, 3707, 8287, 116725, 119340, 500247, 1000449, 2000004];
 
     [Fact]
     public void The_same_seed_gives_the_same_trace() => Assert.Equal(Run(66).TraceHash, Run(66).TraceHash);
