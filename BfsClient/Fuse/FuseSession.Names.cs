@@ -185,7 +185,8 @@ internal sealed partial class FuseSession
         ReadOnlySpan<byte> name = reader.Name();
         return !reader.Ok ? default
             : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyStatusAsync(request, _files.UnlinkAsync(request.Caller, request.Node, name));
+            : ReplyStatusAsync(request,
+                _files.UnlinkAsync(request.Caller, request.Node, name, _dentries.NodeAt(request.Node, name)));
     }
 
     private ValueTask Rmdir(FuseRequest request, ref FuseReader reader)
@@ -226,7 +227,8 @@ internal sealed partial class FuseSession
     {
         KernelDentries.Place from = new(request.Node, name, _files.Cache.LeaseStampOf(request.Node));
         KernelDentries.Place to = new(newParent, newName, _files.Cache.LeaseStampOf(newParent));
-        Errno status = await _files.RenameAsync(request.Caller, request.Node, name, newParent, newName, flags);
+        Errno status = await _files.RenameAsync(request.Caller, request.Node, name, newParent, newName, flags,
+            _dentries.NodeAt(newParent, newName));
         if (status == Errno.Ok)
         {
             _dentries.Renamed(from, to, exchanges: (flags & RenameFlags.Exchange) != 0);

@@ -43,7 +43,9 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
     /// <param name="Stamp">The directory's lease stamp before the name was read or created.</param>
     public readonly record struct Place(FileHandle Parent, byte[] Name, long Stamp)
     {
-        public ulong Key => NameHash.KeyOf(Name) + Parent.Packed;
+        public ulong Key => KeyOf(Parent, Name);
+
+        public static ulong KeyOf(FileHandle parent, ReadOnlySpan<byte> name) => NameHash.KeyOf(name) + parent.Packed;
     }
 
     public bool IsEmpty => _count == 0 && _now >= _incompleteUntil;
@@ -66,6 +68,10 @@ internal sealed class KernelDentries(FileOperations files, long entryMicros)
     public bool IsUnambiguous(FileHandle parent, byte[] name, FileHandle node) =>
         At(new Place(parent, name, Stamp: 0)) is var entry && IsLive(entry) && entry.Node == node
             && _now >= Math.Max(entry.AmbiguousUntil, _incompleteUntil);
+
+    /// <summary>The node that the kernel was last sent for a name, unless hashes collide; zero if unknown.</summary>
+    public FileHandle NodeAt(FileHandle parent, ReadOnlySpan<byte> name) =>
+        _byPlace.GetValueOrDefault(Place.KeyOf(parent, name))?.Node ?? default;
 
     /// <summary>The kernel moves its dentry along with a rename, even a stale one.</summary>
     public void Renamed(Place from, Place to, bool exchanges)

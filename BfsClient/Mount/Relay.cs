@@ -51,6 +51,7 @@ public sealed class Relay : IDisposable
             Rights = options.Rights,
             Rollbacks = cluster?.Rollbacks,
             RoundTripMicros = () => cluster?.RoundTripMicros ?? 0,
+            HasVersion8 = () => cluster is { HasVersion8: true },
         };
         _stack = new MountStack(invoker, files, () => loop.Now.MonotonicMicros, loop.AddTimer,
             line => Warn?.Invoke(line));

@@ -63,6 +63,9 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     /// <inheritdoc cref="BftClient.OperationsLost"/>
     internal EventQueue<Unit> Rollbacks { get; } = new();
 
+    /// <inheritdoc cref="BftClient.HasVersion8"/>
+    internal bool HasVersion8 => _client.HasVersion8;
+
     internal ClientId Id => _client.Id;
 
     /// <inheritdoc cref="BftClient.Members"/>

@@ -3,32 +3,42 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Rpc;
 
 /// <summary>
-/// The list of this mount's open files in an operation that may remove a file's last name. A listed file becomes an
-/// orphan, and stays until it is released.
+/// The files that an operation must not free if it removes their last name. Such a file becomes an orphan, and stays
+/// until it is released.
 /// </summary>
-internal static class FilesInUse
+/// <param name="Open">A live view of this mount's open files.</param>
+/// <param name="Expected">
+/// The file that the name is believed to have, or zero. No other regular file is freed, so those may be opened while
+/// the operation is in flight. Null if the replicas may not know this rule.
+/// </param>
+internal readonly record struct FilesInUse(ICollection<ulong> Open, FileHandle? Expected)
 {
     /// <summary>In place of the list: retain any file.</summary>
     private const ushort Any = 0xFFFF;
 
-    /// <summary>The maximum size of the encoded list.</summary>
-    public const int MaxBytes = sizeof(ushort) + (FileLimits.MaxHeldHandles * FileHandle.SizeBytes);
+    /// <summary>The maximum size of the encoding.</summary>
+    public const int MaxBytes = sizeof(ushort) + ((FileLimits.MaxHeldHandles + 1) * FileHandle.SizeBytes);
 
-    public static void Write(ref WireWriter writer, ICollection<ulong> files)
+    public void Write(ref WireWriter writer)
     {
-        if (files.Count > FileLimits.MaxHeldHandles)
+        if (Open.Count > FileLimits.MaxHeldHandles)
         {
             writer.U16(Any);
             return;
         }
-        writer.U16((ushort)files.Count);
-        foreach (ulong file in files)
+        writer.U16((ushort)Open.Count);
+        foreach (ulong file in Open)
         {
             writer.Handle(FileHandle.Unpack(file));
         }
+        if (Expected is { } expected)
+        {
+            writer.Handle(expected);
+        }
     }
 
-    /// <summary>Whether a file is retained if it loses its last name.</summary>
-    public static bool Retains(ICollection<ulong> files, FileHandle file) =>
-        files.Count > FileLimits.MaxHeldHandles || files.Contains(file.Packed);
+    public bool MayFree(FileHandle file) => Expected is null || Expected == file;
+
+    /// <summary>Whether a file that it <see cref="MayFree"/> is retained if it loses its last name.</summary>
+    public bool Retains(FileHandle file) => Open.Count > FileLimits.MaxHeldHandles || Open.Contains(file.Packed);
 }

@@ -117,32 +117,30 @@ internal sealed class CreateMutation(FileOp op, Credentials cred, FileHandle dir
 }
 
 /// <summary>Unlink or Rmdir.</summary>
-/// <param name="inUse">The files that are open here; see <see cref="FilesInUse"/>.</param>
 internal sealed class RemoveMutation(FileOp op, Credentials cred, FileHandle directory, byte[] name,
-    ICollection<ulong> inUse) : Mutation(op, cred, directory)
+    FilesInUse inUse) : Mutation(op, cred, directory)
 {
     public byte[] Name => name;
-    public ICollection<ulong> InUse => inUse;
+    public FilesInUse InUse => inUse;
 
     protected override int ArgumentBytes => BytesOf(name) + FilesInUse.MaxBytes;
 
     protected override void WriteArguments(ref WireWriter writer)
     {
         writer.Name(name);
-        FilesInUse.Write(ref writer, inUse);
+        inUse.Write(ref writer);
     }
 }
 
 /// <summary>Rename.</summary>
-/// <param name="inUse">As for <see cref="RemoveMutation"/>.</param>
 internal sealed class RenameMutation(Credentials cred, FileHandle directory, byte[] name, FileHandle newDirectory,
-    byte[] newName, RenameFlags flags, ICollection<ulong> inUse) : Mutation(FileOp.Rename, cred, directory)
+    byte[] newName, RenameFlags flags, FilesInUse inUse) : Mutation(FileOp.Rename, cred, directory)
 {
     public byte[] Name => name;
     public override FileHandle SecondDirectory => newDirectory;
     public byte[] NewName => newName;
     public RenameFlags Flags => flags;
-    public ICollection<ulong> InUse => inUse;
+    public FilesInUse InUse => inUse;
 
     protected override int ArgumentBytes =>
         BytesOf(name) + FileHandle.SizeBytes + BytesOf(newName) + sizeof(uint) + FilesInUse.MaxBytes;
@@ -153,7 +151,7 @@ internal sealed class RenameMutation(Credentials cred, FileHandle directory, byt
         writer.Handle(newDirectory);
         writer.Name(newName);
         writer.U32((uint)flags);
-        FilesInUse.Write(ref writer, inUse);
+        inUse.Write(ref writer);
     }
 }
 

@@ -100,14 +100,23 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
         names.LinkAsync(new LinkMutation(credentials.Of(caller), file, parent, name.ToArray()), caller.Call);
 
     public ValueTask<Errno> UnlinkAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name) =>
-        names.RemoveAsync(FileOp.Unlink, credentials.Of(caller), parent, name, caller.Call);
+        UnlinkAsync(caller, parent, name, seen: default);
+
+    /// <inheritdoc cref="NameOperations.RemoveAsync"/>
+    public ValueTask<Errno> UnlinkAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
+        FileHandle seen) => names.RemoveAsync(FileOp.Unlink, credentials.Of(caller), parent, name, seen, caller.Call);
 
     public ValueTask<Errno> RmdirAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name) =>
-        names.RemoveAsync(FileOp.Rmdir, credentials.Of(caller), parent, name, caller.Call);
+        names.RemoveAsync(FileOp.Rmdir, credentials.Of(caller), parent, name, seen: default, caller.Call);
 
     public ValueTask<Errno> RenameAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
         FileHandle newParent, ReadOnlySpan<byte> newName, RenameFlags flags) =>
-        names.RenameAsync(credentials.Of(caller), parent, name, newParent, newName, flags, caller.Call);
+        RenameAsync(caller, parent, name, newParent, newName, flags, seen: default);
+
+    /// <inheritdoc cref="NameOperations.RenameAsync"/>
+    public ValueTask<Errno> RenameAsync(in Caller caller, FileHandle parent, ReadOnlySpan<byte> name,
+        FileHandle newParent, ReadOnlySpan<byte> newName, RenameFlags flags, FileHandle seen) =>
+        names.RenameAsync(credentials.Of(caller), parent, name, newParent, newName, flags, seen, caller.Call);
 
     public ValueTask<Outcome<OpenFile>> OpenAsync(in Caller caller, FileHandle file, OpenMode mode) =>
         opens.OpenAsync(credentials.Of(caller), file, mode, caller.Call);

@@ -77,7 +77,7 @@ internal sealed class MountStack
         Files = new FileOperations(rpc, cache, leases, new CredentialSource(nowMicros), InodeReader, Statfs, removals,
             heartbeat, locks, listings, attributes,
             new XattrOperations(ordered, mutator, _writes, _open, attributes),
-            new NameOperations(cache, mutator, _open, removals, attributes), files, opens,
+            new NameOperations(options, cache, mutator, _open, removals, attributes), files, opens,
             new DataOperations(options, cache, Updater, _writes, reader), seeks,
             new RangeOperations(_writes, _open, attributes, seeks),
             new QuotaOperations(ordered, mutator, files, opens, listings, attributes),

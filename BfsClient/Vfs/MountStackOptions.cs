@@ -35,6 +35,9 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
     /// <summary>The median round-trip time to the replicas; 0 if unknown.</summary>
     public Func<long> RoundTripMicros { get; init; } = () => 0;
 
+    /// <summary>Whether the replicas are known to use protocol version 8 or a later one.</summary>
+    public Func<bool> HasVersion8 { get; init; } = () => false;
+
     public int MaxInodes { get; init; } = ClientCache.DefaultMaxInodes;
 
     /// <summary>The capacity of the data cache; null: by the machine's memory.</summary>

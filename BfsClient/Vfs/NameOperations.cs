@@ -6,8 +6,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Vfs;
 
 /// <summary>Creates, links, removes and renames directory entries.</summary>
-internal sealed class NameOperations(ClientCache cache, Mutator mutator, OpenInodeTable open, PendingRemovals removals,
-    AttributeOperations attributes)
+internal sealed class NameOperations(MountStackOptions options, ClientCache cache, Mutator mutator, OpenInodeTable open,
+    PendingRemovals removals, AttributeOperations attributes)
 {
     public async ValueTask<Outcome<FileAttributes>> CreateAsync(CreateMutation create, CallToken? call)
     {
@@ -27,17 +27,33 @@ internal sealed class NameOperations(ClientCache cache, Mutator mutator, OpenIno
     }
 
     /// <param name="op">Unlink or Rmdir.</param>
+    /// <param name="seen">The file that the front end last saw under the name; zero if unknown.</param>
     public ValueTask<Errno> RemoveAsync(FileOp op, in Credentials cred, FileHandle parent, ReadOnlySpan<byte> name,
-        CallToken? call) => UnlinkAsync(new RemoveMutation(op, cred, parent, name.ToArray(), open.Handles), call);
+        FileHandle seen, CallToken? call)
+    {
+        FilesInUse spared = Spare(parent, name, seen);
+        return UnlinkAsync(new RemoveMutation(op, cred, parent, name.ToArray(), spared), spared, call);
+    }
 
+    /// <param name="seen">The file that the front end last saw under the new name; zero if unknown.</param>
     public ValueTask<Errno> RenameAsync(in Credentials cred, FileHandle parent, ReadOnlySpan<byte> name,
-        FileHandle newParent, ReadOnlySpan<byte> newName, RenameFlags flags, CallToken? call) => UnlinkAsync(
-        new RenameMutation(cred, parent, name.ToArray(), newParent, newName.ToArray(), flags, open.Handles), call);
+        FileHandle newParent, ReadOnlySpan<byte> newName, RenameFlags flags, FileHandle seen, CallToken? call)
+    {
+        FilesInUse spared = Spare(newParent, newName, seen);
+        RenameMutation rename = new(cred, parent, name.ToArray(), newParent, newName.ToArray(), flags, spared);
+        return UnlinkAsync(rename, spared, call);
+    }
+
+    /// <summary>A wrong expectation costs one more operation, which releases the orphan.</summary>
+    private FilesInUse Spare(FileHandle parent, ReadOnlySpan<byte> name, FileHandle seen) => new(open.Handles,
+        !options.HasVersion8() ? null
+        : cache.Inodes.Find(parent)?.Dentries is { } dentries && dentries.TryFind(name, out FileHandle cached) ? cached
+        : seen);
 
     /// <summary>For mutations that may remove an inode's last name. It is an orphan while it is open here.</summary>
-    private async ValueTask<Errno> UnlinkAsync(Mutation mutation, CallToken? call)
+    private async ValueTask<Errno> UnlinkAsync(Mutation mutation, FilesInUse spared, CallToken? call)
     {
-        Errno status = await removals.TrackAsync(mutator.MutateAsync(mutation, call));
+        Errno status = await removals.TrackAsync(mutator.MutateAsync(mutation, call), spared);
         if (status == Errno.Ok && mutation.Result.IsOrphaned)
         {
             if (open.Find(mutation.Result.Unlinked) is { } inode)

@@ -97,7 +97,7 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
     {
         OpenInode inode = inodes.GetOrAdd(file);
         inode.Pin();
-        await removals.WaitAsync();
+        await removals.WaitAsync(file);
         if (removals.Ended != removalsBefore && await inodeReader.OpenAsync(cred, file, withContent: false, call)
             is { Error: Errno.ESTALE } or { Failed: false, Value.Nlink: 0 })
         {
@@ -125,11 +125,11 @@ internal sealed class OpenOperations(MountStackOptions options, ClientCache cach
     }
 
     private ValueTask<Outcome<OpenFile>> OpenAsync(OpenFile open, CallToken? call) =>
-        removals.IsEmpty ? OpenNowAsync(open, call) : OpenAfterRemovalsAsync(open, call);
+        removals.MayFree(open.Handle) ? OpenAfterRemovalsAsync(open, call) : OpenNowAsync(open, call);
 
     private async ValueTask<Outcome<OpenFile>> OpenAfterRemovalsAsync(OpenFile open, CallToken? call)
     {
-        await removals.WaitAsync();
+        await removals.WaitAsync(open.Handle);
         return await OpenNowAsync(open, call);
     }
 

@@ -1,44 +1,58 @@
 using BfsClient.Async;
+using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Vfs;
 
 /// <summary>
-/// This mount's unlinks and renames that are in flight. Each spares only the files that were in use when it was sent,
-/// so a file that comes into use later is safe only once they have ended.
+/// This mount's unlinks and renames that are in flight. One may free a file that was not in use when it was sent, so
+/// that file is safe only once it has ended.
 /// </summary>
 internal sealed class PendingRemovals
 {
-    private readonly List<Latch> _inFlight = [];
-
-    public bool IsEmpty => _inFlight.Count == 0;
+    private readonly List<(FilesInUse Spared, Latch End)> _inFlight = [];
 
     /// <summary>How many have ended.</summary>
     public long Ended { get; private set; }
 
-    public ValueTask<Errno> TrackAsync(ValueTask<Errno> removal)
+    public bool MayFree(FileHandle file)
+    {
+        foreach ((FilesInUse spared, _) in _inFlight)
+        {
+            if (spared.MayFree(file))
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    public ValueTask<Errno> TrackAsync(ValueTask<Errno> removal, FilesInUse spared)
     {
         if (!removal.IsCompleted)
         {
-            return AwaitAsync(removal);
+            return AwaitAsync(removal, spared);
         }
         Ended++;
         return removal;
     }
 
-    /// <summary>Waits for those in flight now, not for later ones.</summary>
-    public async ValueTask WaitAsync()
+    /// <summary>Waits for those in flight now that may free the file, not for later ones.</summary>
+    public async ValueTask WaitAsync(FileHandle file)
     {
-        foreach (Latch end in _inFlight.ToArray())
+        foreach ((FilesInUse spared, Latch end) in _inFlight.ToArray())
         {
-            await end.WaitAsync();
+            if (spared.MayFree(file))
+            {
+                await end.WaitAsync();
+            }
         }
     }
 
-    private async ValueTask<Errno> AwaitAsync(ValueTask<Errno> removal)
+    private async ValueTask<Errno> AwaitAsync(ValueTask<Errno> removal, FilesInUse spared)
     {
         Latch end = new();
-        _inFlight.Add(end);
+        _inFlight.Add((spared, end));
         try
         {
             return await removal;
@@ -46,7 +60,7 @@ internal sealed class PendingRemovals
         finally
         {
             Ended++;
-            _inFlight.Remove(end);
+            _inFlight.Remove((spared, end));
             end.Set();
         }
     }

@@ -183,7 +183,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         {
             return null;
         }
-        if (!MayRemove(cred, directory, removed))
+        if (!MayRemove(cred, directory, removed) || !mutation.InUse.MayFree(removed.Handle))
         {
             return null;
         }
@@ -195,8 +195,8 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         FileRules.MayRemove(cred.Uid, directory.Mode, directory.Uid, file.Uid);
 
     /// <summary>Whether a file loses its last name while it is open here.</summary>
-    private static bool IsOrphaned(in FileAttributes removed, ICollection<ulong> inUse) =>
-        (removed.Nlink == 1 || IsDirectory(removed)) && FilesInUse.Retains(inUse, removed.Handle);
+    private static bool IsOrphaned(in FileAttributes removed, FilesInUse inUse) =>
+        (removed.Nlink == 1 || IsDirectory(removed)) && inUse.Retains(removed.Handle);
 
     /// <summary>Directories are not predicted, as a rename changes their parent.</summary>
     private MutationResult? Rename(RenameMutation mutation, ChangeTime time)
@@ -213,7 +213,7 @@ internal sealed class Predictor(ClientCache cache, CacheUpdater updater, Delegat
         bool isFree = IsFree(toDentries, mutation.NewName);
         FileAttributes replaced = default;
         if (!isFree && (!TryGetFile(toDentries, mutation.NewName, out replaced) || replaced.Handle == moved.Handle
-            || !MayRemove(cred, to, replaced)))
+            || !MayRemove(cred, to, replaced) || !mutation.InUse.MayFree(replaced.Handle)))
         {
             return null;
         }

@@ -26,6 +26,7 @@ public sealed class BftClient
     private readonly ClientSlots _slotPool;
     private readonly ClientSlot[] _slots;
     private readonly ClientKeys _keys;
+    private readonly LossDetector _losses = new();
     private readonly KeySchedule _schedule;
     private readonly ClientMembers _members;
     private readonly RequestSender _requests;
@@ -42,9 +43,8 @@ public sealed class BftClient
         _keys = new ClientKeys(id, config, network, entropy, exchange);
         _schedule = new KeySchedule(config, _clock, links);
         _members = new ClientMembers(id, config, network, exchange, _keys, change => MembersChanged?.Invoke(change));
-        var losses = new LossDetector();
-        Lease = new ClientLease(config.N, config.Quorum, SendLease, () => losses.HasVerifiers);
-        var context = new ClientContext(id, config, _clock, _slotPool, _keys, _members, Lease, losses);
+        Lease = new ClientLease(config.N, config.Quorum, SendLease, () => HasVersion8);
+        var context = new ClientContext(id, config, _clock, _slotPool, _keys, _members, Lease, _losses);
         _requests = new RequestSender(context, network, entropy, _schedule, links);
         _accusations = new ClientAccusations(id, _clock, _keys, _members, network);
         _replies = new ReplyCollector(context, _requests, new ReplyAuditor(context, _accusations), handler);
@@ -65,6 +65,9 @@ public sealed class BftClient
         get => _replies.OperationsLost;
         set => _replies.OperationsLost = value;
     }
+
+    /// <inheritdoc cref="LossDetector.HasVerifiers"/>
+    internal bool HasVersion8 => _losses.HasVerifiers;
 
     /// <summary>The replicas' promises to tell this client of changes.</summary>
     public ClientLease Lease { get; }

@@ -4,22 +4,25 @@ using BfsCore.FileProtocol;
 namespace BfsReplica.Snfsd;
 
 /// <summary>The files that a mount has open when it removes a name. Such a file becomes an orphan.</summary>
-internal readonly ref struct HeldHandles(ReadOnlySpan<byte> handles, bool holdsAny)
+/// <param name="expected">If not null, the mount may be opening any regular file but this one.</param>
+internal readonly ref struct HeldHandles(ReadOnlySpan<byte> handles, bool holdsAny, FileHandle? expected)
 {
     /// <summary>In place of the count: the mount may hold any file.</summary>
     private const ushort Any = 0xffff;
 
     private readonly ReadOnlySpan<byte> _handles = handles;
 
-    public static bool TryRead(scoped ref WireReader reader, out HeldHandles held)
+    public static bool TryRead(scoped ref WireReader reader, Volume volume, out HeldHandles held)
     {
         int count = reader.U16();
         bool any = count == Any;
-        held = new HeldHandles(reader.Bytes(any ? 0 : count * FileHandle.SizeBytes), any);
+        ReadOnlySpan<byte> listed = reader.Bytes(any ? 0 : count * FileHandle.SizeBytes);
+        bool expects = volume.Has(Feature.ExpectedRemovals) && reader.Remaining > 0;
+        held = new HeldHandles(listed, any, expects ? reader.Handle() : null);
         return reader.Ok && (any || count <= FileLimits.MaxHeldHandles);
     }
 
-    public bool Contains(FileHandle handle)
+    public bool Contains(FileHandle handle, bool isRegular)
     {
         for (int i = 0; i < _handles.Length; i += FileHandle.SizeBytes)
         {
@@ -29,6 +32,6 @@ internal readonly ref struct HeldHandles(ReadOnlySpan<byte> handles, bool holdsA
                 return true;
             }
         }
-        return holdsAny;
+        return holdsAny || (isRegular && expected is not null && expected != handle);
     }
 }

@@ -36,7 +36,7 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
             inode.Nlink--;
             parents.Remove(ref inode, parent);
         }
-        bool isOrphan = inode.Nlink == 0 && held.Contains(new FileHandle(number, inode.Generation));
+        bool isOrphan = inode.Nlink == 0 && held.Contains(new FileHandle(number, inode.Generation), inode.IsRegular);
         if (inode.Nlink == 0)
         {
             inode.Flags |= volume.Has(Feature.ConfinedClients) ? reachability.HiddenBy(parent, inode.Gid) : 0;
@@ -58,7 +58,7 @@ internal sealed class RemoveOperations(Volume volume, Directory directories, Han
     {
         FileHandle handle = reader.Handle();
         ReadOnlySpan<byte> name = reader.Name();
-        if (!HeldHandles.TryRead(ref reader, out HeldHandles held))
+        if (!HeldHandles.TryRead(ref reader, volume, out HeldHandles held))
         {
             return Errno.EINVAL;
         }

@@ -32,7 +32,7 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
         FileHandle to = reader.Handle();
         a.NewName = reader.Name();
         a.Flags = (RenameFlags)reader.U32();
-        if (!HeldHandles.TryRead(ref reader, out a.Held) || !IsSupported(a.Flags, caller))
+        if (!HeldHandles.TryRead(ref reader, volume, out a.Held) || !IsSupported(a.Flags, caller))
         {
             return Errno.EINVAL;
         }

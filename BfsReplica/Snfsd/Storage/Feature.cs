@@ -86,6 +86,9 @@ internal enum Feature
     /// <summary>Many clients hold delegations at once, each of some inodes.</summary>
     PartialDelegations = 8,
     Snapshots = 8,
+
+    /// <summary>A removal may name the file that it expects; any other regular file becomes an orphan.</summary>
+    ExpectedRemovals = 8,
 }
 
 /// <summary>

@@ -233,6 +233,11 @@ internal sealed class HolderWorkload(SimRandom random, FileWorkload common, List
     {
         Name(ref w, _home);
         w.U16(0);
+        if (_changes % 2 == 1)
+        {
+            // The expected file.
+            w.Handle(_created);
+        }
     });
 
     private byte[] Rename(FileHandle from, FileHandle to) => Encode(FileOp.Rename, (ref WireWriter w) =>

@@ -40,7 +40,11 @@ internal sealed class MountNode : SimNode
         Invoker = new SimInvoker(handler =>
             new BftClient(config.Clients[index].Id, config, _port, random.Fork(), keys, handler), NowMicros, After);
         // With a queue for rollbacks the mount syncs in the background, as a relay does.
-        MountStackOptions files = MountStackOptions.For(options, new Caller(0, 0), Invoker) with { Rollbacks = new() };
+        MountStackOptions files = MountStackOptions.For(options, new Caller(0, 0), Invoker) with
+        {
+            Rollbacks = new(),
+            HasVersion8 = () => !Invoker.IsOfEarlierRelease && Invoker.Client.HasVersion8,
+        };
         _stack = new MountStack(Invoker, files, NowMicros, After, Log);
         Invoker.Client.OperationsLost = () => throw new SimulationException($"{Name} reports a rollback");
         FuseSessionOptions session = new()

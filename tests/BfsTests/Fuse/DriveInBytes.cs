@@ -259,7 +259,7 @@ internal sealed class DriveInBytes : IInvoker
     }
 
     /// <summary>The files that an operation names, or more than it can name.</summary>
-    private static HashSet<ulong> InUse(ref WireReader reader)
+    private static FilesInUse InUse(ref WireReader reader)
     {
         HashSet<ulong> files = [];
         int count = reader.U16();
@@ -267,7 +267,8 @@ internal sealed class DriveInBytes : IInvoker
         {
             files.Add(reader.Handle().Packed);
         }
-        return count < 0xFFFF ? files : [.. Enumerable.Range(0, FileLimits.MaxHeldHandles + 1).Select(i => (ulong)i)];
+        files = count < 0xFFFF ? files : [.. Enumerable.Range(0, FileLimits.MaxHeldHandles + 1).Select(i => (ulong)i)];
+        return new FilesInUse(files, Expected: null);
     }
 
     private static int Encode(Mutation change, Span<byte> body)

@@ -44,6 +44,38 @@ public sealed class HeldLocksTests : IDisposable
         Assert.Equal((Errno.Ok, Errno.ESTALE), (_drive.Wait(removal), _drive.Wait(opening).Error));
     }
 
+    [Theory]
+    [InlineData(7, Errno.ESTALE)]
+    [InlineData(8, Errno.Ok)]
+    public void A_removal_that_meets_an_unexpected_file_does_not_free_it_under_an_open(int version, Errno opens)
+    {
+        _drive.Version = version;
+        (OpenFile expected, OpenFile other) = (_other.Create("file"), _other.Create("other"));
+        _other.Files.Release(expected);
+        _other.Files.Release(other);
+        Assert.Equal(Errno.Ok, _drive.Wait(_mount.Files.RenameAsync(FileSystemFixture.Root, FileHandle.Root, "other"u8,
+            FileHandle.Root, "file"u8, RenameFlags.None)));
+        // No other mount has used the drive for so long that the replicas keep no removed file.
+        _drive.Idle(60);
+        _other.Files.Release(_other.Open(other.Handle));
+        _drive.CutOff(1);
+        ValueTask<Errno> removal =
+            _other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, "file"u8, expected.Handle);
+        ValueTask<Outcome<OpenFile>> opening =
+            _other.Files.OpenAsync(FileSystemFixture.Root, other.Handle, OpenMode.ReadWrite);
+        _drive.Reconnect(1);
+        Outcome<OpenFile> opened = _drive.Wait(opening);
+        Assert.Equal((Errno.Ok, opens), (_drive.Wait(removal), opened.Error));
+        if (!opened.Failed)
+        {
+            _drive.Idle(60);
+            Assert.Equal((Errno.Ok, Errno.Ok), (_other.Write(opened.Value, 0, "text"), _other.Fsync(opened.Value)));
+            _other.Files.Release(opened.Value);
+            _drive.Idle(1);
+        }
+        Assert.Equal(Errno.ESTALE, _drive.Wait(_other.Files.GetAttrAsync(FileSystemFixture.Root, other.Handle)).Error);
+    }
+
     private void RemoveThere(string name) => Assert.Equal(Errno.Ok,
         _drive.Wait(_other.Files.UnlinkAsync(FileSystemFixture.Root, FileHandle.Root, VolatileMount.Bytes(name))));
 

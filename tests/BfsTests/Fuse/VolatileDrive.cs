@@ -66,6 +66,7 @@ internal sealed class VolatileDrive : IDisposable
             UsesDelegation = delegates,
             Rollbacks = connection.Rollbacks,
             Snapshot = snapshot,
+            HasVersion8 = () => Version >= 8,
         };
         MountStack stack = new(connection, options, () => _elapsedNanos / 1000, _timers.After, log.Add);
         Assert.Equal(Errno.Ok, Wait(stack.StartAsync()));

@@ -85,6 +85,25 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
     });
 
     [Fact]
+    public void A_grant_that_waits_for_a_dead_mount_delays_its_tree_once_and_no_other_directory() =>
+        Run(3, async cluster =>
+        {
+            MountNode mount = cluster.Mounts[0];
+            await MkdirAsync(mount, "d");
+            await PrepareSlowGrantAsync(cluster);
+            Task<long> first = TimeAsync(cluster, () => RemoveAsync(mount, "a/tree/0/100"));
+            for (int i = 0; !first.IsCompleted; i++)
+            {
+                await cluster.Scheduler.SleepAsync(5 * Millisecond);
+                Assert.InRange(await TimeAsync(cluster, () => SaveAsync(mount, $"d/{i}")), 0, 100 * Millisecond);
+                Assert.InRange(await TimeAsync(cluster, () => SaveAsync(cluster.Mounts[1], $"b/{i}")), 0,
+                    100 * Millisecond);
+            }
+            Assert.InRange(await first, 100 * Millisecond, 550 * Millisecond);
+            Assert.InRange(await TimeAsync(cluster, () => RemoveAsync(mount, "a/tree/0/101")), 0, Millisecond);
+        });
+
+    [Fact]
     public void A_holder_that_dies_delays_nobody_in_other_directories() => Run(3, async cluster =>
     {
         MountNode worker = cluster.Mounts[0], dying = cluster.Mounts[1], waiter = cluster.Mounts[2];
@@ -109,6 +128,77 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         }
         Assert.InRange(longest, 0, 100 * Millisecond);
         Assert.InRange(cluster.Scheduler.NowMicros - died, 2 * Second, 3 * Second);
+    });
+
+    [Fact]
+    public void A_removal_that_waits_for_a_dead_holder_delays_no_open_of_another_file() => Run(2, async cluster =>
+    {
+        MountNode worker = cluster.Mounts[0], dying = cluster.Mounts[1];
+        await SaveAsync(worker, "a/file");
+        await SaveAsync(dying, "b/old");
+        await cluster.Scheduler.SleepAsync(3 * Second);
+        // The kernel keeps this dentry, so the removal needs no lookup.
+        await SucceedAsync(worker.Kernel.Paths.StatAsync(worker.Kernel.NewThread(1), "b/old"));
+        for (int i = 0; i < 10; i++)
+        {
+            await SaveAsync(dying, $"b/{i}");
+        }
+        cluster.Network.CutOff(dying.Address);
+        dying.Suspend();
+        Task<long> removal = TimeAsync(cluster, () => RemoveAsync(worker, "b/old"));
+        while (!removal.IsCompleted)
+        {
+            await cluster.Scheduler.SleepAsync(5 * Millisecond);
+            Assert.InRange(await TimeAsync(cluster, () => SaveAsync(worker, "a/file")), 0, 100 * Millisecond);
+        }
+        Assert.InRange(await removal, 2 * Second, 3 * Second);
+    });
+
+    [Fact]
+    public void A_change_of_what_a_dead_mount_has_cached_delays_no_change_elsewhere() => Run(3, async cluster =>
+    {
+        MountNode writer = cluster.Mounts[0], dying = cluster.Mounts[1], worker = cluster.Mounts[2];
+        await cluster.Scheduler.SleepAsync(12 * Second);
+        await SaveAsync(worker, "c/first");
+        await ListAsync(dying, "a");
+        await cluster.Scheduler.SleepAsync(Second);
+        await ListAsync(dying, "a");
+        await SaveAsync(worker, "c/second");
+        cluster.Network.CutOff(dying.Address);
+        dying.Suspend();
+        Task<long> withheld = TimeAsync(cluster, () => MkdirAsync(writer, "a/new"));
+        for (int i = 0; !withheld.IsCompleted; i++)
+        {
+            await cluster.Scheduler.SleepAsync(5 * Millisecond);
+            Assert.InRange(await TimeAsync(cluster, () => SaveAsync(worker, $"c/{i}")), 0, 100 * Millisecond);
+        }
+        Assert.InRange(await withheld, 300 * Millisecond, 550 * Millisecond);
+    }, last: new MountOptions { Synchronous = true });
+
+    [Fact]
+    public void After_a_snapshot_no_mount_serves_what_is_older_than_it() => Run(3, async cluster =>
+    {
+        MountNode writer = cluster.Mounts[0], cutOff = cluster.Mounts[1], taker = cluster.Mounts[2];
+        // The first snapshot changes the root.
+        Assert.Equal(Errno.Ok, await taker.TakeSnapshotAsync("first"));
+        await cluster.Scheduler.SleepAsync(12 * Second);
+        await ListAsync(cutOff, "a");
+        await cluster.Scheduler.SleepAsync(Second);
+        await ListAsync(cutOff, "a");
+        KernelThread thread = taker.Kernel.NewThread(1);
+        KernelFile later = await SucceedAsync(
+            taker.Kernel.Paths.OpenAsync(thread, "c/later", OpenFlags.ReadWrite | OpenFlags.Create));
+        cluster.Network.CutOff(cutOff.Address);
+        Task<ulong> withheld = MkdirAsync(writer, "a/new");
+        await cluster.Scheduler.SleepAsync(100 * Millisecond);
+        Assert.False(withheld.IsCompleted);
+        Assert.Equal(Errno.Ok, await taker.TakeSnapshotAsync("s"));
+        Assert.Equal(Errno.Ok, await taker.Kernel.Files.WriteAsync(thread, later, 0, new byte[1]));
+        Assert.Equal(Errno.Ok, await taker.Kernel.Files.CloseAsync(thread, later));
+        Task<List<string>> listed = ListAsync(cutOff, "a");
+        await cluster.Scheduler.SleepAsync(50 * Millisecond);
+        Assert.False(listed.IsCompleted, "the mount has served its old listing");
+        Assert.Contains("new", await ListAsync(taker, ".snapshots/s/a"));
     });
 
     [Fact]
@@ -230,6 +320,27 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         output.WriteLine($"microseconds alone {alone}, shared {shared}");
         Assert.InRange(shared.Copy, 1, factor * alone.Copy);
         Assert.InRange(shared.Remove, 1, factor * alone.Remove);
+    }
+
+    /// <summary>
+    /// The second mount recalls the first one's files. The third caches one of them and dies, so their next grant waits
+    /// for its lease.
+    /// </summary>
+    private static async Task PrepareSlowGrantAsync(MountCluster cluster)
+    {
+        (MountNode mount, MountNode dying) = (cluster.Mounts[0], cluster.Mounts[2]);
+        await ForEachAsync(1, directory => MkdirAsync(mount, directory), file => SaveAsync(mount, file),
+            _ => Task.CompletedTask);
+        await SucceedAsync(mount.Kernel.Paths.LinkAsync(mount.Kernel.NewThread(1), "a/tree/0/200", "c/link"));
+        await ListAsync(cluster.Mounts[1], "a/tree/0");
+        await SucceedAsync(dying.Kernel.Paths.StatAsync(dying.Kernel.NewThread(1), "c/link"));
+        // It may have prefetched the others' directories.
+        await SaveAsync(cluster.Mounts[1], "b/last");
+        await SaveAsync(mount, "a/last");
+        await cluster.Scheduler.SleepAsync(200 * Millisecond);
+        await SucceedAsync(mount.Kernel.Paths.StatAsync(mount.Kernel.NewThread(1), "a/tree/0/200"));
+        cluster.Network.CutOff(dying.Address);
+        dying.Suspend();
     }
 
     private static long RemoveOlderTree(int mounts)
