@@ -62,7 +62,9 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
     public bool TryGetDirtySize(OpenFile file, out FileAttributes attributes)
     {
         attributes = file.Inode.Cached.Last;
-        if (file.Inode.Writes.IsEmpty || !cache.TryGetLength(file.Inode.Cached, out int length))
+        // Another open may have let the kernel cache an old page during a write. Only a new time invalidates that.
+        if (file.Inode.Writes.IsEmpty || file.Inode.WasOpenTwice
+            || !cache.TryGetLength(file.Inode.Cached, out int length))
         {
             return false;
         }

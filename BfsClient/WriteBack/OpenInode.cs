@@ -18,6 +18,9 @@ internal sealed class OpenInode(CachedInode cached)
 
     public int OpenCount { get; private set; }
 
+    /// <summary>It has had two open files at once since it came into use.</summary>
+    public bool WasOpenTwice { get; private set; }
+
     /// <summary>How many of its open files are <see cref="OpenFile.IsMappable"/>.</summary>
     public int MappableCount { get; private set; }
 
@@ -104,6 +107,7 @@ internal sealed class OpenInode(CachedInode cached)
     private void CountOpen(OpenFile file, int step)
     {
         OpenCount += step;
+        WasOpenTwice |= OpenCount > 1;
         MappableCount += file.IsMappable ? step : 0;
         TruncatingCount += file.Truncates ? step : 0;
     }

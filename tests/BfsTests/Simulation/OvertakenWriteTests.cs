@@ -76,6 +76,13 @@ public sealed class OvertakenWriteTests
     }
 
     [Fact]
+    public void A_read_call_sees_an_overtaken_write_that_is_still_buffered()
+    {
+        using MountSimulation simulation = new(2000026);
+        Assert.True(simulation.Run().Tally["writes overtaken by an open and a read"] > 0);
+    }
+
+    [Fact]
     public void An_ordinary_write_must_be_seen() => AssertStale(Sendfile(30));
 
     [Fact]
