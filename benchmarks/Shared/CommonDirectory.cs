@@ -9,6 +9,7 @@ namespace BfsBench;
 internal sealed class CommonDirectory(IFileSystemUnderTest[] systems, SharedLoad load, Results results)
 {
     private const int FilesAtOnce = 10;
+    private const int WarmUpFiles = 5000, MaxWarmUpTurns = 15;
 
     /// <summary>Short, so that both systems meet the same machine.</summary>
     private static readonly TimeSpan s_turnTime = TimeSpan.FromSeconds(1);
@@ -36,7 +37,7 @@ internal sealed class CommonDirectory(IFileSystemUnderTest[] systems, SharedLoad
                 Directory.CreateDirectory(Path.Combine(roots[i][0], $"common{mounts}"));
                 if (load.FirstRound == 0)
                 {
-                    Work(roots[i], load.Together);
+                    WarmUp(roots[i]);
                 }
             }
             int rounds = Math.Max(load.Rounds, (int)(load.Together / s_turnTime));
@@ -47,6 +48,16 @@ internal sealed class CommonDirectory(IFileSystemUnderTest[] systems, SharedLoad
                 results.Add($"shared-common-{mounts}{load.Suffix}", systems[i].Name, "files/s",
                     Work(roots[i], s_turnTime));
             }
+        }
+    }
+
+    /// <summary>By count, not by time: .NET optimizes a method after so many calls, however slow the machine.</summary>
+    private static void WarmUp(List<string> roots)
+    {
+        double files = 0;
+        for (int turn = 0; turn < MaxWarmUpTurns && files < WarmUpFiles; turn++)
+        {
+            files += Work(roots, s_turnTime) * s_turnTime.TotalSeconds;
         }
     }
 
