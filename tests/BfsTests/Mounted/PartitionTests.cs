@@ -50,7 +50,8 @@ public sealed class PartitionTests : IDisposable
         int part = TestedCluster.Quorum - 1;
         // At once: with one of them alone the others would change the view.
         int[] PartOf(int id) => [.. TestedCluster.All.Where(other => other / part == id / part)];
-        Parallel.ForEach(TestedCluster.All[..^part], id => Cut(id, [.. TestedCluster.All.Except(PartOf(id))]));
+        Parallel.ForEach(TestedCluster.All.Except(PartOf(TestedCluster.Last)),
+            id => Cut(id, [.. TestedCluster.All.Except(PartOf(id))]));
         using Process work = Work(drive, rounds: 1);
         // No part can change the view, and so nobody leaves it.
         WaitFor(() => Replicas().Skip(2)

@@ -52,10 +52,17 @@ public sealed class ViewstampedTests
 
         // So that it is asked.
         cluster.Ended.Add(2);
-        Assert.True(cluster.Clients[0].TryInvoke(s_read, RequestKind.ReadOnly, tag: 100));
-        cluster.Pass(Second);
-
+        for (int tag = 100; tag < 103; tag++)
+        {
+            // After a restart, the first read only makes the client send its key.
+            Assert.True(cluster.Clients[0].TryInvoke(s_read, RequestKind.ReadOnly, tag));
+            cluster.Pass(Second / 4);
+        }
         Assert.Equal(0, cluster.Replicas[0].Counters.ReadOnlyExecuted);
+
+        cluster.Filter = (_, _, _) => true;
+        cluster.Pass(Second);
+        Assert.True(cluster.Replicas[0].Counters.ReadOnlyExecuted > 0);
     }
 
     [Fact]
@@ -137,20 +144,39 @@ public sealed class ViewstampedTests
     [Theory]
     [InlineData(3)]
     [InlineData(5)]
+    public void A_blank_replica_rejoins_an_idle_cluster_whose_other_replicas_restarted_cold(int n)
+    {
+        using InMemoryCluster cluster = NewCluster(n);
+        Assert.Equal(1, Count(cluster, s_add, RequestKind.Durable));
+        // The view then starts from a checkpoint, with no batch to commit.
+        cluster.Replicas[0].ReachCheckpoint();
+        cluster.Pass(Second);
+
+        FailPower(cluster, [.. Enumerable.Range(1, n - 1)]);
+        LoseDisk(cluster, 0);
+        cluster.Pass(20 * Second);
+
+        Assert.All(cluster.Replicas, replica => Assert.False(replica.IsSilent));
+        Assert.Equal(2, Count(cluster, s_add));
+    }
+
+    [Theory]
+    [InlineData(3)]
+    [InlineData(5)]
     public void A_primary_that_loses_its_disk_during_the_first_batch_proposes_no_other_in_that_view(int n)
     {
         using InMemoryCluster cluster = NewCluster(n, starts: false);
         List<(View View, SeqNum Seq, Digest Digest)> proposals = [];
         bool isDelivered = false;
-        cluster.Filter = (to, _, bytes) =>
+        cluster.Filter = (_, _, bytes) =>
         {
             if (!PrePrepare.TryParse(bytes, cluster.Config.Format, out PrePrepare proposal))
             {
                 return true;
             }
             proposals.Add((proposal.View, proposal.Seq, proposal.Digest));
-            // On five replicas, one backup can accept it without committing it.
-            return isDelivered || proposal.View.Value > 0 || (to, n) == (1, 5);
+            // The first proposal stays in flight.
+            return isDelivered || proposal.View.Value > 0;
         };
         Assert.Null(cluster.Start().Invoke(s_add));
         Assert.NotEmpty(proposals);
