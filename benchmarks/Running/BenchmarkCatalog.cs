@@ -90,7 +90,7 @@ internal static class BenchmarkCatalog
         new("protocols", "What fault tolerance costs: BFT beside a replicated register, Paxos, CASD and Zyzzyva",
             BenchmarkOptions.None, [ProtocolBenchmark.Count, ProtocolBenchmark.Time]) { Print = ProtocolReport.Print },
         new("crashes", "Three crash-only replicas against four Byzantine ones, with and without flushes",
-            BenchmarkOptions.Copies | BenchmarkOptions.Scale,
+            BenchmarkOptions.Copies | BenchmarkOptions.Scale | BenchmarkOptions.Earlier,
             [CrashOnlyBenchmark.NullOperation, CrashOnlyBenchmark.Files])
         {
             Print = CrashOnlyBenchmark.Print,

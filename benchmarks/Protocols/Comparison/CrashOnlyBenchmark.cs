@@ -62,8 +62,12 @@ internal static class CrashOnlyBenchmark
                     foreach ((string system, Load load) in loads)
                     {
                         LoadResult result = load.Run(operation, readOnly: false, measured / 3, measured);
-                        results.Add("null-operation", system, "us", result.MedianLatencyMicros);
-                        results.Add("null-operation-cpu", system, "us", result.ServerCpuMicrosPerOperation.Sum());
+                        // A stall of the machine can outlast a turn.
+                        if (result.OperationsPerSecond > 0)
+                        {
+                            results.Add("null-operation", system, "us", result.MedianLatencyMicros);
+                            results.Add("null-operation-cpu", system, "us", result.ServerCpuMicrosPerOperation.Sum());
+                        }
                         onDone(system);
                     }
                 }
@@ -78,8 +82,7 @@ internal static class CrashOnlyBenchmark
 
     public static void Files(BenchmarkSettings settings, Results results) => FileBenchmark.Run("file systems",
         [.. Workloads(settings).Where(workload => settings.Includes(workload.Name))],
-        settings.Runs ?? (settings.Quick ? 1 : 2), settings, results,
-        [.. s_variants.Select(v => new BfsDrive(v.Name, ["--tolerate", v.Option], v.Configure))]);
+        settings.Runs ?? (settings.Quick ? 1 : 2), settings, results, Drives(settings));
 
     /// <summary>The figures, and then their ratios.</summary>
     public static void Print(IAnsiConsole console, IReadOnlyList<Figure> figures)
@@ -94,6 +97,18 @@ internal static class CrashOnlyBenchmark
                 (Of(ratio.Over) / Of(ratio.Under))?.ToString("0.00", CultureInfo.InvariantCulture) ?? "")]);
         }
         console.Write(table);
+    }
+
+    private static IEnumerable<IFileSystemUnderTest> Drives(BenchmarkSettings settings)
+    {
+        foreach (Variant variant in s_variants)
+        {
+            yield return new BfsDrive(variant.Name, ["--tolerate", variant.Option], variant.Configure);
+        }
+        if (settings.EarlierRoot is { } root)
+        {
+            yield return new BfsDrive(SystemNames.BfsEarlier, [], change: null, program: Project.BfsProgramIn(root));
+        }
     }
 
     private static IFileWorkload[] Workloads(BenchmarkSettings settings) =>
