@@ -23,7 +23,7 @@ public sealed class TouchedParts
     private const int Remembered = 4;
 
     private readonly uint[] _parts = new uint[Most];
-    private readonly (ushort Tag, bool IsDeleted)[] _objects = new (ushort, bool)[Most];
+    private readonly (ushort Tag, bool IsDeleted, bool IsChanged)[] _objects = new (ushort, bool, bool)[Most];
     private int _count;
 
     /// <summary>More than <see cref="Most"/> parts were touched.</summary>
@@ -35,11 +35,11 @@ public sealed class TouchedParts
     /// <summary>All parts were copied, as by a snapshot, which fixes their place in the order of changes.</summary>
     internal bool IsAllCopied { get; private set; }
 
-    /// <summary>Each part's number times two, plus one if it was changed.</summary>
+    /// <summary>Each part's number times two, plus one if it must be invalidated.</summary>
     internal ReadOnlySpan<uint> Touched => _parts.AsSpan(0, _count);
 
     /// <summary>For each of <see cref="Touched"/>.</summary>
-    internal ReadOnlySpan<(ushort Tag, bool IsDeleted)> Objects => _objects.AsSpan(0, _count);
+    internal ReadOnlySpan<(ushort Tag, bool IsDeleted, bool IsChanged)> Objects => _objects.AsSpan(0, _count);
 
     /// <summary>The result depends on this part.</summary>
     public void Read(uint part) => Add(part, AnyTag, isChanged: false);
@@ -57,6 +57,12 @@ public sealed class TouchedParts
     internal void ChangeObject(uint number) => Add(number, TagOf(number), isChanged: true);
 
     /// <summary>
+    /// Changes an object that no other client can have cached. That invalidates nothing, but later operations on the
+    /// object depend on this one.
+    /// </summary>
+    internal void ChangePrivateObject(uint number) => Add(number, TagOf(number), isChanged: true, isPrivate: true);
+
+    /// <summary>
     /// The operation's client has no use for this object any more, so it need not be told when the number is reused.
     /// For other clients the deletion is a change like any other.
     /// </summary>
@@ -69,15 +75,16 @@ public sealed class TouchedParts
 
     private static ushort TagOf(uint number) => (ushort)Math.Min((number / Count) + 1, AnyTag);
 
-    private void Add(uint number, ushort tag, bool isChanged, bool isDeleted = false)
+    private void Add(uint number, ushort tag, bool isChanged, bool isDeleted = false, bool isPrivate = false)
     {
-        uint touched = ((number & (Count - 1)) << 1) | (isChanged ? 1u : 0);
-        AnyChanged |= isChanged;
+        bool invalidates = isChanged && !isPrivate;
+        uint touched = ((number & (Count - 1)) << 1) | (invalidates ? 1u : 0);
+        AnyChanged |= invalidates;
         for (int i = _count - 1; i >= Math.Max(0, _count - Remembered); i--)
         {
             if (_parts[i] >> 1 == touched >> 1 && _objects[i].Tag == tag)
             {
-                (_parts[i], _objects[i].IsDeleted) = (_parts[i] | touched, isDeleted);
+                (_parts[i], _objects[i]) = (_parts[i] | touched, (tag, isDeleted, isChanged || _objects[i].IsChanged));
                 return;
             }
         }
@@ -86,7 +93,7 @@ public sealed class TouchedParts
             IsAll = true;
             return;
         }
-        _objects[_count] = (tag, isDeleted);
+        _objects[_count] = (tag, isDeleted, isChanged);
         _parts[_count++] = touched;
     }
 }

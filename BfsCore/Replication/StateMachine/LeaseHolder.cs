@@ -12,6 +12,9 @@ internal sealed class LeaseHolder(int client)
     private readonly ushort[] _waived = new ushort[Lease.MaxWaived];
     private int _waivedCount;
 
+    // All parts are invalidated only because a GRANT cannot name so many, and the promises still say what is cached.
+    private bool _hasOverflowed;
+
     public int Client { get; } = client;
 
     public PromisedParts Promised { get; } = new();
@@ -42,8 +45,8 @@ internal sealed class LeaseHolder(int client)
     /// <summary>Whether the client has acknowledged all invalidations.</summary>
     public bool IsAcknowledged => _pending.Count == 0;
 
-    /// <summary>The first unacknowledged invalidation covers all parts.</summary>
-    public bool IsAllInvalidated => _pending.Count > 0 && _pending[0].Part == Everything;
+    /// <summary>Until it acknowledges a full invalidation, it may cache parts that are no longer promised.</summary>
+    public bool MayCacheAnyPart => IsAllInvalidated && !_hasOverflowed;
 
     /// <summary>The number of the first unacknowledged change.</summary>
     public long FirstPending { get; private set; } = long.MaxValue;
@@ -51,12 +54,16 @@ internal sealed class LeaseHolder(int client)
     /// <summary>The number of the last unacknowledged change; zero if there is none.</summary>
     public long LastPending => IsAcknowledged ? 0 : _pending[^1].Number;
 
+    /// <summary>The first unacknowledged invalidation covers all parts.</summary>
+    private bool IsAllInvalidated => _pending.Count > 0 && _pending[0].Part == Everything;
+
     /// <summary>Starts a lease without promises or invalidations.</summary>
     public void Begin(ulong incarnation, long nowMicros)
     {
         (Incarnation, FirstPending, IsSlow, BeganMicros) = (incarnation, long.MaxValue, false, nowMicros);
         Promised.Clear();
         _pending.Clear();
+        _hasOverflowed = false;
     }
 
     /// <summary>Records the client's latest LEASE, whose waivers replace the earlier ones.</summary>
@@ -78,18 +85,35 @@ internal sealed class LeaseHolder(int client)
     /// <param name="number">The change's number, which increases with each change.</param>
     public void Invalidate(long number, int part)
     {
-        if (part == Everything || _pending.Count == Grant.MaxParts)
+        if (part == Everything)
         {
             Promised.Clear();
-            _pending.Clear();
-            part = Everything;
         }
         else
         {
             Promised.Remove(part);
         }
+        if (part == Everything || _pending.Count == Grant.MaxParts)
+        {
+            _hasOverflowed = part != Everything && !MayCacheAnyPart;
+            _pending.Clear();
+            part = Everything;
+        }
         _pending.Add((number, part));
         FirstPending = Math.Min(FirstPending, number);
+    }
+
+    /// <summary>
+    /// Must precede a new promise, which could not be told from those that the full invalidation ends. A dead client
+    /// keeps its promises, and so delays only changes of what it has cached.
+    /// </summary>
+    public void DropOverflowedPromises()
+    {
+        if (_hasOverflowed)
+        {
+            Promised.Clear();
+            _hasOverflowed = false;
+        }
     }
 
     /// <summary>Writes a GRANT, except its MAC, with all invalidations that the client has not acknowledged.</summary>
@@ -112,6 +136,7 @@ internal sealed class LeaseHolder(int client)
         if (_pending.RemoveAll(change => change.Number <= number) > 0)
         {
             FirstPending = IsAcknowledged ? long.MaxValue : _pending[0].Number;
+            DropOverflowedPromises();
         }
     }
 }

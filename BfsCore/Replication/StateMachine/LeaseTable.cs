@@ -137,7 +137,7 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
             }
             holder.UntilMicros = grants && holder.IsAcknowledged && !holder.IsSlow ? long.MaxValue : holder.UntilMicros;
         }
-        else if (!holder.IsAllInvalidated)
+        else if (!holder.MayCacheAnyPart)
         {
             // The client's cache depends on another incarnation's promises. The lease is not renewed until it
             // acknowledges the invalidation, and replies keep waiting for it.
@@ -171,8 +171,7 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
                 InvalidateChanged(holder);
             }
             settled &= holder.IsAcknowledged;
-            // Until it acknowledges a full invalidation, a client may still cache parts that are no longer promised.
-            if (_parts.AnyChanged && (holder.IsAllInvalidated || holder.LastPending == _changes))
+            if (_parts.AnyChanged && (holder.MayCacheAnyPart || holder.LastPending == _changes))
             {
                 awaited = awaited.Union(AwaitedInvalidations.Of(holder, _changes));
             }
@@ -194,25 +193,38 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
     /// </summary>
     private AwaitedInvalidations Settle(AwaitedInvalidations awaited)
     {
-        foreach (uint touched in _parts.Touched)
+        for (int i = 0; i < _parts.Touched.Length; i++)
         {
-            Dependencies part = _unsettled.GetValueOrDefault((int)(touched >> 1));
-            awaited = awaited.Union((touched & 1) != 0 ? part.OfChange : part.OfRead);
+            Dependencies before = _unsettled.GetValueOrDefault((int)(_parts.Touched[i] >> 1));
+            awaited = awaited.Union(StillPending(_parts.Objects[i].IsChanged ? before.OfChange : before.OfRead));
         }
-        if (awaited.LastChange > 0)
+        for (int i = 0; awaited.LastChange > 0 && i < _parts.Touched.Length; i++)
         {
-            foreach (uint touched in _parts.Touched)
-            {
-                Dependencies part = _unsettled.GetValueOrDefault((int)(touched >> 1));
-                _unsettled[(int)(touched >> 1)] =
-                    new((touched & 1) != 0 ? awaited : part.OfRead, part.OfChange.Union(awaited));
-            }
+            int part = (int)(_parts.Touched[i] >> 1);
+            Dependencies before = _unsettled.GetValueOrDefault(part);
+            _unsettled[part] = new(_parts.Objects[i].IsChanged ? awaited : before.OfRead,
+                StillPending(before.OfChange).Union(awaited));
         }
         return awaited;
     }
 
+    /// <summary>Drops the clients that have acknowledged, or a union would await their later invalidations.</summary>
+    private AwaitedInvalidations StillPending(AwaitedInvalidations awaited)
+    {
+        AwaitedInvalidations pending = default;
+        for (int i = 0; awaited.LastChange > 0 && i < _holders.Count; i++)
+        {
+            if (awaited.IsPendingAt(_holders[i]))
+            {
+                pending = pending.Union(AwaitedInvalidations.Of(_holders[i], awaited.LastChange));
+            }
+        }
+        return pending;
+    }
+
     private void Promise(LeaseHolder holder)
     {
+        holder.DropOverflowedPromises();
         if (_parts.IsAll)
         {
             holder.Promised.AddAll();
@@ -220,7 +232,7 @@ internal sealed class LeaseTable(int clients, int places, IEntropy entropy, Acti
         }
         for (int i = 0; i < _parts.Touched.Length; i++)
         {
-            (int part, (ushort tag, bool isDeleted)) = ((int)(_parts.Touched[i] >> 1), _parts.Objects[i]);
+            (int part, (ushort tag, bool isDeleted, _)) = ((int)(_parts.Touched[i] >> 1), _parts.Objects[i]);
             if (isDeleted)
             {
                 holder.Promised.Remove(part, tag);

@@ -239,9 +239,13 @@ internal sealed class Volume
     {
         ref Inode inode = ref _region.Modify<Inode>(InodeAt(number));
         // No other client has a new or private inode cached, though its lease may list the number from an earlier file.
-        if (Own.Exists && ((inode.CtimeNanos == 0 && number != FileHandle.Root.Inode) || Own.IsPrivate(inode)))
+        if (Own.Exists && inode.CtimeNanos == 0 && number != FileHandle.Root.Inode)
         {
             Touched?.ReadObject(number);
+        }
+        else if (Own.IsPrivate(inode))
+        {
+            Touched?.ChangePrivateObject(number);
         }
         else
         {

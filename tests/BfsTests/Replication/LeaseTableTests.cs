@@ -65,6 +65,53 @@ public sealed class LeaseTableTests
     }
 
     [Fact]
+    public void A_dependency_on_a_client_ends_with_its_acknowledgment()
+    {
+        ulong silent = Life;
+        Ask(asked: 10, life: 0, client: 1);
+        ulong live = Life;
+        Execute(0, reads: [7, 8], changes: []);
+        Execute(1, reads: [9], changes: []);
+        Ask(asked: 20, silent, told: Execute(2, reads: [], changes: [8]).LastChange);
+        Assert.True(_table.MustWait(Execute(2, reads: [], changes: [7])));
+
+        AwaitedInvalidations unrelated = Execute(2, reads: [], changes: [8, 9]);
+        Ask(asked: 20, live, told: unrelated.LastChange, client: 1);
+        Assert.False(_table.MustWait(unrelated));
+    }
+
+    [Fact]
+    public void More_invalidations_than_a_grant_holds_delay_only_changes_of_what_was_cached()
+    {
+        uint[] many = [.. Enumerable.Range(100, Grant.MaxParts + 1).Select(part => (uint)part)];
+        Execute(0, reads: [7, 8, .. many], changes: []);
+        Assert.True(_table.MustWait(Execute(1, reads: [], changes: many)));
+        Assert.False(_table.MustWait(Execute(1, reads: [], changes: [9])));
+        Assert.All(many, part => Assert.True(_table.MustWait(Execute(1, reads: [], changes: [part]))));
+        AwaitedInvalidations cached = Execute(1, reads: [], changes: [7]);
+        Assert.True(_table.MustWait(cached));
+
+        // The client has dropped its whole cache.
+        Ask(asked: 20, Life, told: cached.LastChange);
+        Assert.False(_table.MustWait(Execute(1, reads: [], changes: [8])));
+    }
+
+    [Fact]
+    public void A_read_before_all_parts_are_acknowledged_loses_no_promise()
+    {
+        uint[] many = [.. Enumerable.Range(100, Grant.MaxParts + 1).Select(part => (uint)part)];
+        Execute(0, reads: [7, .. many], changes: []);
+        Execute(1, reads: [], changes: many);
+        Execute(0, reads: [8], changes: []);
+        AwaitedInvalidations earlier = Execute(1, reads: [], changes: [7]);
+        Assert.True(_table.MustWait(earlier));
+
+        Ask(asked: 20, Life, told: earlier.LastChange);
+        Assert.False(_table.MustWait(earlier));
+        Assert.True(_table.MustWait(Execute(1, reads: [], changes: [8])));
+    }
+
+    [Fact]
     public void What_a_withheld_operation_has_only_read_may_be_read_but_not_changed()
     {
         Execute(0, reads: [7], changes: []);

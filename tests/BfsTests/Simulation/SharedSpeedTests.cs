@@ -175,6 +175,90 @@ public sealed class SharedSpeedTests(ITestOutputHelper output)
         Assert.InRange(await withheld, 300 * Millisecond, 550 * Millisecond);
     }, last: new MountOptions { Synchronous = true });
 
+    /// <summary>The dead mount has cached more of the tree than a GRANT can name.</summary>
+    [Fact]
+    public void Removing_a_tree_that_a_dead_mount_has_listed_delays_no_change_elsewhere() => Run(3, async cluster =>
+    {
+        MountNode remover = cluster.Mounts[0], dying = cluster.Mounts[1], worker = cluster.Mounts[2];
+        await MkdirAsync(remover, "a/tree");
+        for (int i = 0; i < 100; i++)
+        {
+            await SaveAsync(remover, $"a/tree/{i}");
+        }
+        await ListAsync(dying, "a/tree");
+        await cluster.Scheduler.SleepAsync(Second);
+        await ListAsync(dying, "a/tree");
+        await SaveAsync(worker, "c/first");
+        await ListAsync(remover, "a/tree");
+        cluster.Network.CutOff(dying.Address);
+        dying.Suspend();
+        Task<long> withheld = TimeAsync(cluster, () => RemoveAsync(remover, "a/tree/99"));
+        for (int i = 0; !withheld.IsCompleted; i++)
+        {
+            await cluster.Scheduler.SleepAsync(5 * Millisecond);
+            Assert.InRange(await TimeAsync(cluster, () => SaveAsync(worker, $"c/{i}")), 0, 100 * Millisecond);
+        }
+        Assert.InRange(await withheld, 300 * Millisecond, 550 * Millisecond);
+    }, last: new MountOptions { Synchronous = true });
+
+    /// <summary>No other mount has ever seen the source directory, so its change invalidates nothing.</summary>
+    [Fact]
+    public void Nobody_sees_a_file_leave_a_new_directory_while_a_mount_serves_its_target_without_it() =>
+        Run(3, async cluster =>
+        {
+            MountNode mover = cluster.Mounts[0], cutOff = cluster.Mounts[1], reader = cluster.Mounts[2];
+            await cluster.Scheduler.SleepAsync(12 * Second);
+            await ListAsync(cutOff, "b");
+            for (int i = 0; i < 10; i++)
+            {
+                await SaveAsync(mover, $"a/{i}");
+            }
+            await MkdirAsync(mover, "a/new");
+            await SaveAsync(mover, "a/new/file");
+            await cluster.Scheduler.SleepAsync(100 * Millisecond);
+            await ListAsync(cutOff, "b");
+            cluster.Network.CutOff(cutOff.Address);
+            Task<bool> withheld = SucceedAsync(
+                mover.Kernel.Paths.RenameAsync(mover.Kernel.NewThread(1), "a/new/file", "b/file", exchanges: false));
+            await cluster.Scheduler.SleepAsync(50 * Millisecond);
+            Assert.False(withheld.IsCompleted);
+            Assert.DoesNotContain("file", await ListAsync(reader, "a/new"));
+            Task<List<string>> listed = ListAsync(cutOff, "b");
+            await cluster.Scheduler.SleepAsync(50 * Millisecond);
+            Assert.False(listed.IsCompleted, "the mount has served its old listing");
+        });
+
+    [Theory]
+    [InlineData("sync")]
+    [InlineData("strict")]
+    [InlineData("soft")]
+    [InlineData("entry_timeout=0")]
+    public void An_ordinary_removal_leaves_no_orphan_to_release(string options)
+    {
+        Assert.True(MountOptions.TryParse(options, out MountOptions last, out _));
+        Run(2, async cluster =>
+        {
+            MountNode other = cluster.Mounts[0], mount = cluster.Mounts[1];
+            foreach (string name in (string[])["unseen", "listed", "moved", "replaced"])
+            {
+                await SaveAsync(other, $"a/{name}");
+            }
+            await RemoveAsync(mount, "a/unseen");
+            await ListAsync(mount, "a");
+            // The mount's own dentries are invalid from here on.
+            await SaveAsync(other, "a/later");
+            await RemoveAsync(mount, "a/listed");
+            await SucceedAsync(
+                mount.Kernel.Paths.RenameAsync(mount.Kernel.NewThread(1), "a/moved", "a/replaced", exchanges: false));
+            await SucceedAsync(
+                mount.Kernel.Paths.RenameAsync(mount.Kernel.NewThread(1), "a/later", "a/replaced", exchanges: true));
+            await RemoveAsync(mount, "a/replaced");
+            await RemoveAsync(mount, "a/later");
+            await cluster.Scheduler.SleepAsync(100 * Millisecond);
+            Assert.Equal(0, mount.Invoker.Tally[$"operation {FileOp.ReleaseOrphan}"]);
+        }, last);
+    }
+
     [Fact]
     public void After_a_snapshot_no_mount_serves_what_is_older_than_it() => Run(3, async cluster =>
     {
