@@ -18,6 +18,9 @@ internal readonly record struct MutationResult(FileAttributes Created, FileHandl
     /// <summary>Bytes that a Copy has copied.</summary>
     public uint Copied { get; private init; }
 
+    /// <summary>The inode that has become an orphan; zero if none.</summary>
+    public FileHandle Orphan => IsOrphaned ? Unlinked : default;
+
     public static MutationResult Read(FileOp op, ref WireReader body)
     {
         bool existed = op == FileOp.Create && body.U8() != 0;

@@ -56,14 +56,7 @@ internal sealed class NameOperations(MountStackOptions options, ClientCache cach
         Errno status = await removals.TrackAsync(mutator.MutateAsync(mutation, call), spared);
         if (status == Errno.Ok && mutation.Result.IsOrphaned)
         {
-            if (open.Find(mutation.Result.Unlinked) is { } inode)
-            {
-                inode.NoteOrphaned();
-            }
-            else
-            {
-                open.ReleaseOrphan(mutation.Result.Unlinked, mutation.Credentials);
-            }
+            open.NoteOrphan(mutation.Result.Unlinked, mutation.Credentials);
         }
         return status;
     }

@@ -22,6 +22,7 @@ internal sealed class OpenInodeTable
     {
         (_cached, _mutator, _frontEnd, _self, _work) = (cached, mutator, frontEnd, self, work);
         EventPump.Drain(writes.Completions, OnWriteCompleted);
+        EventPump.Drain(mutator.UnpredictedOrphans, file => NoteOrphan(file, self));
     }
 
     public int Count => _inodes.Count;
@@ -64,8 +65,18 @@ internal sealed class OpenInodeTable
         }
     }
 
-    public void ReleaseOrphan(FileHandle file, in Credentials cred) => _work.Start(
-        IgnoreStatusAsync(_mutator.MutateAsync(new OpaqueMutation(FileOp.ReleaseOrphan, cred, file, []), call: null)));
+    /// <summary>A removal has made the file an orphan. It is released at once unless it is in use.</summary>
+    public void NoteOrphan(FileHandle file, in Credentials cred)
+    {
+        if (Find(file) is { } inode)
+        {
+            inode.NoteOrphaned();
+        }
+        else
+        {
+            ReleaseOrphan(file, cred);
+        }
+    }
 
     /// <summary>The kernel does not know that a mutation has cleared the file's setuid or setgid bit.</summary>
     public void ReportSetIdChange(OpenInode inode, uint before)
@@ -75,6 +86,9 @@ internal sealed class OpenInodeTable
             _frontEnd.StaleAttributes.Post(inode.Handle);
         }
     }
+
+    private void ReleaseOrphan(FileHandle file, in Credentials cred) => _work.Start(
+        IgnoreStatusAsync(_mutator.MutateAsync(new OpaqueMutation(FileOp.ReleaseOrphan, cred, file, []), call: null)));
 
     private static async ValueTask IgnoreStatusAsync(ValueTask<Errno> pending) => await pending;
 

@@ -16,7 +16,9 @@ internal sealed class AwaitedMutation
 /// <summary>A predicted mutation whose real result differs from the prediction, or is not leased.</summary>
 /// <param name="Created">The reserved inode that it was to use.</param>
 /// <param name="IsAsPredicted">Only the lease is missing.</param>
-internal readonly record struct Mismatch(Mutation Mutation, FileHandle Created, Errno Status, bool IsAsPredicted);
+/// <param name="Orphan">The file that it has made an orphan, if that was not predicted; else zero.</param>
+internal readonly record struct Mismatch(Mutation Mutation, FileHandle Created, Errno Status, bool IsAsPredicted,
+    FileHandle Orphan);
 
 /// <summary>Mutations that are sent in one operation, with their predicted results.</summary>
 /// <param name="head">The operation's header.</param>
@@ -139,7 +141,8 @@ internal sealed class MutationBatch(byte[] head)
             status = status == Errno.Ok && actual.Existed ? Errno.EIO : status;
             if (!isSame || !result.IsLeased)
             {
-                mismatches.Post(new Mismatch(mutation, created, status, isSame));
+                FileHandle orphan = actual.Orphan == mutation.Result.Orphan ? default : actual.Orphan;
+                mismatches.Post(new Mismatch(mutation, created, status, isSame, orphan));
             }
         }
         return result.Status == Errno.Ok && reader.Ok ? available : null;

@@ -50,6 +50,9 @@ internal sealed class Mutator
     /// <summary>A predicted result was wrong. The payload is the mutation if it did not take effect at all.</summary>
     public EventQueue<LostMutation?> Mispredictions { get; } = new();
 
+    /// <summary>Late removals that met another file than predicted have made these orphans.</summary>
+    public EventQueue<FileHandle> UnpredictedOrphans { get; } = new();
+
     /// <summary>Mutations that were acknowledged before the replicas had them.</summary>
     public long Predicted { get; private set; }
 
@@ -278,5 +281,9 @@ internal sealed class Mutator
         _delegation!.Return();
         Mispredictions.Post(mismatch.Status == Errno.Ok ? null : LostMutation.Of(mismatch.Mutation, mismatch.Created,
             mismatch.Status, _paths ??= _cache.Inodes.SnapshotPaths()));
+        if (mismatch.Orphan != default)
+        {
+            UnpredictedOrphans.Post(mismatch.Orphan);
+        }
     }
 }
