@@ -97,6 +97,7 @@ internal sealed partial class FuseSession
             && _files.TryGetDirtySize(file, out FileAttributes attributes))
         {
             // With a TTL of zero, so that a later stat flushes and gets exact attributes.
+            GuardLinkCount(attributes);
             _kernel.SizeOffered(request.Node.Packed, attributes.SizeBytes);
             _kernel.Rights.NoteSent(attributes);
             ReplyStruct(request, new FuseAttrOut { Attr = AttrOf(attributes) });
@@ -183,10 +184,22 @@ internal sealed partial class FuseSession
     private ValueTask Unlink(FuseRequest request, ref FuseReader reader)
     {
         ReadOnlySpan<byte> name = reader.Name();
-        return !reader.Ok ? default
-            : TooLong(name) ? Refuse(request, Errno.ENAMETOOLONG)
-            : ReplyStatusAsync(request,
-                _files.UnlinkAsync(request.Caller, request.Node, name, _dentries.NodeAt(request.Node, name)));
+        if (!reader.Ok || TooLong(name))
+        {
+            return reader.Ok ? Refuse(request, Errno.ENAMETOOLONG) : default;
+        }
+        FileHandle file = _dentries.NodeAt(request.Node, name);
+        bool keepsName = _linkCounts.Removing(file.Packed);
+        ValueTask<Errno> removal = _files.UnlinkAsync(request.Caller, request.Node, name, file);
+        return ReplyStatusAsync(request, keepsName ? CountRemovalAsync(file, removal) : removal);
+    }
+
+    private async ValueTask<Errno> CountRemovalAsync(FileHandle file, ValueTask<Errno> removal)
+    {
+        Errno status = await removal;
+        _linkCounts.Removed(file.Packed, status == Errno.Ok);
+        KeepTicking();
+        return status;
     }
 
     private ValueTask Rmdir(FuseRequest request, ref FuseReader reader)
@@ -227,11 +240,15 @@ internal sealed partial class FuseSession
     {
         KernelDentries.Place from = new(request.Node, name, _files.Cache.LeaseStampOf(request.Node));
         KernelDentries.Place to = new(newParent, newName, _files.Cache.LeaseStampOf(newParent));
-        Errno status = await _files.RenameAsync(request.Caller, request.Node, name, newParent, newName, flags,
-            _dentries.NodeAt(newParent, newName));
+        FileHandle replaced = _dentries.NodeAt(newParent, newName);
+        bool exchanges = (flags & RenameFlags.Exchange) != 0;
+        bool keepsName = !exchanges && _linkCounts.Removing(replaced.Packed);
+        ValueTask<Errno> rename =
+            _files.RenameAsync(request.Caller, request.Node, name, newParent, newName, flags, replaced);
+        Errno status = await (keepsName ? CountRemovalAsync(replaced, rename) : rename);
         if (status == Errno.Ok)
         {
-            _dentries.Renamed(from, to, exchanges: (flags & RenameFlags.Exchange) != 0);
+            _dentries.Renamed(from, to, exchanges);
         }
         return status;
     }
@@ -322,7 +339,7 @@ internal sealed partial class FuseSession
             ReplyError(request, outcome.Error);
             return;
         }
-        _kernel.NoteSent(outcome.Value);
+        NoteSent(outcome.Value);
         if (request is { Opcode: FuseOpcode.SetAttr, Abandoned: false })
         {
             _kernel.Rights.Set(request.Node.Packed, request.Sets);
@@ -350,7 +367,7 @@ internal sealed partial class FuseSession
     /// <summary>Builds a dentry for the kernel, and counts the lookup.</summary>
     private FuseEntryOut EntryOf(in FileAttributes attributes, FuseOpcode opcode = FuseOpcode.Lookup)
     {
-        _kernel.NoteSent(attributes, lookups: 1);
+        NoteSent(attributes, lookups: 1);
         (long entryMicros, long attributeMicros) =
             (CachesDentries ? _options.EntryMicros : 0, AttributeMicrosFor(opcode, attributes.Handle));
         FileHandle node = _options.Root.NodeOf(attributes.Handle);
@@ -364,6 +381,22 @@ internal sealed partial class FuseSession
             AttrValidNanos = (uint)(attributeMicros % MicrosPerSecond * 1000),
             Attr = AttrOf(attributes),
         };
+    }
+
+    /// <inheritdoc cref="KernelView.NoteSent"/>
+    private void NoteSent(in FileAttributes attributes, ulong lookups = 0)
+    {
+        GuardLinkCount(attributes);
+        _kernel.NoteSent(attributes, lookups);
+    }
+
+    /// <summary>The kernel discards attributes that it requested before an invalidation; stat gets them.</summary>
+    private void GuardLinkCount(in FileAttributes attributes)
+    {
+        if (_linkCounts.NoteSent(attributes, _kernel.SizeOf(attributes.Handle.Packed).Min))
+        {
+            InvalidateAttributes(attributes.Handle);
+        }
     }
 
     private FuseAttr AttrOf(in FileAttributes attributes) => new()

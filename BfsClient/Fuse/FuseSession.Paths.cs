@@ -194,9 +194,10 @@ internal sealed partial class FuseSession
         {
             _dentries.Tick();
             _retries.Tick();
+            _linkCounts.Tick();
         }
         _activeAtTick = [.. _active.Values.Where(r => r.Opcode != FuseOpcode.SetLockWait).Select(r => r.Unique)];
-        if (!_dentries.IsEmpty || !_retries.IsEmpty)
+        if (!_dentries.IsEmpty || !_retries.IsEmpty || _linkCounts.HasRemovals)
         {
             KeepTicking();
         }

@@ -18,7 +18,7 @@ internal sealed partial class FuseSession
             return;
         }
         FileAttributes file = outcome.Value;
-        _kernel.NoteSent(file);
+        NoteSent(file);
         ReplyStruct(request, new FuseStatxOut
         {
             AttrValid = (ulong)(_options.AttributeMicros / MicrosPerSecond),

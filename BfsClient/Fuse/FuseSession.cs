@@ -50,6 +50,7 @@ internal sealed partial class FuseSession
     private readonly KernelView _kernel = new();
     private readonly KernelPages _pages;
     private readonly KernelDentries _dentries;
+    private readonly KernelLinkCounts _linkCounts = new();
     private readonly CopyUpDetector _copyUps = new();
     private readonly Dictionary<ulong, FuseRequest> _active = [];
     private readonly Stack<FuseRequest> _pool = new();
@@ -258,6 +259,7 @@ internal sealed partial class FuseSession
         {
             _dentries.Forget(node);
         }
+        _linkCounts.Forget(node);
     }
 
     private void ForgetMany(ref FuseReader reader)

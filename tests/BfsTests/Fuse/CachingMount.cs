@@ -131,6 +131,9 @@ internal sealed class CachingMount : IDisposable
     public void RenameElsewhere(ulong directory, string name, string newName) =>
         Elsewhere(FileOp.Rename, directory, name, [.. Bytes(directory), .. WireName(newName), 0, 0, 0, 0, 0, 0]);
 
+    public void LinkElsewhere(ulong file, ulong directory, string name) =>
+        Elsewhere(FileOp.Link, file, name: null, [.. Bytes(directory), .. WireName(name)]);
+
     public void RemoveDirectoryElsewhere(ulong directory, string name) =>
         Elsewhere(FileOp.Rmdir, directory, name, [0, 0]);
 

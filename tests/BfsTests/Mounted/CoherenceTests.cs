@@ -135,6 +135,21 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         """);
 
     [Fact]
+    public void A_file_can_be_linked_while_other_names_of_it_are_removed() => mounts.Check("""
+        put(A + '/data', b'x')
+        def work(mount, number):
+            own = f'{mount}/{number}'
+            os.mkdir(own)
+            for i in range(150):
+                assert os.stat(mount + '/data').st_nlink > 0
+                os.link(mount + '/data', own + '/link')
+                if i % 4 == 0: put(own + '/new', b''); os.rename(own + '/new', own + '/link')
+                os.unlink(own + '/link')
+        together(work, [A] * 4)
+        same(1, os.stat(A + '/data').st_nlink)
+        """);
+
+    [Fact]
     public void A_write_can_opt_out_of_appending() => mounts.Check("""
         fd = os.open(A + '/log', os.O_CREAT | os.O_WRONLY | os.O_APPEND)
         os.write(fd, b'aaaa')
