@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Net.Sockets;
-using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
+using BfsClient.Admin;
 using BfsClient.Admin.Monitoring;
 using BfsClient.Admin.Service;
 using BfsClient.Admin.Terminal;
@@ -67,13 +67,7 @@ internal static class MetricsCommand
     private static void Serve(LoopbackHttpServer server, MonitoringServer monitoring)
     {
         using var end = new CancellationTokenSource();
-        void Stop(PosixSignalContext context)
-        {
-            context.Cancel = true;
-            end.Cancel();
-        }
-        using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
-        using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
+        using var signals = new StopSignals(_ => end.Cancel());
         Output.Say($"http://localhost:{server.Port}/ shows the status; Ctrl-C ends");
         Systemd.NotifyReady();
         Task.WhenAll(server.RunAsync(end.Token), monitoring.RecordAsync(end.Token)).GetAwaiter().GetResult();

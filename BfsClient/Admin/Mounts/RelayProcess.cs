@@ -121,9 +121,8 @@ internal static class RelayProcess
     {
         int asked = 0;
         var ended = new TaskCompletionSource();
-        void Stop(PosixSignalContext context)
+        void Stop()
         {
-            context.Cancel = true;
             // A second signal unmounts lazily.
             bool lazy = Interlocked.Increment(ref asked) > 1;
             relay.RequestUnmount(lazy, result =>
@@ -135,16 +134,15 @@ internal static class RelayProcess
             });
         }
         // The console is closing or Windows is shutting down: the process is killed when this returns.
-        void UnmountBeforeKill(PosixSignalContext context)
+        void UnmountBeforeKill()
         {
             relay.RequestUnmount(lazy: true);
             ended.Task.Wait();
         }
-        using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM,
-            OperatingSystem.IsWindows() ? UnmountBeforeKill : Stop);
-        using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
+        using var signals = new StopSignals(signal =>
+            (OperatingSystem.IsWindows() && signal == PosixSignal.SIGTERM ? UnmountBeforeKill : (Action)Stop)());
         using PosixSignalRegistration? closing = OperatingSystem.IsWindows()
-            ? PosixSignalRegistration.Create(PosixSignal.SIGHUP, UnmountBeforeKill) : null;
+            ? PosixSignalRegistration.Create(PosixSignal.SIGHUP, _ => UnmountBeforeKill()) : null;
         MountResult end = relay.Run();
         ended.SetResult();
         return end;

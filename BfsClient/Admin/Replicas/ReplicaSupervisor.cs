@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using BfsClient.Admin.Terminal;
 using BfsCore;
@@ -27,13 +26,7 @@ internal sealed class ReplicaSupervisor(ClusterDirectory directory, ReplicaProce
     public void Run(Action ready)
     {
         using var end = new ManualResetEventSlim();
-        void Stop(PosixSignalContext context)
-        {
-            context.Cancel = true;
-            end.Set();
-        }
-        using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
-        using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
+        using var signals = new StopSignals(_ => end.Set());
         StartAll();
         ready();
         Stopwatch? restarted = null;

@@ -73,6 +73,25 @@ public sealed class ServiceTests : IDisposable
         Assert.Empty(_cluster.Processes());
     }
 
+    /// <summary>A full pipe holds the relay at its last line.</summary>
+    [MountedFact]
+    public void A_signal_after_the_unmount_leaves_the_relay_its_exit_code()
+    {
+        string drive = _cluster.Start("--size", "64M").NewMountPoint("drive");
+        string output = _cluster.Work(_cluster.PathOf(""), $"""
+            export BFS_HOME={_cluster.Home}
+            mkfifo output; exec 3<>output
+            dotnet {ClusterFixture.Program} mount {drive} --foreground >&3 2>&1 & relay=$!
+            read -r -t 60 <&3
+            ! dd if=/dev/zero of=output bs=1 oflag=nonblock 2>/dev/null
+            dotnet {ClusterFixture.Program} unmount {drive} >/dev/null
+            kill -TERM $relay; sleep 0.5
+            head -c 8192 <&3 >/dev/null
+            wait $relay && echo succeeded
+            """);
+        Assert.Equal("succeeded\n", output);
+    }
+
     /// <summary>Runs in private directories, with a systemctl that records its arguments.</summary>
     [NetworkFact]
     public void Services_are_installed_changed_shown_and_removed()
