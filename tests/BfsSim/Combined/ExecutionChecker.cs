@@ -45,8 +45,12 @@ internal sealed class ExecutionChecker(ClusterConfig config, Machine[] machines)
         _executing[replica.Value].Clear();
     }
 
-    public void OnRolledBack(ReplicaId replica, SeqNum checkpoint) =>
+    public void OnRolledBack(ReplicaId replica, SeqNum checkpoint)
+    {
         Trace?.Invoke($"{replica} rolls back to {checkpoint}");
+        // A batch that met a damaged page has no end.
+        _executing[replica.Value].Clear();
+    }
 
     public void OnExecuted(ReplicaId replica, View view, SeqNum seq, Digest batch, bool tentative)
     {

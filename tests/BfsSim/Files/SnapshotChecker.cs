@@ -79,19 +79,22 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
             LastChangeNanos = service.Volume.Super.LastChangeNanos,
         };
         SimulationException.Require(list.Schedule == after.Schedule, $"the schedule is {list.Schedule}");
+        var op = (FileOp)new WireReader(operation).U16();
+        // A holder dates its own changes, so they may be older than the drive's last one.
+        bool mayHaveChanged = after.LastChangeNanos != before.LastChangeNanos
+            || (context.Client != default && op == FileOp.Changes);
         // A restore may go on in the step that takes a snapshot.
-        bool isLiveAsTaken = canReadLive
-            && (context.Client != default || after.LastChangeNanos == before.LastChangeNanos);
+        bool isLiveAsTaken = canReadLive && (context.Client != default || !mayHaveChanged);
         // The requester has sent its changes, and a Delegate may end one delegation and begin the next.
-        ClientId excused = (FileOp)new WireReader(operation).U16() is FileOp.CreateSnapshot or FileOp.RestoreSnapshot
-            or FileOp.Delegate ? context.Client : default;
+        ClientId excused =
+            op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.Delegate ? context.Client : default;
         ClientId[] holders = [.. Holders().Where(holder => holder != excused)];
         after = after with
         {
             Snapshots = Readable(list).ToImmutableSortedDictionary(info => info.Id, info =>
                 Follow(info, after, holders, isLiveAsTaken)),
             Restoring = context.Client == default ? before.Restoring : RestoredPath(operation, result)
-                ?? (after.LastChangeNanos == before.LastChangeNanos ? before.Restoring : null),
+                ?? (mayHaveChanged ? null : before.Restoring),
         };
         foreach (KnownSnapshot known in before.Snapshots.Values)
         {

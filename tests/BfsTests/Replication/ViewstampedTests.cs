@@ -314,6 +314,16 @@ public sealed class ViewstampedTests
 
     [Theory]
     [Trait("Category", "Slow")]
+    [InlineData(243)] // A damaged page ends a batch after some of its operations.
+    [InlineData(1002)] // A holder changes what is being restored, and dates that before the drive's last change.
+    public void A_seed_that_once_failed_passes(long seed)
+    {
+        using ISimulation simulation = SimProfiles.Create(seed, SimProfiles.CrashOnlyName);
+        Assert.True(simulation.Run().Operations > 0);
+    }
+
+    [Theory]
+    [Trait("Category", "Slow")]
     [InlineData(1, SimProfiles.CrashOnlyMixName)]
     [InlineData(9, SimProfiles.CrashOnlyMixName)]
     [InlineData(14, SimProfiles.CrashOnlyMixName)]
