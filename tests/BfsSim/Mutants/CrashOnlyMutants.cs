@@ -14,7 +14,10 @@ internal static class CrashOnlyMutants
         new("crash-accepted", "a VIEW-CHANGE names what its sender has accepted", Source,
             Engine("ViewChange/AcceptedHistory"), "binds: true", "binds: false"),
         new("crash-damaged-log", "a replica whose log is damaged is blank", Source, "BfsCore/Host/ReplicaStorage.cs",
-            "_votes!.HasLostRecords && !_toleratesLiars", "_votes!.HasLostRecords && _toleratesLiars"),
+            "_votes!.HasLostRecords && !_toleratesLiars", "_votes!.HasLostRecords && _toleratesLiars")
+        {
+            Survives = "a short search found no seed; CrashOnlyTests sees it",
+        },
     ];
 
     private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";

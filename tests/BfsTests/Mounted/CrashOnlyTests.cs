@@ -1,5 +1,6 @@
 using System.Text.Json;
 using BfsCore;
+using BfsCore.Hosting.Storage;
 
 namespace BfsTests.Mounted;
 
@@ -37,6 +38,31 @@ public sealed class CrashOnlyTests : IDisposable
         _cluster.StartReplicas(0, 2);
         _cluster.Bfs("mount", drive).Succeeded();
         Assert.Equal("late\n", _cluster.Work(drive, "seq 100000 | cmp - .snapshots/kept/numbers; cat *"));
+    }
+
+    [Fact]
+    public void A_replica_whose_log_is_damaged_forms_no_majority_with_one_that_missed_a_sync()
+    {
+        string drive = _cluster.Start("--size", "64M", "--tolerate", "crashes").Mount("drive", "-o", "sync");
+        _cluster.Work(drive, "echo early > early; sync early");
+        _cluster.Stop(2);
+        _cluster.Work(drive, "echo late > late; sync late");
+        _cluster.Stop(0, 1);
+        string home = _cluster.Files.Replica(new ReplicaId(1));
+        foreach (string path in Directory.GetFiles(home, "votes.?"))
+        {
+            byte[] log = File.ReadAllBytes(path);
+            log[VoteLogPosition.FirstOffset + VoteLogPosition.RecordHeaderBytes] ^= 1;
+            File.WriteAllBytes(path, log);
+        }
+
+        _cluster.StartReplicas(1, 2);
+        Assert.Equal("waits\n", _cluster.Work("/", $"timeout 3 mkdir {drive}/probe || echo waits"));
+        Assert.Contains("this replica is blank", File.ReadAllText(Path.Combine(home, "replica.log")),
+            StringComparison.Ordinal);
+        _cluster.StartReplicas(0);
+        _cluster.Bfs("status", "--wait", "120").Succeeded();
+        Assert.Equal("late\n", _cluster.Work(_cluster.Mount("second"), "cat late"));
     }
 
     [Fact]
