@@ -15,11 +15,14 @@ internal sealed record MemberInvitation(byte[] Secret, byte[] Pin, IReadOnlyList
 
     public override string Id => Convert.ToHexStringLower(Pin, 0, 8);
 
-    /// <summary>Names a quorum of replicas other than the one that the change replaces.</summary>
+    /// <summary>
+    /// Names 2f+1 replicas other than the one that the change replaces, so that most of them work and agree on a
+    /// refusal's reason.
+    /// </summary>
     /// <param name="change">Numbered; it may still lack signatures.</param>
     public static MemberInvitation For(ClusterConfig members, MemberChange change, byte[] secret) => new(secret,
         PinOf(ClusterFingerprint.Of(members), change),
-        [.. members.Replicas.Where(r => r.Id.Value != change.Principal).Take(members.Quorum)]);
+        [.. members.Replicas.Where(r => r.Id.Value != change.Principal).Take((2 * members.F) + 1)]);
 
     /// <summary>The private key that a secret stands for.</summary>
     public static KeySigner KeyOf(byte[] secret)

@@ -79,6 +79,21 @@ public sealed class WelcomeTests : IDisposable
         Assert.Contains("says that the invitation is used", await ExplainAsync(_key, 0, used, _founding, withdrawn));
     }
 
+    [Theory]
+    [InlineData(FaultModel.Byzantine, 4)]
+    [InlineData(FaultModel.Crashes, 3)]
+    [InlineData(FaultModel.Crashes, 5)]
+    public void The_reason_is_given_while_f_replicas_are_down(FaultModel tolerates, int replicas)
+    {
+        ClusterConfig members = ClusterFounder.Describe(
+            new ClusterPlan { Tolerates = tolerates, Replicas = replicas, Clients = 0, SpareClients = 64 },
+            id => MemberInvitation.KeyOf([3, (byte)id.Value]).PublicKey, _ => []);
+        var invitation = MemberInvitation.For(members, _invited.Changes[^1], _secret);
+
+        Assert.Contains("used already", WelcomeFailure.Explain(invitation, [.. invitation.Contacts.Select(
+            (contact, i) => new WelcomeResult(contact, i < members.F ? null : WelcomeState.Used))]));
+    }
+
     public void Dispose() => Array.ForEach([_administrator, _newcomer, _key], key => key.Dispose());
 
     private static MemberChange Client(int id) => new() { Number = 0, Principal = id, Name = $"laptop-{id}" };
