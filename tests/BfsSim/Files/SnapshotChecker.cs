@@ -82,7 +82,7 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         var op = (FileOp)new WireReader(operation).U16();
         // A holder dates its own changes, so they may be older than the drive's last one.
         bool mayHaveChanged = after.LastChangeNanos != before.LastChangeNanos
-            || (context.Client != default && op == FileOp.Changes);
+            || (op == FileOp.Changes && Holders().Contains(context.Client));
         // A restore may go on in the step that takes a snapshot.
         bool isLiveAsTaken = canReadLive && (context.Client != default || !mayHaveChanged);
         // The requester has sent its changes, and a Delegate may end one delegation and begin the next.
