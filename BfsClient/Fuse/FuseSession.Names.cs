@@ -93,17 +93,18 @@ internal sealed partial class FuseSession
         // Old kernels send no body. The kernel passes an open file when it needs only the size, to read or to seek;
         // stat(2) comes without one.
         FuseGetAttrIn get = reader.Remaining >= Unsafe.SizeOf<FuseGetAttrIn>() ? reader.Take<FuseGetAttrIn>() : default;
-        if ((get.Flags & FuseConstants.GetAttrHasHandle) != 0 && _handles.Find(get.FileHandle) is { } file
+        bool isForData = (get.Flags & FuseConstants.GetAttrHasHandle) != 0;
+        if (isForData && _handles.Find(get.FileHandle) is { } file
             && _files.TryGetDirtySize(file, out FileAttributes attributes))
         {
             // With a TTL of zero, so that a later stat flushes and gets exact attributes.
-            GuardLinkCount(attributes);
+            uint links = LinkCountToKeep(attributes);
             _kernel.SizeOffered(request.Node.Packed, attributes.SizeBytes);
             _kernel.Rights.NoteSent(attributes);
-            ReplyStruct(request, new FuseAttrOut { Attr = AttrOf(attributes) });
+            ReplyStruct(request, new FuseAttrOut { Attr = AttrOf(attributes) with { Nlink = links } });
             return default;
         }
-        return ReplyAttributesAsync(request, _files.GetAttrAsync(request.Caller, request.Node));
+        return ReplyAttributesAsync(request, _files.GetAttrAsync(request.Caller, request.Node), isForData);
     }
 
     private ValueTask SetAttr(FuseRequest request, ref FuseReader reader)
@@ -191,13 +192,13 @@ internal sealed partial class FuseSession
         FileHandle file = _dentries.NodeAt(request.Node, name);
         bool keepsName = _linkCounts.Removing(file.Packed);
         ValueTask<Errno> removal = _files.UnlinkAsync(request.Caller, request.Node, name, file);
-        return ReplyStatusAsync(request, keepsName ? CountRemovalAsync(file, removal) : removal);
+        return ReplyStatusAsync(request, keepsName ? CountRemovalAsync(request, file, removal) : removal);
     }
 
-    private async ValueTask<Errno> CountRemovalAsync(FileHandle file, ValueTask<Errno> removal)
+    private async ValueTask<Errno> CountRemovalAsync(FuseRequest request, FileHandle file, ValueTask<Errno> removal)
     {
         Errno status = await removal;
-        _linkCounts.Removed(file.Packed, status == Errno.Ok);
+        _linkCounts.Removed(file.Packed, request.Caller.Pid, status == Errno.Ok);
         KeepTicking();
         return status;
     }
@@ -245,7 +246,7 @@ internal sealed partial class FuseSession
         bool keepsName = !exchanges && _linkCounts.Removing(replaced.Packed);
         ValueTask<Errno> rename =
             _files.RenameAsync(request.Caller, request.Node, name, newParent, newName, flags, replaced);
-        Errno status = await (keepsName ? CountRemovalAsync(replaced, rename) : rename);
+        Errno status = await (keepsName ? CountRemovalAsync(request, replaced, rename) : rename);
         if (status == Errno.Ok)
         {
             _dentries.Renamed(from, to, exchanges);
@@ -330,8 +331,10 @@ internal sealed partial class FuseSession
         ReplyStruct(request, EntryOf(outcome.Value));
     }
 
+    /// <param name="isForData">A read or seek must have the size and mtime applied, and shows no link count.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ReplyAttributesAsync(FuseRequest request, ValueTask<Outcome<FileAttributes>> pending)
+    private async ValueTask ReplyAttributesAsync(FuseRequest request, ValueTask<Outcome<FileAttributes>> pending,
+        bool isForData = false)
     {
         Outcome<FileAttributes> outcome = OrAsFound(request, await pending);
         if (outcome.Failed)
@@ -339,7 +342,16 @@ internal sealed partial class FuseSession
             ReplyError(request, outcome.Error);
             return;
         }
-        NoteSent(outcome.Value);
+        uint links = outcome.Value.Nlink;
+        if (isForData)
+        {
+            links = LinkCountToKeep(outcome.Value);
+            _kernel.NoteSent(outcome.Value);
+        }
+        else
+        {
+            NoteSent(outcome.Value);
+        }
         if (request is { Opcode: FuseOpcode.SetAttr, Abandoned: false })
         {
             _kernel.Rights.Set(request.Node.Packed, request.Sets);
@@ -348,12 +360,13 @@ internal sealed partial class FuseSession
         {
             NoteExtended(request, request.Node.Packed, outcome.Value.SizeBytes);
         }
-        long attributeMicros = AttributeMicrosFor(request.Opcode, outcome.Value.Handle);
+        long attributeMicros =
+            links == outcome.Value.Nlink ? AttributeMicrosFor(request.Opcode, outcome.Value.Handle) : 0;
         ReplyStruct(request, new FuseAttrOut
         {
             AttrValid = (ulong)(attributeMicros / MicrosPerSecond),
             AttrValidNanos = (uint)(attributeMicros % MicrosPerSecond * 1000),
-            Attr = AttrOf(outcome.Value),
+            Attr = AttrOf(outcome.Value) with { Nlink = links },
         });
     }
 
@@ -386,18 +399,16 @@ internal sealed partial class FuseSession
     /// <inheritdoc cref="KernelView.NoteSent"/>
     private void NoteSent(in FileAttributes attributes, ulong lookups = 0)
     {
-        GuardLinkCount(attributes);
+        if (LinkCountToKeep(attributes) != attributes.Nlink)
+        {
+            // The kernel discards attributes that it requested before an invalidation; stat still gets them.
+            InvalidateAttributes(attributes.Handle);
+        }
         _kernel.NoteSent(attributes, lookups);
     }
 
-    /// <summary>The kernel discards attributes that it requested before an invalidation; stat gets them.</summary>
-    private void GuardLinkCount(in FileAttributes attributes)
-    {
-        if (_linkCounts.NoteSent(attributes, _kernel.SizeOf(attributes.Handle.Packed).Min))
-        {
-            InvalidateAttributes(attributes.Handle);
-        }
-    }
+    private uint LinkCountToKeep(in FileAttributes attributes) =>
+        _linkCounts.NoteSent(attributes, _kernel.SizeOf(attributes.Handle.Packed));
 
     private FuseAttr AttrOf(in FileAttributes attributes) => new()
     {

@@ -234,6 +234,7 @@ internal sealed partial class FuseSession
         {
             request = new FuseRequest();
         }
+        _linkCounts.Heard(header.Pid);
         request.Begin(header, _retries.HasFound(header.Pid, header.NodeId));
         _active.Add(header.Unique, request);
         request.MayBeSignalled = _missesSignals;
@@ -259,7 +260,10 @@ internal sealed partial class FuseSession
         {
             _dentries.Forget(node);
         }
-        _linkCounts.Forget(node);
+        if (!_kernel.Knows(node))
+        {
+            _linkCounts.Forget(node);
+        }
     }
 
     private void ForgetMany(ref FuseReader reader)

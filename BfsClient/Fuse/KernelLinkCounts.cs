@@ -15,17 +15,20 @@ internal sealed class KernelLinkCounts
 
     private readonly Dictionary<ulong, Sent> _files = new(HandleComparer.Instance);
     private readonly Dictionary<ulong, Removal> _removals = new(HandleComparer.Instance);
+
+    // The files of answered removals, by the thread that asked.
+    private readonly Dictionary<uint, ulong> _answered = [];
     private long _now;
 
     public bool HasRemovals => _removals.Count > 0;
 
     /// <summary>The kernel is about to be sent these attributes.</summary>
-    /// <param name="minSize">Its size of the file is at least this.</param>
-    /// <returns>Whether it must discard them: they have the count that it may be about to compute.</returns>
-    public bool NoteSent(in FileAttributes file, ulong minSize)
+    /// <param name="cached">Its size of the file until then.</param>
+    /// <returns>Their link count, or the higher one that it must keep because it may be about to decrement.</returns>
+    public uint NoteSent(in FileAttributes file, KernelSize cached)
     {
         ulong node = file.Handle.Packed;
-        Sent sent = new(file.Nlink, FileRights.Of(file), file.SizeBytes);
+        Sent sent = new(file.Nlink, file.Mode, FileRights.Of(file), file.SizeBytes);
         if (file.Nlink > 1 && !sent.Rights.IsDirectory)
         {
             _files[node] = sent;
@@ -36,16 +39,17 @@ internal sealed class KernelLinkCounts
         }
         if (!_removals.TryGetValue(node, out Removal removal))
         {
-            return false;
+            return file.Nlink;
         }
-        if (file.Nlink == 0 || sent.Rights != removal.Before.Rights
-            || sent.Size != Math.Max(removal.Before.Size, minSize))
+        Sent before = removal.Before;
+        if (file.Nlink == 0 || (sent.Mode, sent.Rights) != (before.Mode, before.Rights)
+            || sent.Size != Math.Max(before.Size, cached.Min) || sent.Size < cached.Max)
         {
             // Another mount's change must not stay hidden.
-            _removals.Remove(node);
-            return false;
+            End(node);
+            return file.Nlink;
         }
-        return file.Nlink < removal.Before.Links;
+        return Math.Max(file.Nlink, before.Links);
     }
 
     /// <summary>The kernel asks to remove a name of the file.</summary>
@@ -56,28 +60,44 @@ internal sealed class KernelLinkCounts
         {
             return false;
         }
-        _removals[node] = new Removal(before, Expires: long.MaxValue);
+        End(node);
+        _removals[node] = new Removal(before, Expires: long.MaxValue, Thread: 0);
         return true;
     }
 
     /// <summary>That request is about to get its reply.</summary>
-    public void Removed(ulong node, bool succeeded)
+    /// <param name="thread">Zero if it is in another PID namespace.</param>
+    public void Removed(ulong node, uint thread, bool succeeded)
     {
         if (!_removals.Remove(node, out Removal removal) || !succeeded)
         {
             return;
         }
-        _removals[node] = removal with { Expires = _now + TtlTicks };
+        _removals[node] = removal with { Expires = _now + TtlTicks, Thread = thread };
+        if (thread != 0)
+        {
+            _answered[thread] = node;
+        }
         if (_files.TryGetValue(node, out Sent sent) && sent.Links == removal.Before.Links)
         {
             _files[node] = sent with { Links = sent.Links - 1 };
         }
     }
 
+    /// <summary>A thread makes a request, so it has applied the reply to its last one.</summary>
+    public void Heard(uint thread)
+    {
+        if (_answered.Count > 0 && _answered.TryGetValue(thread, out ulong node))
+        {
+            End(node);
+        }
+    }
+
+    /// <summary>The kernel has evicted the file.</summary>
     public void Forget(ulong node)
     {
         _files.Remove(node);
-        _removals.Remove(node);
+        End(node);
     }
 
     /// <summary>A second has passed.</summary>
@@ -88,12 +108,21 @@ internal sealed class KernelLinkCounts
         {
             if (_now >= removal.Expires)
             {
-                _removals.Remove(node);
+                End(node);
             }
         }
     }
 
-    private readonly record struct Sent(uint Links, FileRights Rights, ulong Size);
+    private void End(ulong node)
+    {
+        if (_removals.Remove(node, out Removal removal))
+        {
+            _answered.Remove(removal.Thread);
+        }
+    }
 
-    private readonly record struct Removal(Sent Before, long Expires);
+    /// <param name="Mode">With setuid and setgid, which the rights lack.</param>
+    private readonly record struct Sent(uint Links, uint Mode, FileRights Rights, ulong Size);
+
+    private readonly record struct Removal(Sent Before, long Expires, uint Thread);
 }

@@ -80,6 +80,8 @@ internal sealed class KernelView
         Store(node, EntryOf(node) with { Sent = ctime, Attributes = ctime, Pages = ctime });
     }
 
+    public bool Knows(ulong node) => _entries.ContainsKey(node);
+
     public KernelSize SizeOf(ulong node) => EntryOf(node).Size;
 
     public void SetSize(ulong node, KernelSize size)

@@ -31,6 +31,7 @@ public sealed class LinkCountTests : IDisposable
             ? _mount.Status(FuseOpcode.Rename, Root, Bytes(new FuseRenameIn { NewDirectory = Root }), Name("new"),
                 Name("c"))
             : _mount.Status(FuseOpcode.Unlink, Root, Name("c")));
+        _mount.Kernel.Pid++;
         Assert.Equal((2u, true), LookUp());
         Assert.Equal(2u, _mount.Reply<FuseAttrOut>(FuseOpcode.GetAttr, _file).Attr.Nlink);
         Assert.True(IsDiscarded);
@@ -67,9 +68,31 @@ public sealed class LinkCountTests : IDisposable
         Assert.Equal((2u, true), LookUp());
     }
 
+    [Fact]
+    public void A_read_gets_its_attributes_applied_with_the_former_count_and_no_timeout()
+    {
+        FuseGetAttrIn get = new() { Flags = FuseConstants.GetAttrHasHandle, FileHandle = _mount.Open(_file, 0) };
+        Unlink("c");
+        FuseAttrOut reply = _mount.Reply<FuseAttrOut>(FuseOpcode.GetAttr, _file, Bytes(get));
+        Assert.Equal((3u, 0ul, 0u, false), (reply.Attr.Nlink, reply.AttrValid, reply.AttrValidNanos, IsDiscarded));
+    }
+
+    [Fact]
+    public void The_next_request_of_the_removing_thread_shows_that_it_has_counted()
+    {
+        Unlink("c");
+        _mount.Kernel.Pid--;
+        Assert.Equal((2u, false), LookUp());
+    }
+
     private bool IsDiscarded => IsNotification(_mount.Kernel.Sent[^2]);
 
-    private void Unlink(string name) => Assert.Equal(Errno.Ok, _mount.Status(FuseOpcode.Unlink, Root, Name(name)));
+    /// <summary>Later requests come from another thread.</summary>
+    private void Unlink(string name)
+    {
+        Assert.Equal(Errno.Ok, _mount.Status(FuseOpcode.Unlink, Root, Name(name)));
+        _mount.Kernel.Pid++;
+    }
 
     private (uint Links, bool IsDiscarded) LookUp() =>
         (_mount.Reply<FuseEntryOut>(FuseOpcode.Lookup, Root, Name("a")).Attr.Nlink, IsDiscarded);

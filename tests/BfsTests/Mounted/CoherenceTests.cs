@@ -150,6 +150,18 @@ public sealed class CoherenceTests(CoherenceTests.Mounts mounts) : IClassFixture
         """);
 
     [Fact]
+    public void A_removed_link_hides_no_truncation() => mounts.Check("""
+        put(B + '/file', b'1234'); os.link(B + '/file', B + '/link')
+        os.stat(A + '/file'); os.stat(A + '/link')
+        with open(A + '/file', 'ab') as file: file.write(b' and more')
+        together(lambda mount, _: os.unlink(mount + '/link'), [A])
+        os.truncate(B + '/file', 4)
+        fd = os.open(A + '/file', os.O_RDWR)
+        fcntl.flock(fd, fcntl.LOCK_EX); os.lseek(fd, 0, os.SEEK_END); os.write(fd, b'X'); os.close(fd)
+        same(b'1234X', get(B + '/file'))
+        """);
+
+    [Fact]
     public void A_write_can_opt_out_of_appending() => mounts.Check("""
         fd = os.open(A + '/log', os.O_CREAT | os.O_WRONLY | os.O_APPEND)
         os.write(fd, b'aaaa')
