@@ -44,10 +44,17 @@ internal sealed class ViewStart(ReplicaCore core, PagedState pages, StateMachine
     {
         SeqNum start = newView.Checkpoint;
         transfers.ForgetViewStart();
+        bool hasOwn = start <= machine.LastCommitted && pages.HasCheckpoint(start);
+        bool isHere = hasOwn && pages.CheckpointDigest(start) == newView.CheckpointDigest;
+        if (hasOwn && !isHere && start.Value > 0 && machine.IsWhole)
+        {
+            // This replica has missed a cold restart, and has caught up on top of batches that were rolled back.
+            machine.MarkDiverged();
+            core.Events.StateDiverged(start);
+        }
         // One that is here is not made stable by the f+1 votes that a view needs (§3.2.4): if this replica discarded
         // what came before, it and the liars among those might be the only ones with the checkpoint.
-        if (start > core.Marks.Stable && !(start <= machine.LastCommitted && pages.HasCheckpoint(start)
-            && pages.CheckpointDigest(start) == newView.CheckpointDigest))
+        if (start > core.Marks.Stable && !isHere)
         {
             Fetch(s, start, newView.CheckpointDigest);
         }

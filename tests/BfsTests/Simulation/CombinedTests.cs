@@ -54,6 +54,10 @@ public sealed class CombinedTests(ITestOutputHelper output)
     public void A_seed_with_holders_that_once_failed_passes(long seed) =>
         Assert.True(Run(seed, snapshots: false).Operations > 0);
 
+    [Theory]
+    [InlineData(9759)] // A replica misses a cold restart, catches up on its own history, and enters a later view.
+    public void A_seed_with_snapshots_that_once_failed_passes(long seed) => Assert.True(Run(seed).Operations > 0);
+
     [Fact]
     public void The_same_seed_gives_the_same_trace()
     {
