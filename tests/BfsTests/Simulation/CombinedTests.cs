@@ -56,6 +56,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
 
     [Theory]
     [InlineData(9759)] // A replica misses a cold restart, catches up on its own history, and enters a later view.
+    [InlineData(13498)] // The same, within the first ten batches.
     public void A_seed_with_snapshots_that_once_failed_passes(long seed) => Assert.True(Run(seed).Operations > 0);
 
     [Fact]
