@@ -144,7 +144,18 @@ internal sealed class World : IDisposable
 
     public LedgerEntry HeadOf(Machine machine) => _services[machine.Address].Head;
 
-    public void VerifySnapshots(Machine machine) => _snapshots?.Verify(machine.Address, HeadOf(machine));
+    public void VerifySnapshots(Machine machine)
+    {
+        try
+        {
+            _snapshots?.Verify(machine.Address, HeadOf(machine));
+        }
+        catch (DamagedStateException) when (machine.Node.Disk.HasDecayed)
+        {
+            // Bad sectors are found at their first use, which this was.
+            machine.Node.WakeUpSoon();
+        }
+    }
 
     /// <summary>A line of the trace, marked so that it can be found among the messages.</summary>
     public void Note(string text) => Trace?.Invoke($"{Events.NowMicros,10} ** {text}");
