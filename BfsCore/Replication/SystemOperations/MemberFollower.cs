@@ -12,6 +12,7 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
 {
     private const long QueryIntervalMicros = 500_000;
 
+    private readonly MoveAnnouncer _announcer = new(id, members.N, outbox);
     private ClusterConfig _applied = members;
     private MemberChain? _chain;
     private long _queriedMicros = -QueryIntervalMicros;
@@ -34,6 +35,7 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
         {
             _queriedMicros = nowMicros;
             trial.OnRound(Chain.UnconfirmedMove, troubled);
+            _announcer.OnRound(_applied);
             Query(default);
             Chain.AskAgain();
             SendQueries();
@@ -44,6 +46,7 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     /// <returns>The whole chain, if more of it is now confirmed; otherwise empty.</returns>
     public IReadOnlyList<MemberChange> Hear(in MemberMessage message, long nowMicros)
     {
+        _announcer.Hear(message);
         Chain.Hear(message, isAuthentic: keys.VerifyFrom(message.Replica, message.Header, message.Mac), nowMicros);
         SendQueries();
         return Chain.Advance(nowMicros).Count > 0 ? Chain.Members.Changes : [];

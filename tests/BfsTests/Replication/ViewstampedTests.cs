@@ -316,6 +316,8 @@ public sealed class ViewstampedTests
     [Trait("Category", "Slow")]
     [InlineData(243)] // A damaged page ends a batch after some of its operations.
     [InlineData(1002)] // A holder changes what is being restored, and dates that before the drive's last change.
+    [InlineData(1527)] // Only the replica that has moved knows of its move, and the other's queries cannot reach it.
+    [InlineData(1608)] // The check of snapshots reads a bad sector.
     public void A_seed_that_once_failed_passes(long seed)
     {
         using ISimulation simulation = SimProfiles.Create(seed, SimProfiles.CrashOnlyName);
