@@ -19,6 +19,8 @@ internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogg
 
     public bool MonitorsLinks => network is ILinkMonitor { MonitorsLinks: true };
 
+    public bool CarriesBulk => network.CarriesBulk;
+
     public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
     {
         if (!LieProtocol.TryReadCommand(message, out ulong nonce, out Lies lies))

@@ -40,6 +40,12 @@ public interface INetwork
     /// <summary>The round-trip time to a replica; 0 if it is unknown or negligible.</summary>
     long RoundTripMicros(ReplicaId replica) => 0;
 
+    /// <summary>
+    /// Whether messages of about 1 MiB now reach a quorum of replicas efficiently. They are carried in any case, but
+    /// while this is false, smaller ones do better.
+    /// </summary>
+    bool CarriesBulk => false;
+
     /// <summary>Sets the address of a replica that has been replaced.</summary>
     void Move(ReplicaId replica, string host, int port)
     {

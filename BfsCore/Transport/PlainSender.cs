@@ -13,6 +13,7 @@ internal sealed class PlainSender(UdpSocket socket, SocketAddress?[] replicas, M
     private readonly BundleBuffer _toAll = new();
     private readonly List<BundleBuffer> _pending = [];
     private readonly byte[] _fragmentHeader = new byte[Fragment.HeaderBytes];
+    private readonly PlainAttempts _attempts = new();
     private uint _messageNumber;
     private bool _lastWentToAll;
 
@@ -56,10 +57,13 @@ internal sealed class PlainSender(UdpSocket socket, SocketAddress?[] replicas, M
             socket.Queue(to, default, message);
             return;
         }
-        uint number = ++_messageNumber;
         int step = datagramBytes - Fragment.HeaderBytes;
-        for (int offset = 0; offset < message.Length; offset += step)
+        int count = (message.Length + step - 1) / step;
+        (uint number, int first) = message.Length > UdpSocket.MaxDatagramBytes
+            ? _attempts.Next(to, message, count) : (++_messageNumber, 0);
+        for (int i = 0; i < count; i++)
         {
+            int offset = (first + i) % count * step;
             Fragment.WriteHeader(_fragmentHeader, number, message.Length, offset);
             socket.Queue(to, _fragmentHeader, message.Slice(offset, Math.Min(step, message.Length - offset)));
         }
