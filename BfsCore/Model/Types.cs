@@ -124,7 +124,4 @@ public static class Limits
 
     /// <summary>Largest message that all releases carry, bytes; beyond a datagram, it goes in fragments.</summary>
     public const int MaxMessageBytes = 1 << 20;
-
-    /// <summary>Largest message the transport carries, bytes: 1 MiB of file data and what describes it.</summary>
-    internal const int MaxBulkMessageBytes = (1 << 20) + (8 << 10);
 }

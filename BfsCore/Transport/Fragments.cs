@@ -35,7 +35,7 @@ internal static class Fragment
         uint at = BinaryPrimitives.ReadUInt32LittleEndian(datagram[12..]);
         (totalBytes, offset) = ((int)total, (int)at);
         int bytes = datagram.Length - HeaderBytes;
-        return total <= Limits.MaxBulkMessageBytes && at < total && bytes <= total - at
+        return total <= BulkLimits.MaxMessageBytes && at < total && bytes <= total - at
             && (bytes >= MinBytes || bytes == total - at);
     }
 }

@@ -120,7 +120,7 @@ internal sealed class VirtualNetwork
     public void Send(SimNode sender, int to, byte[] message)
     {
         int from = sender.Address;
-        SimulationException.Require(message.Length is > 0 and <= Limits.MaxBulkMessageBytes,
+        SimulationException.Require(message.Length is > 0 and <= BulkLimits.MaxMessageBytes,
             $"node {from} sent a message of {message.Length} bytes");
         if (from < _twins.Length && _twins[from] is { } twins && twins(to) != sender)
         {

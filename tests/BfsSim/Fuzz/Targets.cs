@@ -116,7 +116,7 @@ internal sealed class TransportTarget(SimRandom random)
         if (Fragment.Is(datagram))
         {
             ReadOnlySpan<byte> whole = _reassembler.Add(datagram, new SourceAddress((ulong)source));
-            SimulationException.Require(whole.Length <= Limits.MaxBulkMessageBytes, "too long when reassembled");
+            SimulationException.Require(whole.Length <= BulkLimits.MaxMessageBytes, "too long when reassembled");
         }
         if (Bundle.Is(datagram))
         {

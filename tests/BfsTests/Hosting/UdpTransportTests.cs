@@ -93,7 +93,7 @@ public sealed class UdpTransportTests
         ClusterConfig config = Config(datagramBytes);
         using var a = UdpTransport.ForReplica(config, new ReplicaId(0));
         using var b = UdpTransport.ForReplica(config, new ReplicaId(1));
-        int[] sizes = [64, 96, 1_500, 2_048, 2_049, 9_000, 64_000, 65_507, 65_508, 300_000, Limits.MaxBulkMessageBytes];
+        int[] sizes = [64, 96, 1_500, 2_048, 2_049, 9_000, 64_000, 65_507, 65_508, 300_000, BulkLimits.MaxMessageBytes];
         foreach (int size in sizes)
         {
             a.SendToReplica(new ReplicaId(1), Message(size, (byte)size));
