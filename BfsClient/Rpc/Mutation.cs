@@ -22,6 +22,12 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
     /// <summary>It changes the file's data other than by writing: truncation, fallocate or a copy.</summary>
     public virtual bool Reshapes => false;
 
+    /// <summary>It is a bulk request, which no batch can carry, so it is never predicted or queued.</summary>
+    public virtual bool IsBulk => false;
+
+    /// <summary>It has succeeded as a durable request, and all earlier mutations are durable with it.</summary>
+    public bool IsDurable { get; set; }
+
     /// <summary>The real or predicted result, once the mutation has succeeded.</summary>
     public MutationResult Result { get; set; }
 

@@ -47,7 +47,7 @@ internal sealed class MountStack
             after);
         Mutator mutator = Mutator = new(rpc, cache, Updater, queue, budget, Syncer, delegation, options.Rights);
         LockLeases leases = new(ordered, cache.Data, mutator, Syncer, delegation, options.HasDelegation);
-        _writes = new WriteBuffer(Updater, leases, _work, after);
+        _writes = new WriteBuffer(Updater, leases, _work, options.CarriesBulk, after);
 
         Prefetcher prefetcher = new(cache);
         InodeReader = new InodeReader(rpc, ordered, cache, prefetcher);

@@ -38,6 +38,9 @@ internal sealed record MountStackOptions(long AttributeMicros, bool Strict, Call
     /// <summary>Whether the replicas are known to use protocol version 8 or a later one.</summary>
     public Func<bool> HasVersion8 { get; init; } = () => false;
 
+    /// <summary>Whether the replicas and the network take bulk requests now.</summary>
+    public Func<bool> CarriesBulk { get; init; } = () => false;
+
     public int MaxInodes { get; init; } = ClientCache.DefaultMaxInodes;
 
     /// <summary>The capacity of the data cache; null: by the machine's memory.</summary>

@@ -76,6 +76,14 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
 
     private async ValueTask<Errno> SyncThenTakeErrorAsync(OpenFile file)
     {
+        // A write that is the durable request itself saves a round of agreement.
+        long unsynced = syncer.Unsynced?.Last ?? 0;
+        if (await writes.TryFlushDurablyAsync(file.Inode))
+        {
+            syncer.Unsynced?.MarkSynced(unsynced);
+            await recovery.WaitAsync();
+            return file.TakeError();
+        }
         // Errors of other files go to their own writers.
         _ = await writes.FlushAllAsync(file.Inode);
         Errno status = await SyncAsync(file.Opener, file.Handle);

@@ -12,7 +12,7 @@ internal static class BlockPrediction
     /// Larger files are written faster by concurrent operations, whose order cannot be predicted. They may also need a
     /// second indirect block.
     /// </summary>
-    private const ulong MaxWrittenBytes = 2 << 20;
+    public const ulong MaxWrittenBytes = 2 << 20;
 
     /// <summary>The blocks of larger files are freed incrementally.</summary>
     private const ulong MaxTruncatedBytes = 256 * 1024;

@@ -27,6 +27,8 @@ internal sealed class Delegation
     /// <summary>The most that one mutation can take: its data, and indirect blocks.</summary>
     public const int MaxBlocks = (FileLimits.MaxTransferBytes / 4096) + 8;
 
+    private const int MaxBulkBlocks = (FileLimits.MaxBulkWriteBytes / 4096) + 8;
+
     /// <summary>The same for Copy and Allocate, which carry no data.</summary>
     private const int MaxBlocksWithoutData = (FileLimits.MaxCopyBytes / 4096) + 8;
 
@@ -186,9 +188,10 @@ internal sealed class Delegation
 
     /// <summary>Accounts for a mutation outside the queue, whose result does not report the free blocks.</summary>
     /// <returns>The most blocks that it can have taken.</returns>
-    public int NoteUnpredicted(FileOp op, Errno status)
+    public int NoteUnpredicted(Mutation mutation, Errno status)
     {
-        int max = op is FileOp.Copy or FileOp.Allocate ? MaxBlocksWithoutData : MaxBlocks;
+        int max = mutation.IsBulk ? MaxBulkBlocks
+            : mutation.Op is FileOp.Copy or FileOp.Allocate ? MaxBlocksWithoutData : MaxBlocks;
         _queue.NoteTaken(status == Errno.ENOSPC ? ulong.MaxValue : (ulong)max);
         return max;
     }

@@ -92,6 +92,10 @@ internal sealed class Mutator
             bool linksOut = mutation.Op == FileOp.Link && !mutation.SecondDirectory.IsOfSnapshot();
             return new(linksOut ? Errno.EXDEV : Errno.EROFS);
         }
+        if (mutation.IsBulk)
+        {
+            return SendDirectAsync(mutation, call);
+        }
         Prediction prediction = HasDelegation && _direct.AllowPrediction(_delegation!.Extent.IsPartial)
             ? _predictor!.Predict(mutation) : default;
         // A queued mutation that needs what another mount holds would block this mount's own returns.
@@ -193,7 +197,8 @@ internal sealed class Mutator
             await FetchChangeTimeAsync(mutation);
         }
         _direct.End(reach);
-        if (_delegation?.NoteUnpredicted(mutation.Op, status) is { } maxBlocks)
+        mutation.IsDurable = status == Errno.Ok && call == CallToken.Durable;
+        if (_delegation?.NoteUnpredicted(mutation, status) is { } maxBlocks)
         {
             _quotas.TakeUnpredicted(mutation, maxBlocks);
         }
@@ -249,7 +254,7 @@ internal sealed class Mutator
         foreach (FileHandle file in (ReadOnlySpan<FileHandle>)[mutation.File, mutation.SecondDirectory,
             result.Created.Handle, result.Unlinked, renamed.Moved, renamed.Exchanged])
         {
-            _syncer.NoteUnsynced(UnsyncedKind.Mutation, file);
+            _syncer.NoteUnsynced(UnsyncedKind.Mutation, mutation.IsDurable ? default : file);
         }
         _delegation?.Clock.Note(
             Math.Max(result.Created.CtimeNanos, Math.Max(result.First.CtimeNanos, result.Second.CtimeNanos)));

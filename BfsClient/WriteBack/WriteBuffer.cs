@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using BfsClient.Async;
 using BfsClient.Cache;
+using BfsCore;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
@@ -10,14 +11,15 @@ internal readonly record struct WriteCompletion(OpenInode Inode, uint SetIdBefor
 
 /// <summary>
 /// Write-back of file data. A write is acknowledged when it is queued; writes are coalesced into operations of up to 60
-/// KiB, several of them in flight (in §6.2 NFS's block daemons do the same). Dirty data is bounded by backpressure on
-/// the acknowledgements.
+/// KiB, or 1 MiB in bulk requests, several of them in flight (in §6.2 NFS's block daemons do the same). Dirty data is
+/// bounded by backpressure on the acknowledgements.
 /// </summary>
 /// <param name="leases">Sends the mutations, fenced by the locks on their files.</param>
 /// <param name="work">Counts the operations in flight.</param>
+/// <param name="carriesBulk">Asked before each operation, so queued data never depends on an earlier answer.</param>
 /// <param name="after">Runs an action after a delay.</param>
 internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, BackgroundWork work,
-    Action<TimeSpan, Action> after)
+    Func<bool> carriesBulk, Action<TimeSpan, Action> after)
 {
     /// <summary>How long data is delayed so that more can coalesce with it.</summary>
     private static readonly TimeSpan s_coalesceTime = TimeSpan.FromMilliseconds(2);
@@ -40,6 +42,10 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     private readonly HashSet<OpenInode> _delayedLong = [];
     private readonly HashSet<OpenInode> _dirty = [];
     private int _recentSyncs;
+
+    // Files take turns at the bulk requests. One more than the client takes would block all operations behind it.
+    private readonly List<OpenInode> _waitingForBulk = [];
+    private int _bulkInFlight;
 
     /// <summary>Posted when a write operation has its result, before flushes that wait for it end.</summary>
     public EventQueue<WriteCompletion> Completions { get; } = new();
@@ -147,6 +153,27 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         return done;
     }
 
+    /// <summary>
+    /// Before a sync: if the inode's dirty data is all there is, and fits one operation, sends that as a durable
+    /// request and waits for it.
+    /// </summary>
+    /// <returns>Whether it and all earlier mutations are durable.</returns>
+    public async ValueTask<bool> TryFlushDurablyAsync(OpenInode inode)
+    {
+        inode.Writes.ExpectsSync = true;
+        WriteBundle bundle = RentBundle();
+        if (_dirty.Count != 1 || !inode.Writes.TryTakeAll(bundle))
+        {
+            _bundles.Push(bundle);
+            return false;
+        }
+        WriteMutation write = new(bundle);
+        ValueTask done = inode.Writes.WhenDone()!.Task;
+        work.Start(SendAsync(inode, write, CallToken.Durable));
+        await done;
+        return write.IsDurable;
+    }
+
     /// <summary>Flushes all inodes, before a sync.</summary>
     /// <param name="own">The file that is synced, if it is one.</param>
     /// <returns>The error of a write that has failed meanwhile.</returns>
@@ -185,26 +212,43 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     private void Send(OpenInode inode)
     {
         WriteBundle bundle = RentBundle();
-        while (inode.Writes.TryNext(bundle))
+        while (inode.Writes.TryNext(bundle, PolicyFor(inode)))
         {
-            work.Start(SendAsync(inode, bundle));
+            work.Start(SendAsync(inode, new WriteMutation(bundle), call: null));
             bundle = RentBundle();
         }
         _bundles.Push(bundle);
+        if (inode.Writes.WaitsForBulk && !_waitingForBulk.Contains(inode))
+        {
+            _waitingForBulk.Add(inode);
+        }
+    }
+
+    private BulkPolicy? PolicyFor(OpenInode inode) => inode.Writes.IsEmpty || !carriesBulk() ? null
+        : new BulkPolicy(_bulkInFlight < BulkLimits.MaxInFlight, leases.Holds(inode.Handle));
+
+    private void SendWaitingForBulk()
+    {
+        while (_bulkInFlight < BulkLimits.MaxInFlight && _waitingForBulk is [OpenInode first, ..])
+        {
+            _waitingForBulk.RemoveAt(0);
+            Send(first);
+        }
     }
 
     private WriteBundle RentBundle() => _bundles.TryPop(out WriteBundle? bundle) ? bundle : new WriteBundle();
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask SendAsync(OpenInode inode, WriteBundle bundle)
+    private async ValueTask SendAsync(OpenInode inode, WriteMutation write, CallToken? call)
     {
-        uint setId = inode.SetId;
-        Errno error = await leases.MutateAsync(inode, new WriteMutation(bundle), call: null);
+        (WriteBundle bundle, uint setId) = (write.Bundle, inode.SetId);
+        Errno error = await (write.IsBulk ? SendBulkAsync(inode, write) : leases.MutateAsync(inode, write, call));
         inode.Writes.Remove(bundle, error);
         _ = inode.Writes.IsEmpty && _dirty.Remove(inode);
         DirtyBytes -= bundle.DataBytes;
         bundle.Recycle(_pool);
         _bundles.Push(bundle);
+        SendWaitingForBulk();
         Send(inode);
         Delay(inode);
         if (inode.Writes.IsEmpty)
@@ -220,5 +264,27 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         {
             room.Set();
         }
+    }
+
+    /// <summary>A Write fails as a whole, so near a limit its pieces are sent again one by one.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<Errno> SendBulkAsync(OpenInode inode, WriteMutation write)
+    {
+        _bulkInFlight++;
+        // It takes too long for the relay to spin.
+        Errno error = await leases.MutateAsync(inode, write, CallToken.Background);
+        if (error is Errno.ENOSPC or Errno.EDQUOT)
+        {
+            error = Errno.Ok;
+            foreach (WritePiece piece in write.Bundle.Pieces)
+            {
+                WriteBundle single = new();
+                single.TryAdd(piece);
+                Errno status = await leases.MutateAsync(inode, new WriteMutation(single), call: null);
+                error = status == Errno.Ok ? error : status;
+            }
+        }
+        _bulkInFlight--;
+        return error;
     }
 }

@@ -5,7 +5,10 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
 
-/// <summary>The data of one operation: one piece in a Write, or several of a file in a WriteParts.</summary>
+/// <summary>
+/// The data of one operation: one piece in a Write, several of a file in a WriteParts, or a run of adjoining pieces in
+/// a bulk Write.
+/// </summary>
 internal sealed class WriteBundle
 {
     /// <summary>Offset and length of one part.</summary>
@@ -19,6 +22,10 @@ internal sealed class WriteBundle
     public OpenFile File => Pieces[0].File;
 
     public bool IsEmpty => Pieces.Count == 0;
+
+    public bool IsBulk => DataBytes > FileLimits.MaxTransferBytes;
+
+    public bool IsOneRange => Pieces.Count == 1 || IsBulk;
 
     /// <summary>In the order of the writes.</summary>
     public List<WritePiece> Pieces { get; } = [];
@@ -38,24 +45,33 @@ internal sealed class WriteBundle
         return true;
     }
 
+    /// <summary>Adds the next piece of a run, which must become <see cref="IsBulk"/>.</summary>
+    public void AddToRun(WritePiece piece)
+    {
+        BfsAssert.That(IsEmpty || piece.Continues(Pieces[^1]));
+        Pieces.Add(piece);
+        DataBytes += piece.DataBytes;
+    }
+
     /// <summary>An upper bound on the arguments after the handle.</summary>
     public int ArgumentBytes => 2 + (Pieces.Count * PartBytes) + DataBytes;
 
     public void WriteArguments(ref WireWriter writer)
     {
-        if (Pieces.Count == 1)
+        if (IsOneRange)
         {
             writer.U64(Pieces[0].Offset);
             writer.U8(Pieces[0].Flags);
-            writer.Bytes(Pieces[0].Data);
-            return;
         }
-        writer.U8(Pieces[0].Flags);
-        writer.U8((byte)Pieces.Count);
-        foreach (WritePiece piece in Pieces)
+        else
         {
-            writer.U64(piece.Offset);
-            writer.U16((ushort)piece.DataBytes);
+            writer.U8(Pieces[0].Flags);
+            writer.U8((byte)Pieces.Count);
+            foreach (WritePiece piece in Pieces)
+            {
+                writer.U64(piece.Offset);
+                writer.U16((ushort)piece.DataBytes);
+            }
         }
         foreach (WritePiece piece in Pieces)
         {
@@ -86,6 +102,12 @@ internal sealed class WriteBundle
             piece.Recycle();
             pool.Push(piece);
         }
+        Clear();
+    }
+
+    /// <summary>Empties the bundle, and leaves the pieces to their owner.</summary>
+    public void Clear()
+    {
         Pieces.Clear();
         DataBytes = 0;
         ReturnBuffer();

@@ -5,9 +5,11 @@ namespace BfsClient.WriteBack;
 
 /// <summary>Write, or WriteParts for several ranges of a file.</summary>
 internal sealed class WriteMutation(WriteBundle bundle)
-    : Mutation(bundle.Pieces.Count == 1 ? FileOp.Write : FileOp.WriteParts, bundle.File.Opener, bundle.File.Handle)
+    : Mutation(bundle.IsOneRange ? FileOp.Write : FileOp.WriteParts, bundle.File.Opener, bundle.File.Handle)
 {
     public WriteBundle Bundle => bundle;
+
+    public override bool IsBulk => bundle.IsBulk;
 
     protected override int ArgumentBytes => bundle.ArgumentBytes;
 

@@ -77,6 +77,10 @@ internal sealed class WritePiece
         return true;
     }
 
+    /// <summary>Whether one Write can carry it after the other.</summary>
+    public bool Continues(WritePiece before) =>
+        File == before.File && Flags == before.Flags && (Appends || Offset == before.End);
+
     /// <summary>Whether the two must be executed in the order in which they were written.</summary>
     public bool Conflicts(WritePiece other) => other.Appends || Overlaps(other.Offset, other.DataBytes);
 

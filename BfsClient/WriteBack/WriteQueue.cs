@@ -1,8 +1,14 @@
+using System.Runtime.InteropServices;
 using BfsClient.Async;
 using BfsCore;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.WriteBack;
+
+/// <summary>Whether and when a file's adjoining pieces are sent in bulk Writes.</summary>
+/// <param name="MayStart">Fewer bulk requests are in flight than a client may have.</param>
+/// <param name="IsHeld">The file is delegated, so small writes to it may need no round trip.</param>
+internal readonly record struct BulkPolicy(bool MayStart, bool IsHeld);
 
 /// <summary>
 /// One file's dirty data, in the order of the writes. It decides what may be sent next; <see cref="WriteBuffer"/> sends
@@ -16,6 +22,12 @@ internal sealed class WriteQueue
     /// <summary>Operations in flight per file; leaves slots of the client to other files and calls.</summary>
     public const int MaxOperations = 16;
 
+    /// <summary>A shorter run would not be a bulk request.</summary>
+    private const int MinBulkBytes = Limits.MaxOperationBytes;
+
+    /// <summary>A run that could be predicted is not worth two round trips unless it has this length.</summary>
+    private const int MinUnpredictedBytes = 512 * 1024;
+
     private readonly List<WritePiece> _pieces = [];
     private readonly Queue<(long Number, Signal Signal)> _waiting = new();
     private long _nextNumber = 1;
@@ -26,6 +38,12 @@ internal sealed class WriteQueue
     private int _operations;
 
     public bool IsEmpty => _pieces.Count == 0;
+
+    /// <summary>The last <see cref="TryNext"/> found a run to send, but no bulk request could start.</summary>
+    public bool WaitsForBulk { get; private set; }
+
+    /// <summary>The file was synced, so a sync is likely to follow its next write too, and can carry it.</summary>
+    public bool ExpectsSync { get; set; }
 
     /// <summary>How many writes failed so far.</summary>
     public int ErrorCount { get; private set; }
@@ -81,16 +99,23 @@ internal sealed class WriteQueue
     /// Takes the next pieces to send, as many as fit in one operation. While an operation is in flight, pieces coalesce
     /// until they fill the next. When none is, all go at once if the last ends within a page, as a file's last write
     /// does; otherwise more is likely to follow, and they wait for <see cref="MarkDue"/>. Pieces that may wait always
-    /// do, unless full.
+    /// do, unless full. Adjoining pieces coalesce likewise until they fill a bulk Write.
     /// </summary>
     /// <param name="bundle">Empty.</param>
-    public bool TryNext(WriteBundle bundle)
+    /// <param name="bulk">Null if there are no bulk requests.</param>
+    public bool TryNext(WriteBundle bundle, BulkPolicy? bulk)
     {
+        WaitsForBulk = false;
         if (_operations == MaxOperations || _inFlight == _pieces.Count)
         {
             return false;
         }
-        bool coalesces = (_inFlight > 0 || _pieces[^1].EndsWithPage) && !FillsOperation();
+        bool expectsMore = _inFlight > 0 || _pieces[^1].EndsWithPage || ExpectsSync;
+        if (bulk is { } policy && TryRun(bundle, policy, expectsMore))
+        {
+            return !bundle.IsEmpty;
+        }
+        bool coalesces = expectsMore && !FillsOperation();
         while (_inFlight < _pieces.Count && IsDue(_pieces[_inFlight], coalesces) && bundle.TryAdd(_pieces[_inFlight]))
         {
             _pieces[_inFlight].InFlight = true;
@@ -98,6 +123,68 @@ internal sealed class WriteQueue
         }
         _operations += bundle.IsEmpty ? 0 : 1;
         return !bundle.IsEmpty;
+    }
+
+    /// <summary>Takes all pieces if none is in flight, and one ordinary operation can carry them.</summary>
+    /// <param name="bundle">Empty.</param>
+    public bool TryTakeAll(WriteBundle bundle)
+    {
+        if (_inFlight > 0 || IsEmpty || !_pieces.TrueForAll(bundle.TryAdd))
+        {
+            bundle.Clear();
+            return false;
+        }
+        Complete();
+        _pieces.ForEach(piece => piece.InFlight = true);
+        (_inFlight, _operations) = (_pieces.Count, 1);
+        return true;
+    }
+
+    /// <summary>Takes the run of adjoining pieces that is next, unless it has to wait.</summary>
+    /// <returns>False if it is too short for a bulk Write.</returns>
+    private bool TryRun(WriteBundle bundle, BulkPolicy policy, bool expectsMore)
+    {
+        (int end, int bytes) = (_inFlight, 0);
+        while (end < _pieces.Count && _pieces[end].Number != Incomplete
+            && (end == _inFlight || _pieces[end].Continues(_pieces[end - 1]))
+            && bytes + _pieces[end].DataBytes <= FileLimits.MaxBulkWriteBytes)
+        {
+            bytes += _pieces[end++].DataBytes;
+        }
+        if (end == _pieces.Count && bytes < FileLimits.MaxBulkWriteBytes && expectsMore
+            && _pieces[_inFlight].Number > _dueNumber)
+        {
+            return true;
+        }
+        // The replicas count an operation's blocks from its end, so a partial last block goes separately.
+        while (end > _inFlight && _pieces[end - 1] is { Appends: false, EndsWithPage: false })
+        {
+            bytes -= _pieces[--end].DataBytes;
+        }
+        if (bytes < MinBulkBytes || (policy.IsHeld && bytes < MinUnpredictedBytes
+            && _pieces[end - 1].End <= BlockPrediction.MaxWrittenBytes))
+        {
+            return false;
+        }
+        ReadOnlySpan<WritePiece> run = CollectionsMarshal.AsSpan(_pieces)[_inFlight..end];
+        foreach (WritePiece piece in run)
+        {
+            if (ConflictsWithSent(piece))
+            {
+                return true;
+            }
+        }
+        WaitsForBulk = !policy.MayStart;
+        if (policy.MayStart)
+        {
+            foreach (WritePiece piece in run)
+            {
+                bundle.AddToRun(piece);
+                piece.InFlight = true;
+            }
+            (_inFlight, _operations) = (end, _operations + 1);
+        }
+        return true;
     }
 
     /// <summary>Whether the unsent pieces fill an operation.</summary>

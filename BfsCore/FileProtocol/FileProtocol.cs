@@ -402,6 +402,9 @@ public static class FileLimits
     /// </summary>
     public const int MaxTransferBytes = 60 * 1024;
 
+    /// <summary>The most data in a Write that is sent as a bulk request, bytes. Needs version 8.</summary>
+    internal const int MaxBulkWriteBytes = 1 << 20;
+
     /// <summary>The most operations in one Changes.</summary>
     public const int MaxChanges = 64;
 

@@ -24,8 +24,10 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
 
     public Errno Execute(scoped in ExecutionContext context, ref WireReader reader, ref WireWriter body)
     {
+        bool isBulk = reader.Remaining > Limits.MaxOperationBytes;
         Errno status = Caller.Read(ref reader, config, volume, context, out FileOp op, out Caller caller);
         return status != Errno.Ok ? status
+            : isBulk && !IsWrite(op, reader) ? Errno.EINVAL
             : snapshots.Serves(op, reader) ? snapshots.Execute(op, ref reader, caller, context.ResultPages, ref body)
             : Run(op, ref reader, caller, context, ref body);
     }
@@ -44,6 +46,12 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
             : Mutate(op, ref reader, caller, context, ref body);
         conflicts.Charge(volume.Zones.Allocated - allocated);
         return status;
+    }
+
+    private static bool IsWrite(FileOp op, WireReader arguments)
+    {
+        arguments.Bytes(LockFence.WireBytes);
+        return (op == FileOp.Fenced ? (FileOp)arguments.U16() : op) == FileOp.Write;
     }
 
     private Errno Mutate(FileOp op, ref WireReader reader, scoped in Caller caller,

@@ -1,3 +1,4 @@
+using BfsCore.FileProtocol;
 using BfsCore.State;
 
 namespace BfsReplica.Snfsd;
@@ -103,12 +104,14 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
         }
         MoveToBlocks(ref inode);
         inode.Size = Math.Max(inode.Size, end);
+        bool replaces = data.Length > FileLimits.MaxTransferBytes && HasSpaceToReplace(inode, data.Length);
         while (data.Length > 0)
         {
             int within = (int)(offset % Volume.BlockBytes);
             int length = Math.Min(Volume.BlockBytes - within, data.Length);
-            long block = MapOf(inode).FindOrAdd(ref inode, (long)(offset / Volume.BlockBytes),
-                clear: length < Volume.BlockBytes);
+            long index = (long)(offset / Volume.BlockBytes);
+            long block = replaces && length == Volume.BlockBytes ? MapOf(inode).Replace(ref inode, index)
+                : MapOf(inode).FindOrAdd(ref inode, index, clear: length < Volume.BlockBytes);
             if (length == Volume.BlockBytes)
             {
                 volume.SetBlock(block, data[..length]);
@@ -120,6 +123,17 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
             data = data[length..];
             offset += (ulong)length;
         }
+    }
+
+    /// <summary>
+    /// Whether all blocks of a bulk write could be new without touching a reserve. On the replicas' disks too, which
+    /// keep a freed block until the next save.
+    /// </summary>
+    private bool HasSpaceToReplace(in Inode inode, int length)
+    {
+        long blocks = (length / Volume.BlockBytes) + (2 * BlockMap.MaxIndirect) + 2;
+        return volume.Space.BlocksAvailable >= blocks && volume.Zones.FreeInNext(MapOf(inode).Reach)
+            >= blocks + Volume.ReservedBlocks + volume.Space.BlocksForNames;
     }
 
     /// <summary>Copies one target block at a time. A hole stays where the source has one too.</summary>

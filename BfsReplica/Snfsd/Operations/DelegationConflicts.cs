@@ -22,7 +22,7 @@ internal sealed class DelegationConflicts(Volume volume, PartialDelegations part
             return true;
         }
         List<uint> inodes = footprint.Of(op, arguments);
-        if (isOrdered && inodes.Count > 0 && !isRead && !AdmitsMutation(op, caller))
+        if (isOrdered && inodes.Count > 0 && !isRead && !AdmitsMutation(op, arguments.Remaining, caller))
         {
             return false;
         }
@@ -70,11 +70,13 @@ internal sealed class DelegationConflicts(Volume volume, PartialDelegations part
     /// All holders rely on the quotas as they are, and on free space. While that is short, each may still use its own
     /// share, or two could wait for each other.
     /// </summary>
-    private bool AdmitsMutation(FileOp op, scoped in Caller caller)
+    private bool AdmitsMutation(FileOp op, int argumentBytes, scoped in Caller caller)
     {
         if (op != FileOp.SetQuota || !caller.IsRoot)
         {
-            return !partial.IsSpaceShort || partial.RecallOthers(caller) || partial.HasShareLeft;
+            // A holder's share is for what it has predicted. Bulk writes of all holders would overdraw the shares.
+            return !partial.IsSpaceShort || partial.RecallOthers(caller)
+                || (partial.HasShareLeft && argumentBytes <= BfsCore.Limits.MaxOperationBytes);
         }
         // Busy holders would begin again before the next attempt.
         partial.PauseAll(PartialDelegations.MaxPollGapNanos, caller);

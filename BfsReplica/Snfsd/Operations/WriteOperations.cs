@@ -15,7 +15,9 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
         ulong offset = reader.U64();
         byte flags = reader.U8();
         ReadOnlySpan<byte> data = reader.ToEnd();
-        if (!reader.Ok || data.Length > FileLimits.MaxTransferBytes || flags > (AppendFlag | KeepSetIdsFlag))
+        int maxBytes = volume.Has(Feature.BulkWrites) && !caller.IsWriteBack ? FileLimits.MaxBulkWriteBytes
+            : FileLimits.MaxTransferBytes;
+        if (!reader.Ok || data.Length > maxBytes || flags > (AppendFlag | KeepSetIdsFlag))
         {
             return Errno.EINVAL;
         }

@@ -49,6 +49,15 @@ internal sealed class Bitmap(StateRegion region, VolumeLayout layout, Part part)
         return bit;
     }
 
+    /// <summary>The first of 64 aligned free bits in the rest of a page; the end of the range if none.</summary>
+    public long FindFreeWord(long bit, long end)
+    {
+        long offset = OffsetOf(bit);
+        int words = MemoryMarshal.Cast<byte, ulong>(
+            region.Read(offset, Volume.BlockBytes - (int)(offset % Volume.BlockBytes))).IndexOf(0UL);
+        return words < 0 ? end : Math.Min(((bit / 64) + words) * 64, end);
+    }
+
     /// <summary>The number of used bits in a range, and where they end.</summary>
     /// <param name="max">An upper bound of the count; the search stops when it is reached.</param>
     public (long Count, long End) CountUsed(long bit, long end, long max)

@@ -149,6 +149,29 @@ internal sealed class BlockMap(Volume volume, Reach reach, bool isSystem)
         return block;
     }
 
+    /// <summary>
+    /// Maps an index to a new block for bulk data, which the caller overwrites entirely, and frees the former one.
+    /// </summary>
+    public long Replace(ref Inode inode, long index)
+    {
+        (int slot, long within) = Locate(index);
+        long parent = 0, block = Get(inode.Map, slot);
+        for (int levels = LevelsOf(slot); levels > 0; levels--)
+        {
+            if (block == 0)
+            {
+                block = NewBlock(ref inode.Blocks, clear: true);
+                Set(parent == 0 ? inode.Map : ChangePointers(parent), slot, block);
+            }
+            (parent, slot) = (block, SlotOf(within, levels));
+            block = Get(Pointers(parent), slot);
+        }
+        long next = volume.AllocateBulkBlock(reach, replaced: block);
+        inode.Blocks += block == 0 ? 1u : 0;
+        Set(parent == 0 ? inode.Map : ChangePointers(parent), slot, next);
+        return next;
+    }
+
     /// <summary>Frees the block at an index. Indirect blocks stay.</summary>
     public void Remove(ref Inode inode, long index)
     {

@@ -89,6 +89,9 @@ internal enum Feature
 
     /// <summary>A removal may name the file that it expects; any other regular file becomes an orphan.</summary>
     ExpectedRemovals = 8,
+
+    /// <summary>A Write carries up to 1 MiB, and its whole blocks go to new places.</summary>
+    BulkWrites = 8,
 }
 
 /// <summary>

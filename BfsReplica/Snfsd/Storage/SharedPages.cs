@@ -77,6 +77,6 @@ internal enum Headroom
     /// <summary>Removing a file that no snapshot contains, which must stay possible on a full drive.</summary>
     NewFileRemoval = 128,
 
-    /// <summary>Any operation. The most demanding ones, Copy and WriteParts, copy fewer than 300 blocks.</summary>
+    /// <summary>Any operation. The most demanding ones, Copy and writes, copy or hold fewer than 300 blocks.</summary>
     Operation = 512,
 }

@@ -118,6 +118,7 @@ internal struct Superblock
     /// <summary>The blocks beyond the founding size that the zones count.</summary>
     public long AddedBlocks;
     public SnapshotState Snapshots;
+    public BulkCursors Bulk;
 
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>
     public readonly bool HasZones => InodesEnd != 0;

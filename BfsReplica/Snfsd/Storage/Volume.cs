@@ -365,6 +365,19 @@ internal sealed class Volume
         return number;
     }
 
+    /// <summary>Allocates a block for bulk data, without clearing it. The caller has checked the space.</summary>
+    /// <param name="replaced">The block whose place it takes, which is freed; 0: none.</param>
+    public long AllocateBulkBlock(Reach reach, long replaced)
+    {
+        long number = Zones.AllocateBulk(reach, replaced != 0 && !Shared.IsShared(_layout.PageOfBlock(replaced)));
+        Shared.NoteBirth(_layout.PageOfBlock(number));
+        if (replaced != 0)
+        {
+            FreeBlock(replaced);
+        }
+        return number;
+    }
+
     /// <summary>Frees a block of a file or directory, unless a snapshot contains it.</summary>
     public void FreeBlock(long number)
     {

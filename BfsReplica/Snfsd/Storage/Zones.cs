@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
 namespace BfsReplica.Snfsd;
@@ -10,6 +11,18 @@ namespace BfsReplica.Snfsd;
 internal readonly record struct Zone(uint Free, uint Hint, uint FreedHint)
 {
     public const long DefaultBlocks = int.MaxValue;
+}
+
+/// <summary>Where a zone's next block for bulk data is sought, relative to the zone's start.</summary>
+/// <param name="End">Where the search wraps around.</param>
+[StructLayout(LayoutKind.Sequential)]
+internal readonly record struct BulkCursor(uint Next, uint End);
+
+/// <summary>One for each zone.</summary>
+[InlineArray((int)Reach.Wide)]
+internal struct BulkCursors
+{
+    private BulkCursor _first;
 }
 
 /// <summary>How many zones a kind of pointer reaches.</summary>
@@ -30,6 +43,9 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
 {
     /// <summary>How far the search for recently freed blocks extends: 64 MB of the drive.</summary>
     private const int FreedWindowWords = 256;
+
+    /// <summary>The least free blocks in a lap of the <see cref="BulkCursor"/>, if the zone has them: 2 GiB.</summary>
+    private const long BulkLapBlocks = 1 << 19;
 
     private readonly long _blocks = layout.BlockCount;
     private readonly long _narrowBlocks = layout.NarrowBlockCount;
@@ -84,6 +100,46 @@ internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
         Allocated++;
         volume.ChangeSuper().SetZone(index, new Zone(free - 1, hint, freed));
         return bit + 1;
+    }
+
+    /// <summary>
+    /// Allocates a block for bulk data; the caller has checked the space. The replicas write data only once if its page
+    /// has been free for a while, so this search is next-fit: a freed block is reused a lap later. A lap covers twice
+    /// the most blocks that were used during it, plus <see cref="BulkLapBlocks"/>, so files stay together.
+    /// </summary>
+    /// <param name="isExchange">Another block is freed for it, so it is not <see cref="Allocated"/>.</param>
+    public long AllocateBulk(Reach reach, bool isExchange)
+    {
+        int index = Choose(Math.Min(Count, (int)reach));
+        (long first, long end) = BitsOf(index);
+        Zone zone = volume.Super.GetZone(index);
+        BulkCursor cursor = volume.Super.Bulk[index];
+        long lap = (2 * (end - first - zone.Free)) + BulkLapBlocks;
+        long lapEnd = Math.Min(first + Math.Max(cursor.End, lap), end);
+        long bit = FindRun(first + cursor.Next, lapEnd);
+        if (bit == lapEnd)
+        {
+            lapEnd = Math.Min(first + lap, end);
+            bit = FindRun(first, lapEnd);
+        }
+        BfsCore.BfsAssert.That(bit < lapEnd);
+        bitmap.Set(bit, used: true);
+        Allocated += isExchange ? 0 : 1;
+        ref Superblock super = ref volume.ChangeSuper();
+        super.SetZone(index, zone with { Free = zone.Free - 1 });
+        super.Bulk[index] = new BulkCursor((uint)(bit + 1 - first), (uint)(lapEnd - first));
+        return bit + 1;
+    }
+
+    /// <summary>The free blocks of the zone that the next block with this reach comes from.</summary>
+    public long FreeInNext(Reach reach) => volume.Super.GetZone(Choose(Math.Min(Count, (int)reach))).Free;
+
+    /// <summary>This bit if it is free; else the start of a long run nearby, or failing that any free bit.</summary>
+    private long FindRun(long from, long end)
+    {
+        long bit = bitmap.Find(from, end, used: false);
+        return bit != from && bit < end && bitmap.FindFreeWord(bit, end) is var run && run < end ? run
+            : Math.Min(bit, end);
     }
 
     public void Free(long block)

@@ -44,6 +44,11 @@ internal sealed class VolatileDrive : IDisposable
     /// <summary>A mount learns of its loss only from a durable reply, which is all that a client guarantees.</summary>
     public bool ReportsLossLate { get; set; }
 
+    public bool CarriesBulk { get; set; }
+
+    /// <summary>The lengths of the ordered operations that no power failure has undone.</summary>
+    public IEnumerable<int> OperationBytes => _log.Select(entry => entry.Operation.Length);
+
     public long ClockNanos => _elapsedNanos + _clockOffsetNanos;
 
     /// <summary>How many operations a mount has had executed.</summary>
@@ -67,6 +72,7 @@ internal sealed class VolatileDrive : IDisposable
             Rollbacks = connection.Rollbacks,
             Snapshot = snapshot,
             HasVersion8 = () => Version >= 8,
+            CarriesBulk = () => CarriesBulk,
         };
         MountStack stack = new(connection, options, () => _elapsedNanos / 1000, _timers.After, log.Add);
         Assert.Equal(Errno.Ok, Wait(stack.StartAsync()));

@@ -6,6 +6,8 @@ namespace BfsTests.Simulator;
 /// <summary>Several mounts in virtual time, behind a model of the kernel (docs/mount-simulation.md).</summary>
 public sealed class MountSimulationTests
 {
+    private const long SeedWithWaivers = 2000003;
+
     /// <summary>Short runs, each of which fails without some protection (docs/assurance.md).</summary>
     private static readonly long[] s_seeds =
         [47, 59, 66, 78, 232, 330, 441, 1494, 1563, 2296, 3707, 8287, 116725, 119340, 500247, 1000449, 2000004];
@@ -25,7 +27,7 @@ public sealed class MountSimulationTests
     public void Fixed_seeds_keep_the_guarantees_while_caches_and_locks_are_in_use()
     {
         Tally total = new();
-        foreach (long seed in s_seeds)
+        foreach (long seed in s_seeds.Append(SeedWithWaivers))
         {
             total.Add(Run(seed).Tally);
         }

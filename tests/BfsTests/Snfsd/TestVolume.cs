@@ -1,3 +1,4 @@
+using System.Buffers;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.State;
@@ -114,7 +115,8 @@ internal sealed class TestVolume : IDisposable
     /// <summary>The bytes of an operation.</summary>
     public static byte[] Operation(FileOp op, WriteArguments write, uint uid = 0, uint gid = 0, params uint[] groups)
     {
-        byte[] buffer = new byte[Limits.MaxOperationBytes];
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(BulkLimits.MaxMessageBytes);
+        buffer.AsSpan(0, Limits.MaxOperationBytes).Clear();
         var writer = new WireWriter(buffer);
         writer.U16((ushort)op);
         writer.U16((ushort)groups.Length);
@@ -125,7 +127,9 @@ internal sealed class TestVolume : IDisposable
             writer.U32(group);
         }
         write(ref writer);
-        return buffer[..writer.Length];
+        byte[] operation = buffer[..writer.Length];
+        ArrayPool<byte>.Shared.Return(buffer);
+        return operation;
     }
 
     public Reply Execute(ReadOnlySpan<byte> operation)

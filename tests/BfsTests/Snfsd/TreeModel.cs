@@ -22,6 +22,7 @@ internal sealed class TreeModel(TestVolume volume, SimRandom random)
     private List<(string Path, TreeNode Node)> _all = [];
     private bool _hasProtected;
     private int _names;
+    private int _largeWrites;
 
     public TreeNode Root { get; private set; } = volume.Reader.Read(FileHandle.Root);
 
@@ -277,6 +278,11 @@ internal sealed class TreeModel(TestVolume volume, SimRandom random)
     {
         int bytes = count > 1 ? FileLimits.MaxTransferBytes : random.Choose(1, 300, (int)Block, 5000, 20_000);
         ulong offset = AnyOffset();
+        if (count > 1 && _largeWrites++ % 2 == 1)
+        {
+            // The same bytes in one bulk write.
+            (bytes, count) = (count * bytes, 1);
+        }
         for (int i = 0; i < count && Write(file, offset, Data(bytes)); i++)
         {
             offset += (ulong)bytes;

@@ -1,0 +1,174 @@
+using BfsClient.Rpc;
+using BfsClient.WriteBack;
+using BfsCore;
+using BfsCore.FileProtocol;
+
+namespace BfsTests.Fuse;
+
+/// <summary>Bulk writes, and writes that are the durable request, against the real file service.</summary>
+public sealed class BulkWriteBackTests : IDisposable
+{
+    private const int MiB = 1 << 20, HeadBytes = 29;
+
+    private readonly VolatileDrive _drive = new() { CarriesBulk = true };
+    private VolatileMount _mount = null!;
+
+    private int[] BulkData =>
+        [.. _drive.OperationBytes.Where(bytes => bytes > Limits.MaxOperationBytes).Select(bytes => bytes - HeadBytes)];
+
+    public void Dispose() => _drive.Dispose();
+
+    private OpenFile Start(bool delegates)
+    {
+        _mount = new VolatileMount(_drive, delegates);
+        _mount.WarmUp();
+        return _mount.Create("file");
+    }
+
+    private static byte[] Data(int bytes, int seed = 0)
+    {
+        byte[] data = new byte[bytes];
+        new Random(seed).NextBytes(data);
+        return data;
+    }
+
+    private void Write(OpenFile file, int offset, ReadOnlySpan<byte> data, bool appends = false) => Assert.Equal(
+        Errno.Ok, _drive.Wait(_mount.Files.WriteAsync(file, (ulong)offset, data, keepSetId: false, appends)));
+
+    private void AssertStored(OpenFile file, ReadOnlySpan<byte> expected)
+    {
+        VolatileMount other = new(_drive, delegates: false);
+        byte[] read = new byte[expected.Length + 1];
+        int count = _drive.Wait(other.Files.ReadAsync(other.Open(file.Handle, OpenMode.Read), 0, read, null)).Value;
+        Assert.True(expected.SequenceEqual(read.AsSpan(0, count)));
+    }
+
+    [Theory]
+    [InlineData(false, 4096)]
+    [InlineData(false, 100_001)]
+    [InlineData(true, 128 << 10)]
+    [InlineData(true, MiB)]
+    public void Sequential_data_goes_in_whole_blocks_of_bulk_writes(bool delegates, int each)
+    {
+        OpenFile file = Start(delegates);
+        byte[] data = Data((6 * MiB) + 5);
+        for (int at = 0; at < data.Length; at += each)
+        {
+            Write(file, at, data.AsSpan(at, Math.Min(each, data.Length - at)));
+        }
+        Assert.Equal(Errno.Ok, _mount.Fsync(file));
+        Assert.InRange(BulkData.Sum(), data.Length - (256 << 10), data.Length);
+        Assert.InRange(BulkData.Length, 6, 8);
+        Assert.All(BulkData, bytes => Assert.Equal(0, bytes % 4096));
+        Assert.Equal(0, _mount.Mutator.Mispredicted);
+        AssertStored(file, data);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Overlapping_writes_keep_their_order_while_bulk_requests_come_and_go(bool delegates)
+    {
+        OpenFile[] files = [Start(delegates), _mount.Create("second")];
+        byte[][] expected = [Data(3 * MiB), Data(3 * MiB)];
+        Array.ForEach(files, file => Write(file, 0, expected[0]));
+        Random random = new(1);
+        for (int round = 0; round < 20; round++)
+        {
+            // Operations in flight then execute in reverse order.
+            _drive.CutOff(0);
+            for (int i = 0; i < 8; i++)
+            {
+                byte[] data = Data(random.Next(1, random.Next(3) == 0 ? 5000 : MiB), random.Next());
+                (int which, int offset) = (random.Next(2), random.Next(2 * MiB));
+                _drive.CarriesBulk = random.Next(4) > 0;
+                Write(files[which], offset, data);
+                data.CopyTo(expected[which], offset);
+            }
+            _drive.Reconnect(0);
+            Assert.Equal(Errno.Ok, _mount.Flush(files[round % 2]));
+            _drive.Idle(0.05);
+        }
+        Assert.Equal((Errno.Ok, 0), (_mount.Fsync(files[0]), _mount.Mutator.Mispredicted));
+        Assert.InRange(BulkData.Length, 20, 200);
+        AssertStored(files[0], expected[0]);
+        AssertStored(files[1], expected[1]);
+    }
+
+    [Fact]
+    public void Queued_data_gets_through_when_bulk_requests_end()
+    {
+        OpenFile file = Start(delegates: false);
+        byte[] data = Data(10 * MiB);
+        Write(file, 0, data);
+        _drive.CarriesBulk = false;
+        Assert.Equal((Errno.Ok, BulkLimits.MaxInFlight), (_mount.Flush(file), BulkData.Length));
+        AssertStored(file, data);
+    }
+
+    [Fact]
+    public void Appends_go_in_bulk_too()
+    {
+        OpenFile file = Start(delegates: false);
+        OpenFile log = _mount.Open(file.Handle, OpenMode.Write | OpenMode.Append);
+        byte[] data = Data(3 * MiB);
+        for (int at = 0; at < data.Length; at += MiB)
+        {
+            Write(log, at, data.AsSpan(at, MiB), appends: true);
+        }
+        Assert.Equal(Errno.Ok, _mount.Flush(log));
+        Assert.InRange(BulkData.Sum(), data.Length - FileLimits.MaxTransferBytes, data.Length);
+        AssertStored(file, data);
+    }
+
+    [Fact]
+    public void Bulk_writes_fill_the_drive()
+    {
+        OpenFile file = Start(delegates: false);
+        byte[] data = Data(MiB);
+        int offset = 0;
+        for (; _mount.Flush(file) == Errno.Ok; offset += MiB)
+        {
+            Write(file, offset, data);
+        }
+        // Less than a piece is left.
+        Write(file, offset, data.AsSpan(0, 2 * FileLimits.MaxTransferBytes));
+        Assert.Equal(Errno.ENOSPC, _mount.Flush(file));
+        Assert.InRange(_mount.Stat(file.Handle).SizeBytes, (ulong)(offset - MiB + 1), (ulong)(offset + MiB));
+    }
+
+    [Theory]
+    [InlineData(false, 4096)]
+    [InlineData(true, 4096)]
+    [InlineData(true, 100)]
+    public void A_small_overwrite_with_fsync_is_one_operation_and_survives_a_power_failure(bool delegates, int bytes)
+    {
+        OpenFile file = Start(delegates);
+        byte[] data = Data(3 * MiB);
+        Write(file, 0, data);
+        Assert.Equal(Errno.Ok, _mount.Fsync(file));
+        int before = _drive.OperationsOf(0);
+        data.AsSpan(8192, bytes).Clear();
+        Write(file, 8192, new byte[bytes]);
+        Assert.Equal((Errno.Ok, before + 1), (_mount.Fsync(file), _drive.OperationsOf(0)));
+        _mount.Mkdir("lost");
+        _drive.Idle(0.05);
+        _drive.LosePower();
+        Assert.Equal(Errno.Ok, _mount.Fsync(file));
+        AssertStored(file, data);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_durable_write_reports_an_earlier_loss(bool late)
+    {
+        _drive.ReportsLossLate = late;
+        OpenFile file = Start(delegates: false);
+        Assert.Equal(Errno.Ok, _mount.Fsync(file));
+        _mount.Write(file, 0, "lost");
+        _drive.LosePower();
+        Write(file, 4096, Data(4096));
+        Assert.Equal((Errno.EIO, Errno.Ok), (_mount.Fsync(file), _mount.Fsync(file)));
+    }
+}
