@@ -52,6 +52,7 @@ public sealed class Relay : IDisposable
             Rollbacks = cluster?.Rollbacks,
             RoundTripMicros = () => cluster?.RoundTripMicros ?? 0,
             HasVersion8 = () => cluster is { HasVersion8: true },
+            CarriesBulk = () => cluster?.CarriesBulk == true,
         };
         _stack = new MountStack(invoker, files, () => loop.Now.MonotonicMicros, loop.AddTimer,
             line => Warn?.Invoke(line));

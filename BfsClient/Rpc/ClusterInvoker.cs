@@ -37,7 +37,10 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         : base(loop, timeoutMicros)
     {
         (_loop, _config, _transport) = (loop, config, transport);
-        _client = new BftClient(id, config, transport, new SystemEntropy(), exchange, this);
+        _client = new BftClient(id, config, transport, new SystemEntropy(), exchange, this)
+        {
+            MaxOperationBytes = BulkLimits.MaxOperationBytes,
+        };
         _client.OperationsLost = ReportRollback;
         _client.Lease.MayWaive = DelegationWire.SignalsNoRecall;
         _client.Start(loop.Now);
@@ -67,6 +70,9 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     internal bool HasVersion8 => _client.HasVersion8;
 
     internal ClientId Id => _client.Id;
+
+    /// <inheritdoc cref="BftClient.CarriesBulk"/>
+    internal bool CarriesBulk => _client.CarriesBulk;
 
     /// <inheritdoc cref="BftClient.Members"/>
     internal ClusterConfig Members => _client.Members;

@@ -110,6 +110,15 @@ public sealed class BftClient
     /// <summary>Whether replies are due: an operation is in flight.</summary>
     public bool ExpectsMessages => !_slotPool.AreIdle;
 
+    /// <summary>The service's <see cref="IService.MaxOperationBytes"/>.</summary>
+    internal int MaxOperationBytes { get; init; } = Limits.MaxOperationBytes;
+
+    /// <summary>
+    /// Whether bulk requests pay now. They complete in any case once this has been true: all replicas read them.
+    /// </summary>
+    internal bool CarriesBulk =>
+        BulkLimits.IsBulk(MaxOperationBytes) && _losses.HasVerifiers && _network.CarriesBulk;
+
     /// <summary>The configuration with the changes that this client has followed.</summary>
     internal ClusterConfig Members => _members.Members;
 
@@ -155,11 +164,12 @@ public sealed class BftClient
     public bool TryInvoke(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
     {
         RefreshKeysIfDue();
-        if (_slotPool.TryTake() is not { } slot)
+        if (_slotPool.TryTake(BulkLimits.IsBulk(operation.Length)) is not { } slot)
         {
             return false;
         }
-        BfsAssert.That(operation.Length <= Limits.MaxOperationBytes);
+        BfsAssert.That(operation.Length <= (kind == RequestKind.ReadOnly ? Limits.MaxOperationBytes
+            : MaxOperationBytes));
         slot.Begin(tag, kind == RequestKind.ReadOnly && !_config.ReadOnlyOptimization ? RequestKind.Ordered : kind);
         _requests.Submit(slot, operation);
         return true;

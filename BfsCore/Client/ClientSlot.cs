@@ -39,6 +39,8 @@ internal sealed class ClientSlot(int n)
     /// <summary>The request goes to all replicas, and the pre-prepare only names it (§5.1.5).</summary>
     public bool IsLarge { get; set; }
 
+    public bool IsBulk => BulkLimits.IsBulk(OperationBytes);
+
     /// <summary>The request as it stands is signed.</summary>
     public bool Signed { get; set; }
 
@@ -250,7 +252,8 @@ internal sealed class ClientSlot(int n)
     {
         if (buffer.Length < bytes)
         {
-            buffer = new byte[(int)BitOperations.RoundUpToPowerOf2((uint)Math.Max(bytes, 1024))];
+            buffer = new byte[Math.Min(BitOperations.RoundUpToPowerOf2((uint)Math.Max(bytes, 1024)),
+                BulkLimits.MaxMessageBytes)];
         }
         return buffer;
     }

@@ -3,12 +3,13 @@ namespace BfsCore.Client;
 /// <summary>A client's slots, and which of them are free.</summary>
 internal sealed class ClientSlots
 {
-    private readonly Stack<ClientSlot> _free;
+    /// <summary>Ordinary requests take the last.</summary>
+    private readonly List<ClientSlot> _free;
 
     public ClientSlots(ClusterConfig config)
     {
         All = [.. Enumerable.Range(0, config.SlotsPerClient).Select(i => new ClientSlot(config.N) { Index = i })];
-        _free = new Stack<ClientSlot>(Enumerable.Reverse(All));
+        _free = [.. Enumerable.Reverse(All)];
     }
 
     public ClientSlot[] All { get; }
@@ -17,7 +18,22 @@ internal sealed class ClientSlots
 
     public bool AreIdle => _free.Count == All.Length;
 
-    public ClientSlot? TryTake() => _free.TryPop(out ClientSlot? slot) ? slot : null;
+    /// <summary>
+    /// Bulk requests use their slots in turn: a backup that lags still needs the previous request of a slot.
+    /// </summary>
+    public ClientSlot? TryTake(bool isBulk)
+    {
+        for (int i = _free.Count - 1; i >= 0; i--)
+        {
+            ClientSlot slot = _free[i];
+            if (!isBulk || BulkLimits.IsBulkSlot(slot.Index, All.Length))
+            {
+                _free.RemoveAt(i);
+                return slot;
+            }
+        }
+        return null;
+    }
 
-    public void Free(ClientSlot slot) => _free.Push(slot);
+    public void Free(ClientSlot slot) => _free.Insert(slot.IsBulk ? 0 : _free.Count, slot);
 }

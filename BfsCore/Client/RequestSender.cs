@@ -213,7 +213,7 @@ internal sealed class RequestSender
         slot.Asked = slot.ReadOnly && _config.PreferredQuorums ? _choice.NextReaders() : _choice.All;
         ushort replier = _choice.NextReplier(slot.Asked);
         slot.Replier = replier;
-        (slot.OperationBytes, slot.IsLarge) = (operation.Length, operation.Length > _config.InlineThresholdBytes);
+        (slot.OperationBytes, slot.IsLarge) = (operation.Length, _config.IsSeparate(operation.Length));
         slot.Signed = slot.CommittedOnly = slot.ForAll = false;
         Span<byte> buffer = slot.RequestBuffer(Request.SizeFor(operation.Length, _format) + Request.SignatureBytes);
         slot.RequestBytes = Request.Write(buffer, _format, _client.Id, slot.Index, slot.Kind, _keys.Session,

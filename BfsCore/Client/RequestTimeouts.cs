@@ -5,13 +5,18 @@ namespace BfsCore.Client;
 /// <summary>The deadlines of a client's requests, from the response times of each kind of request (§5.2).</summary>
 internal sealed class RequestTimeouts(ClusterConfig config, ClientClock clock, IEntropy entropy)
 {
+    /// <summary>Replicas supply a bulk request to each other sooner, and a retransmission costs n copies.</summary>
+    private const long MinBulkTimeoutMicros = 400_000;
+
     private readonly RoundTripEstimate _ordered = new();
     private readonly RoundTripEstimate _readOnly = new();
     private readonly RoundTripEstimate _durable = new();
+    private readonly RoundTripEstimate _bulk = new() { MinLargeTimeoutMicros = MinBulkTimeoutMicros };
     private readonly ResultTimes _results = new(config.N, config.Quorums.Blocking);
 
     public RoundTripEstimate EstimateFor(ClientSlot slot) => slot.Kind switch
     {
+        _ when slot.IsBulk => _bulk,
         RequestKind.ReadOnly => _readOnly,
         RequestKind.Durable => _durable,
         _ => _ordered,

@@ -9,12 +9,6 @@ internal sealed class RoundTripEstimate
     private const long InitialTimeoutMicros = 150_000;
     private const long MinTimeoutMicros = 50_000;
 
-    /// <summary>
-    /// A large request has gone to all replicas, so a retransmission hurries nothing; and many in flight delay each
-    /// other, above all while images are saved.
-    /// </summary>
-    private const long MinLargeTimeoutMicros = 100_000;
-
     private const long MinResultWaitMicros = 3_000;
 
     private const long MinQuorumWaitMicros = 5_000;
@@ -33,6 +27,12 @@ internal sealed class RoundTripEstimate
     private int _operations;
     private long _meanMicros;
     private long _bestMicros;
+
+    /// <summary>
+    /// A large request has gone to all replicas, so a retransmission hurries nothing; and many in flight delay each
+    /// other, above all while images are saved.
+    /// </summary>
+    public long MinLargeTimeoutMicros { get; init; } = 100_000;
 
     /// <summary>A response time of an operation that was sent once (Karn's rule).</summary>
     public void Measured(long micros)

@@ -144,6 +144,10 @@ public sealed partial record ClusterConfig
     /// </summary>
     public int InlineThresholdBytes { get; init; } = 255;
 
+    /// <summary>Whether a request goes to all replicas, and the PRE-PREPARE only names it (§5.1.5).</summary>
+    internal bool IsSeparate(int operationBytes) =>
+        operationBytes > InlineThresholdBytes || BulkLimits.IsBulk(operationBytes);
+
     /// <summary>Results up to this size come in full from every replica (§5.1.1), bytes.</summary>
     public int DigestReplyThresholdBytes { get; init; } = 32;
 

@@ -24,6 +24,8 @@ internal sealed class ReopenedService(IService inner) : IService
 
     public long? SpaceUsed => inner.SpaceUsed;
 
+    int IService.MaxOperationBytes => inner.MaxOperationBytes;
+
     public bool HasChores => inner.HasChores;
 
     public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);

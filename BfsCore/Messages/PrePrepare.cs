@@ -168,7 +168,7 @@ public readonly ref struct PrePrepare
             }
             if (length > _payload.Length - _at - 4
                 || !Request.TryParse(_payload.Slice(_at + 4, (int)length), _format, out Request request)
-                || request.ReadOnly)
+                || request.ReadOnly || request.IsBulk)
             {
                 return false;
             }

@@ -87,6 +87,8 @@ public readonly ref struct Request
     /// <summary>The client's signature of the header; only of a signed request.</summary>
     public ReadOnlySpan<byte> Signature => Message[^SignatureBytes..];
 
+    internal bool IsBulk => BulkLimits.IsBulk(OperationBytes);
+
     internal static int SlotOf(ReadOnlySpan<byte> request) => U16(request, 52);
 
     /// <summary>Size without a signature.</summary>
@@ -104,7 +106,8 @@ public readonly ref struct Request
         }
         uint operationBytes = U32(message, 72);
         int signatureBytes = (U16(message, 2) & (ushort)RequestFlags.Signed) != 0 ? SignatureBytes : 0;
-        if (operationBytes > Limits.MaxOperationBytes
+        if (operationBytes > (U16(message, 54) == (ushort)RequestKind.ReadOnly ? Limits.MaxOperationBytes
+                : BulkLimits.MaxOperationBytes)
             || message.Length != SizeFor((int)operationBytes, format) + signatureBytes
             || U16(message, 10) != 0 || U32(message, 12) != 0 || U32(message, 76) != 0
             || U16(message, 54) > (ushort)RequestKind.Durable || U32(message, 48) > int.MaxValue)

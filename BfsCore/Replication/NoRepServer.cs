@@ -145,7 +145,8 @@ public sealed class NoRepServer : IServerEngine
             SendReadyReplies();
             return;
         }
-        if (!Request.TryParse(message, _config.Format, out Request request))
+        if (!Request.TryParse(message, _config.Format, out Request request)
+            || request.OperationBytes > _service.MaxOperationBytes)
         {
             Counters.Count(DropReason.Malformed);
             return;

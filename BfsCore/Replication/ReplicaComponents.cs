@@ -30,7 +30,7 @@ internal sealed class ReplicaComponents
 
         // Requests
         PendingRequests pending = Pending = new(core);
-        var relay = new RequestRelay(core, pending);
+        RequestRelay relay = Relay = new(core, pending);
         var replies = new ReplySender(core, machine);
         Authenticator = new(core, pending, replies);
 
@@ -70,7 +70,7 @@ internal sealed class ReplicaComponents
         // Clients
         var ordered = new OrderedRequests(core, machine, leases, pending, Authenticator, relay, replies, Durable);
         var reads = new ReadOnlyRequests(core, machine, leases, replies);
-        Router = new(core, Authenticator, Agreement, ordered, reads, system);
+        Router = new(core, machine, Authenticator, Agreement, ordered, reads, system);
         Leases = new(core, leases, Durable);
         Testifier = new(core, machine);
 
@@ -138,9 +138,10 @@ internal sealed class ReplicaComponents
             CatchUp, votes);
 
         // Retransmission
-        var sender = new BatchSender(core);
+        var bulk = new BulkRetransmissions(core);
+        var sender = new BatchSender(core, bulk);
         ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, ViewExit, forced,
-            new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender));
+            new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender, bulk));
         PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, NewViews, sender);
         StatusTimer = new(core, machine, relay, Decided, Backlog, Schedule, Status, Transfers, OwnViewChange,
             pendingStatus);
@@ -152,6 +153,7 @@ internal sealed class ReplicaComponents
     public Members Members { get; }
     public StateMachine Machine { get; }
     public PendingRequests Pending { get; }
+    public RequestRelay Relay { get; }
     public RequestAuthenticator Authenticator { get; }
     public RequestsAwaitingKeys AwaitingKeys { get; }
     public MissingBodies Bodies { get; }

@@ -23,6 +23,7 @@ internal sealed class ReplicaScheduler
             new(parts.Durable.Tick, () => parts.Durable.DeadlineMicros),
             new(parts.AwaitingKeys.Tick, () => parts.AwaitingKeys.DeadlineMicros),
             new(TickViews, () => _core.Timeouts.DeadlineMicros, Polls: true),
+            new(parts.Relay.Tick, () => parts.Relay.DeadlineMicros),
             new(parts.Status.AskPrimaryForOverdueBodies, () => parts.Bodies.DeadlineMicros),
             new(parts.StatusTimer.Tick, () => parts.Schedule.DeadlineMicros),
             new(parts.Rejoin.Tick, () => parts.Queries.DeadlineMicros, Polls: true),
@@ -65,6 +66,7 @@ internal sealed class ReplicaScheduler
     {
         _core.Clock.Advance(now);
         _core.PeerMonitor.Tick(now.MonotonicMicros);
+        _parts.Pending.ReclaimBulk();
         foreach (Timer timer in _timers)
         {
             bool due = timer.Polls || timer.DeadlineMicros() <= now.MonotonicMicros;

@@ -93,6 +93,9 @@ public interface IService
     /// </summary>
     long? SpaceUsed => null;
 
+    /// <summary>The largest operation that it takes, at most <see cref="BulkLimits.MaxOperationBytes"/>.</summary>
+    internal int MaxOperationBytes => Limits.MaxOperationBytes;
+
     /// <summary>
     /// Whether background work, such as freeing space, is pending, judging by the state alone. While it is true and
     /// <see cref="SpaceUsed"/> is not null, the replicas periodically execute an empty operation of

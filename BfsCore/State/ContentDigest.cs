@@ -18,7 +18,7 @@ public static class ContentDigest
 {
     public const int BlockBytes = PagedState.PageBytes;
 
-    /// <summary>Longest string, bytes: operations and results are shorter.</summary>
+    /// <summary>Longest string, bytes: results and ordinary operations are shorter.</summary>
     public const int MaxContentBytes = 64 * 1024;
 
     private const int MaxPrefixBytes = 64;
@@ -26,6 +26,7 @@ public static class ContentDigest
     /// <summary>The digest of a string of at most <see cref="MaxContentBytes"/> under the prefix of results.</summary>
     public static Digest Of(ReadOnlySpan<byte> content)
     {
+        BfsAssert.That(content.Length <= MaxContentBytes);
         Span<Digest> blocks = stackalloc Digest[BlocksIn(content.Length)];
         DigestBlocks(content, blocks);
         return Combine(HeadOf(content), blocks);
@@ -52,7 +53,7 @@ public static class ContentDigest
     /// <summary>How many blocks a string has.</summary>
     internal static int BlocksIn(int contentBytes)
     {
-        BfsAssert.That(contentBytes <= MaxContentBytes);
+        BfsAssert.That(contentBytes <= BulkLimits.MaxOperationBytes);
         return contentBytes / BlockBytes;
     }
 
@@ -65,7 +66,7 @@ public static class ContentDigest
     private static Digest Combine(ReadOnlySpan<byte> prefix, ReadOnlySpan<byte> head, ReadOnlySpan<Digest> blocks)
     {
         BfsAssert.That(prefix.Length <= MaxPrefixBytes && head.Length < BlockBytes
-            && blocks.Length <= MaxContentBytes / BlockBytes);
+            && blocks.Length <= BulkLimits.MaxOperationBytes / BlockBytes);
         ReadOnlySpan<byte> digests = MemoryMarshal.AsBytes(blocks);
         Span<byte> input = stackalloc byte[prefix.Length + head.Length + digests.Length];
         prefix.CopyTo(input);

@@ -36,6 +36,9 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
     /// <summary>What a packet takes of a socket's buffer, by the kernel's count, with the worst drivers.</summary>
     private const int BufferBytesOfPacket = 4_608;
 
+    /// <summary>In smaller plain datagrams, the fragments of bulk requests would overflow a socket's buffer.</summary>
+    private const int MinBulkDatagramBytes = 32 * 1024;
+
     private readonly UdpSocket _socket;
     private readonly UdpSocket? _fromReplicas;
     private readonly SocketAddress?[] _replicas;
@@ -51,6 +54,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
     private readonly ReplicaEndPoints _endPoints;
     private readonly SourceAddress[] _replicaSources;
     private readonly int _self;
+    private readonly bool _plainCarriesBulk;
     private LinkFaults? _faults;
 
     /// <summary>The offset of the loop's clock from the one that channels read.</summary>
@@ -103,6 +107,8 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
             _multicast = MulticastPath.TryJoin(group, local, _socket.Socket, self, config.N);
         }
         _plain = new PlainSender(_socket, _replicas, _multicast, config.DatagramBytes, isClient: self < 0);
+        _plainCarriesBulk = _channels is null && endPoints.OnOneMachine && config.DatagramBytes >= MinBulkDatagramBytes
+            && UdpSocket.AnyUserGetsBuffer(BulkLimits.MaxInFlight * BulkLimits.MaxMessageBytes);
     }
 
     private SourceAddress Source(SocketAddress address) => _addresses.Encode(address.Buffer.Span[..address.Size]);
@@ -356,6 +362,8 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
     /// <summary>Statistics of the link to each replica; zeros without channels, as on one machine.</summary>
     public IReadOnlyList<LinkReport> Links =>
         [.. Enumerable.Range(0, _config.N).Select(i => LinkTo(new ReplicaId(i)))];
+
+    bool INetwork.CarriesBulk => _plainCarriesBulk;
 
     public long RoundTripMicros(ReplicaId replica) => LinkTo(replica).RoundTripMicros;
 

@@ -29,6 +29,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
 
     public long? SpaceUsed => Volume.Space.UsedBytes;
 
+    int IService.MaxOperationBytes => BulkLimits.MaxOperationBytes;
+
     /// <summary>Whether there is background work: deferred blocks to free, or files to charge to a new quota.</summary>
     public bool HasChores => _background.IsPending;
 

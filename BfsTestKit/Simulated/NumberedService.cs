@@ -18,6 +18,8 @@ internal sealed class NumberedService(IService inner) : IService
 
     public long? SpaceUsed => inner.SpaceUsed;
 
+    int IService.MaxOperationBytes => inner.MaxOperationBytes;
+
     public bool HasChores => inner.HasChores;
 
     public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);

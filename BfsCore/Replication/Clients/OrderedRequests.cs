@@ -58,7 +58,7 @@ internal sealed class OrderedRequests(ReplicaCore core, StateMachine machine, Le
             }
         }
         ClientPenalty penalty = authenticator.PenaltyOf(client);
-        long orderableMicros = penalty.Delay(request.OperationBytes > core.Config.InlineThresholdBytes, core.NowMicros);
+        long orderableMicros = penalty.Delay(core.Config.IsSeparate(request.OperationBytes), core.NowMicros);
         relay.Offer(request, pending.Add(request, client, proven, penalty.Suspected, orderableMicros), retransmitted);
     }
 

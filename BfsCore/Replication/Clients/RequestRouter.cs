@@ -4,11 +4,11 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>Authenticates each REQUEST (§3.2.2), and hands it to the component for its kind.</summary>
-internal sealed class RequestRouter(ReplicaCore core, RequestAuthenticator authenticator, Agreement agreement,
-    OrderedRequests ordered, ReadOnlyRequests reads, SystemOperations system)
+internal sealed class RequestRouter(ReplicaCore core, StateMachine machine, RequestAuthenticator authenticator,
+    Agreement agreement, OrderedRequests ordered, ReadOnlyRequests reads, SystemOperations system)
 {
     /// <summary>The digests of the present request's blocks.</summary>
-    private readonly Digest[] _blocks = new Digest[ContentDigest.BlocksIn(Limits.MaxOperationBytes)];
+    private readonly Digest[] _blocks = new Digest[ContentDigest.BlocksIn(BulkLimits.MaxOperationBytes)];
 
     public void OnRequest(ReadOnlySpan<byte> message) => Route(message, relayedBy: null);
 
@@ -54,6 +54,11 @@ internal sealed class RequestRouter(ReplicaCore core, RequestAuthenticator authe
             core.Inbox.Drop(requester < 0 ? DropReason.UnknownClient : DropReason.Stale, request.Client);
             return;
         }
+        if (request.IsBulk && !IsBulkAllowed(request, requester))
+        {
+            core.Inbox.Drop(DropReason.Malformed, request.Client);
+            return;
+        }
         int payer = relayedBy?.Value ?? core.N + requester;
         (bool authentic, bool proven) = Authenticate(request, requester, payer, direct: relayedBy is null);
         // A request that is not authentic can still be the body that a batch lacks.
@@ -83,6 +88,9 @@ internal sealed class RequestRouter(ReplicaCore core, RequestAuthenticator authe
             ordered.OnRequest(request, requester, payer, proven);
         }
     }
+
+    private bool IsBulkAllowed(in Request request, int requester) => !core.IsReplica(requester)
+        && BulkLimits.IsBulkSlot(request.Slot, core.Config.SlotsPerClient) && machine.TakesBulk(request.OperationBytes);
 
     /// <returns>Whether it is the requester's, and whether a signature proves that to every replica.</returns>
     private (bool Authentic, bool Proven) Authenticate(in Request request, int requester, int payer, bool direct)

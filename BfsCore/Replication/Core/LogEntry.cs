@@ -299,6 +299,25 @@ public sealed class LogEntry
         }
     }
 
+    /// <summary>A bulk request is among those that are present.</summary>
+    internal bool HasBulk
+    {
+        get
+        {
+            for (int i = 0; i < ItemCount; i++)
+            {
+                if (Items[i].Body is { IsBulk: true })
+                {
+                    return true;
+                }
+            }
+            return false;
+        }
+    }
+
+    /// <summary>No batch above one message gets a vote, so a faulty primary cannot have more stored for it.</summary>
+    internal bool HasRoomFor(int requestBytes) => WholeBytes + requestBytes <= BulkLimits.MaxMessageBytes;
+
     /// <summary>All requests of the batch are present.</summary>
     internal bool Complete
     {

@@ -20,4 +20,7 @@ internal static class ProtocolFeatures
 
     /// <summary>A client whose addition is not in the state is refused like a revoked one.</summary>
     public const int RefusesNonMembers = 8;
+
+    /// <summary>Requests above <see cref="Limits.MaxOperationBytes"/>, if the service takes them.</summary>
+    public const int BulkRequests = 8;
 }

@@ -64,6 +64,11 @@ public sealed class StoredRequest
     internal StoredRequest? Previous { get; set; }
     internal bool Queued { get; set; }
 
+    internal bool IsBulk => BulkLimits.IsBulk(OperationBytes);
+
+    /// <summary>Of a waiting request: a batch in the log names it.</summary>
+    internal bool IsInBatch => References > 1;
+
     public ReadOnlySpan<byte> Message => Buffer.AsSpan(0, SizeBytes);
 
     public ReadOnlySpan<byte> Operation => Buffer.AsSpan(Request.HeaderBytes, OperationBytes);
@@ -92,7 +97,7 @@ public sealed class RequestPool(MessageFormat format)
     private const long MaxFreeBytes = 128L << 20;
 
     private readonly Stack<StoredRequest>[] _free = [.. Enumerable
-        .Range(0, ClassOf(Request.SizeFor(Limits.MaxOperationBytes, format) + Request.SignatureBytes) + 1)
+        .Range(0, ClassOf(Request.SizeFor(BulkLimits.MaxOperationBytes, format) + Request.SignatureBytes) + 1)
         .Select(_ => new Stack<StoredRequest>())];
 
     private long _freeBytes;

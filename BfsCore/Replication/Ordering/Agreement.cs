@@ -9,10 +9,10 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     BatchReader batches, AgreedTime time, RequestsAwaitingKeys awaitingKeys, MissingBodies bodies, ICommitRule rule)
 {
     /// <summary>
-    /// The largest batch that is voted for. It must fit one message in a later view, even with signed copies of its
+    /// A batch that is voted for must fit one message in a later view, with this room for signed copies of its
     /// requests. Correct primaries stay far below.
     /// </summary>
-    private const int MaxBatchBytes = Limits.MaxMessageBytes - (64 * 1024);
+    private const int SpareBytes = 64 * 1024;
 
     /// <summary>At least the number of PRE-PREPAREs in the log that lack a request or its authentication.</summary>
     public int IncompleteBatches { get; private set; }
@@ -275,7 +275,8 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         for (int i = 0; i < entry.ItemCount; i++)
         {
             ref BatchItem item = ref entry.Items[i];
-            if (item.Digest != request.Digest || (item.Present && item.Authentic))
+            if (item.Digest != request.Digest || (item.Present && item.Authentic)
+                || (!item.Present && !entry.HasRoomFor(request.Message.Length)))
             {
                 continue;
             }
@@ -299,7 +300,8 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     {
         if (!core.View.Accepts(entry.View) || !entry.HasPrePrepare || entry.PrePrepared || core.View.IsPrimary
             || !entry.Complete || !(entry.ItemsAuthentic || IsVouchedFor(entry))
-            || BatchMessage.HeaderBytes + entry.WholeBytes > MaxBatchBytes)
+            || BatchMessage.HeaderBytes + entry.WholeBytes + SpareBytes
+                > (entry.HasBulk ? BulkLimits.MaxMessageBytes : Limits.MaxMessageBytes))
         {
             return;
         }

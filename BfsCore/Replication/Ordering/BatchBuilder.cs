@@ -26,7 +26,7 @@ internal ref struct BatchBuilder
     public static int SizeOf(StoredRequest request) => request.SizeBytes + sizeof(int);
 
     /// <summary>A large request travels separately, and the batch only names it (§5.1.5).</summary>
-    public readonly bool IsSeparate(StoredRequest request) => request.OperationBytes > _config.InlineThresholdBytes;
+    public readonly bool IsSeparate(StoredRequest request) => _config.IsSeparate(request.OperationBytes);
 
     public void Add(StoredRequest request)
     {

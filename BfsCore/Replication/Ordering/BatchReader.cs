@@ -35,7 +35,7 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
             }
             if (reader.InlineBytes == 0)
             {
-                FindBody(ref item);
+                FindBody(entry, ref item);
                 continue;
             }
             item.InlineOffset = PrePrepare.HeaderBytes + reader.InlineOffset;
@@ -107,9 +107,10 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
         return true;
     }
 
-    private void FindBody(ref BatchItem item)
+    private void FindBody(LogEntry entry, ref BatchItem item)
     {
-        if (pending.At(item.ClientIndex, item.Slot) is { } received && received.Digest == item.Digest)
+        if (pending.At(item.ClientIndex, item.Slot) is { } received && received.Digest == item.Digest
+            && entry.HasRoomFor(received.SizeBytes))
         {
             RequestPool.AddReference(received);
             (item.Body, item.Authentic) = (received, true);

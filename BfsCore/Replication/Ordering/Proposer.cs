@@ -7,11 +7,8 @@ namespace BfsCore.Replication;
 internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRequests pending,
     RequestAuthenticator authenticator, AgreedTime time, Agreement agreement)
 {
-    /// <summary>Most bytes of separately transmitted requests in one batch; bounds what the log holds.</summary>
-    private const int MaxSeparateBytes = 512 * 1024;
-
-    /// <summary>The same when the hosts' disks are nearly full: one request.</summary>
-    private const int FewSeparateBytes = 64 * 1024;
+    /// <summary>A batch with a bulk request stays below what backups vote for.</summary>
+    private const int MaxBatchBytes = BulkLimits.MaxMessageBytes - (128 * 1024);
 
     /// <summary>
     /// Suspected clients together get a quarter of a batch; so does any one client while others wait.
@@ -20,10 +17,13 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
 
     private readonly int[] _itemsOfClient = new int[core.Config.RequesterCount];
     private readonly BatchDigest _digest = new(core.Config);
-    private int _separateBytes = MaxSeparateBytes;
+    private readonly BatchSpacing _spacing = new();
 
     /// <summary>Through this number the primary proposes null batches, though no backup insists.</summary>
     private SeqNum _nullOffered;
+
+    /// <summary>A bulk request has found no room in the present batch, which is proposed even if it is null.</summary>
+    private bool _bulkWaits;
 
     /// <summary>The last number that has a proposal.</summary>
     public SeqNum LastProposed { get; private set; } = core.Marks.Stable;
@@ -37,7 +37,11 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
     private bool IsWindowOpen =>
         LastProposed < machine.LastExecuted + core.Settings.WindowSize && LastProposed < core.Marks.High;
 
-    public void ContinueAfter(SeqNum seq) => LastProposed = seq;
+    public void ContinueAfter(SeqNum seq)
+    {
+        LastProposed = seq;
+        _spacing.Reset();
+    }
 
     public void SkipThrough(SeqNum seq) => LastProposed = SeqNum.Max(LastProposed, seq);
 
@@ -58,7 +62,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         }
     }
 
-    public void SetShortOfSpace(bool isShort) => _separateBytes = isShort ? FewSeparateBytes : MaxSeparateBytes;
+    public void SetShortOfSpace(bool isShort) => _spacing.SetShortOfSpace(isShort);
 
     /// <summary>Proposes batches while the window allows: p &lt; e + w.</summary>
     public void Tick()
@@ -149,17 +153,35 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         BatchBuilder batch = BeginNext();
         int max = core.Config.MaxBatchRequests, share = Math.Max(1, max / ShareOfBatch);
         Array.Clear(_itemsOfClient);
-        Fill(ref batch, pending.Suspects, share, int.MaxValue, ShareOfBatch);
+        _bulkWaits = false;
+        bool suspectsFirst = _spacing.IsSuspectsTurn(LastProposed);
+        if (suspectsFirst)
+        {
+            Fill(ref batch, pending.Suspects, share, int.MaxValue, ShareOfBatch);
+        }
+        bool suspectsTookRoom = batch.SeparateBytes > 0 && _spacing.AllowsBulk(LastProposed);
         if (pending.Queue.UnorderedCount > max - batch.Entry.ItemCount)
         {
             Fill(ref batch, pending.Queue, max, share, 1);
         }
         Fill(ref batch, pending.Queue, max, int.MaxValue, 1);
-        if (batch.Entry.ItemCount == 0)
+        if (!suspectsFirst)
+        {
+            Fill(ref batch, pending.Suspects, share, int.MaxValue, ShareOfBatch);
+        }
+        if (batch.Entry.ItemCount == 0 && !_bulkWaits)
         {
             // None of the waiting requests may be ordered.
             LastProposed -= 1;
             return;
+        }
+        if (batch.Entry.HasBulk)
+        {
+            _spacing.NoteBulk(LastProposed, batch.SeparateBytes);
+        }
+        if (suspectsTookRoom && (_bulkWaits || batch.Entry.HasBulk))
+        {
+            _spacing.NoteSuspectsWentFirst(LastProposed, ShareOfBatch);
         }
         Send(ref batch, PrePrepareFlags.None);
     }
@@ -184,17 +206,33 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
                 pending.Remove(request);
                 continue;
             }
-            int size = BatchBuilder.SizeOf(request);
-            if (batch.Entry.ItemCount > 0 && (batch.IsSeparate(request)
-                ? batch.SeparateBytes + size > _separateBytes / part
-                : batch.InlineBytes + size > core.Config.MaxBatchInlineBytes / part))
+            if (request.IsBulk && !_spacing.AllowsBulk(batch.Entry.Seq))
             {
+                // Others use the numbers in between.
+                _bulkWaits = true;
+                continue;
+            }
+            if (!Fits(batch, request, part))
+            {
+                _bulkWaits |= request.IsBulk;
                 return;
             }
             _itemsOfClient[request.ClientIndex]++;
             Add(ref batch, request);
             queue.MarkOrdered(request);
         }
+    }
+
+    private bool Fits(in BatchBuilder batch, StoredRequest request, int part)
+    {
+        int size = BatchBuilder.SizeOf(request);
+        if (batch.PayloadBytes + batch.SeparateBytes + size > MaxBatchBytes)
+        {
+            return false;
+        }
+        return batch.Entry.ItemCount == 0 || (request.IsBulk && batch.SeparateBytes == 0) || (batch.IsSeparate(request)
+            ? batch.SeparateBytes + size <= _spacing.SeparateBytes / part
+            : batch.InlineBytes + size <= core.Config.MaxBatchInlineBytes / part);
     }
 
     private void Add(ref BatchBuilder batch, StoredRequest request)

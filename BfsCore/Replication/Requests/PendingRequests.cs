@@ -7,8 +7,15 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class PendingRequests(ReplicaCore core)
 {
+    /// <summary>So many bulk requests of all clients may wait unclaimed, each for so long.</summary>
+    private const int MaxUnclaimed = 128;
+    private const long UnclaimedMicros = 10_000_000;
+
     private readonly StoredRequest?[] _slots =
         new StoredRequest?[core.Config.RequesterCount * core.Config.SlotsPerClient];
+
+    /// <summary>In order of arrival.</summary>
+    private readonly List<StoredRequest> _bulk = [];
 
     public RequestQueue Queue { get; } = new();
 
@@ -38,6 +45,11 @@ internal sealed class PendingRequests(ReplicaCore core)
         (stored.ArrivedMicros, stored.OrderableMicros, stored.IsFromSuspect) =
             (core.NowMicros, orderableMicros, fromSuspect);
         QueueOf(stored).Append(stored);
+        if (stored.IsBulk)
+        {
+            ReclaimBulk();
+            _bulk.Add(stored);
+        }
         return _slots[core.PlaceOf(requester, request.Slot)] = stored;
     }
 
@@ -54,7 +66,27 @@ internal sealed class PendingRequests(ReplicaCore core)
         {
             QueueOf(request).Remove(request);
         }
+        if (request.IsBulk)
+        {
+            _bulk.Remove(request);
+        }
         core.Pool.Release(request);
+    }
+
+    /// <summary>
+    /// Drops old bulk requests that are unclaimed: in no batch, and unsigned, so that no timer depends on them. A
+    /// correct client retransmits with a signature.
+    /// </summary>
+    public void ReclaimBulk()
+    {
+        for (int i = _bulk.Count - 1, unclaimed = 0; i >= 0; i--)
+        {
+            if (_bulk[i] is { Signed: false, IsInBatch: false } request
+                && (++unclaimed > MaxUnclaimed || core.NowMicros - request.ArrivedMicros > UnclaimedMicros))
+            {
+                Remove(request);
+            }
+        }
     }
 
     /// <summary>Removes the requests that the state has executed, or will never execute.</summary>

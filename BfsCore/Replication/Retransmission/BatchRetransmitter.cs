@@ -4,7 +4,7 @@ namespace BfsCore.Replication;
 
 /// <summary>Retransmits the requests, votes and committed batches that a STATUS-ACTIVE shows to be missing.</summary>
 internal sealed class BatchRetransmitter(ReplicaCore core, StateMachine machine, OldBatches oldBatches,
-    Proposer proposer, CatchUp catchUp, BatchSender sender)
+    Proposer proposer, CatchUp catchUp, BatchSender sender, BulkRetransmissions bulk)
 {
     /// <summary>Bounds what one status message of a liar can make this replica send.</summary>
     private const int MaxBatchesPerAnswer = 32;
@@ -38,7 +38,8 @@ internal sealed class BatchRetransmitter(ReplicaCore core, StateMachine machine,
     {
         for (int i = 0; i < status.MissingCount; i++)
         {
-            if (status.IsDoubted(i) || FindRequest(status.LastExecuted, status.MissingDigest(i)) is not { } request)
+            if (status.IsDoubted(i) || FindRequest(status.LastExecuted, status.MissingDigest(i)) is not { } request
+                || (request.IsBulk && !bulk.TrySpend(status.Replica, request.Digest, request.SizeBytes)))
             {
                 continue;
             }
@@ -46,7 +47,14 @@ internal sealed class BatchRetransmitter(ReplicaCore core, StateMachine machine,
             {
                 proposer.NoteMissing(status.LastExecuted, request.Digest, status.Replica);
             }
-            core.Outbox.ForwardAgain(status.Replica, request.Message);
+            if (request.IsBulk)
+            {
+                core.Outbox.Forward(status.Replica, request.Message);
+            }
+            else
+            {
+                core.Outbox.ForwardAgain(status.Replica, request.Message);
+            }
             core.Counters.Retransmitted++;
         }
     }

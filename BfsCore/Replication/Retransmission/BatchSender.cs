@@ -3,22 +3,23 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>Sends a batch whole, with its separately transmitted requests, in one BATCH message.</summary>
-internal sealed class BatchSender(ReplicaCore core)
+internal sealed class BatchSender(ReplicaCore core, BulkRetransmissions bulk)
 {
-    private readonly byte[] _message = new byte[Limits.MaxMessageBytes];
+    private readonly byte[] _message = new byte[BulkLimits.MaxMessageBytes];
 
-    public void Send(ReplicaId to, OldBatch batch)
+    /// <param name="isUrgent">A view change needs it.</param>
+    public void Send(ReplicaId to, OldBatch batch, bool isUrgent = false)
     {
-        if (BatchMessage.HeaderBytes + batch.WholeBytes <= _message.Length)
+        bool isBulk = batch.Bodies.Any(body => Request.TryParse(body, core.Format, out Request r) && r.IsBulk);
+        if (MaySend(to, batch.Digest, batch.WholeBytes, isBulk, isUrgent))
         {
-            int size = BatchMessage.Write(_message, batch.Seq, batch.PrePrepare, batch.Bodies);
-            core.Outbox.ForwardAgain(to, _message.AsSpan(0, size));
+            Forward(to, BatchMessage.Write(_message, batch.Seq, batch.PrePrepare, batch.Bodies), isBulk);
         }
     }
 
     public void Send(ReplicaId to, LogEntry entry)
     {
-        if (BatchMessage.HeaderBytes + entry.WholeBytes > _message.Length)
+        if (!MaySend(to, entry.Digest, entry.WholeBytes, entry.HasBulk, isUrgent: false))
         {
             return;
         }
@@ -31,6 +32,22 @@ internal sealed class BatchSender(ReplicaCore core)
             }
         }
         BatchMessage.WriteHeader(_message, entry.Seq, at);
-        core.Outbox.ForwardAgain(to, _message.AsSpan(0, at));
+        Forward(to, at, entry.HasBulk);
+    }
+
+    private bool MaySend(ReplicaId to, in Digest digest, long wholeBytes, bool isBulk, bool isUrgent) =>
+        BatchMessage.HeaderBytes + wholeBytes <= _message.Length
+        && (!isBulk || bulk.TrySpend(to, digest, wholeBytes, isUrgent));
+
+    private void Forward(ReplicaId to, int sizeBytes, bool isBulk)
+    {
+        if (isBulk)
+        {
+            core.Outbox.Forward(to, _message.AsSpan(0, sizeBytes));
+        }
+        else
+        {
+            core.Outbox.ForwardAgain(to, _message.AsSpan(0, sizeBytes));
+        }
     }
 }

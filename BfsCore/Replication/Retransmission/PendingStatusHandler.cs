@@ -44,7 +44,7 @@ internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatch
             (SeqNum seq, Digest digest) = status.Wanted(i);
             if (batches.Has(seq, digest) && oldBatches.Find(seq, digest) is { } batch)
             {
-                sender.Send(status.Replica, batch);
+                sender.Send(status.Replica, batch, isUrgent: true);
                 core.Counters.Retransmitted++;
             }
         }

@@ -43,6 +43,7 @@ internal sealed class StateMachine
     private readonly (SeqNum Seq, Digest Digest)[] _committed;
     private StateCondition _condition;
     private bool _isOpen;
+    private bool _allReadBulk;
 
     /// <summary>The current batch's protocol version: the one in force before the batch.</summary>
     private int _version;
@@ -61,6 +62,7 @@ internal sealed class StateMachine
         _executedIn = new long[config.RequesterCount * config.SlotsPerClient];
         _committed = new (SeqNum, Digest)[2 * config.LogSize];
         LastExecuted = LastCommitted = _inherited = pages.LastCheckpoint;
+        _allReadBulk = config.FirstVersion >= ProtocolFeatures.BulkRequests;
         _condition = pages.IsTrusted ? StateCondition.Whole : StateCondition.Diverged;
     }
 
@@ -374,6 +376,13 @@ internal sealed class StateMachine
 
     /// <summary>The bytes of state that the service uses, if it counts them.</summary>
     public long? SpaceUsed => _service.SpaceUsed;
+
+    /// <summary>
+    /// Whether the service takes an operation of this size, and every replica's build can read it. The latter stays
+    /// true while the state is being replaced.
+    /// </summary>
+    public bool TakesBulk(int operationBytes) => operationBytes <= _service.MaxOperationBytes
+        && (_allReadBulk = _allReadBulk || TryRead(static m => m.Replies.Version) >= ProtocolFeatures.BulkRequests);
 
     public bool IsReadOnly(in Request request) => _service.IsReadOnly(request.Operation);
 

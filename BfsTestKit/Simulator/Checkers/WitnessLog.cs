@@ -61,6 +61,8 @@ internal sealed class WitnessedService(IService inner, WitnessLog log, int repli
 
     public long? SpaceUsed => inner.SpaceUsed;
 
+    int IService.MaxOperationBytes => inner.MaxOperationBytes;
+
     public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);

@@ -16,6 +16,8 @@ internal sealed class DigestedService(IService inner) : IService
 
     public long? SpaceUsed => inner.SpaceUsed;
 
+    int IService.MaxOperationBytes => inner.MaxOperationBytes;
+
     public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);

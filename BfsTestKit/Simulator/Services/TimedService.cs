@@ -18,6 +18,8 @@ internal sealed class TimedService(IService inner, Func<long> latestNanos, Actio
 
     public long? SpaceUsed => inner.SpaceUsed;
 
+    int IService.MaxOperationBytes => inner.MaxOperationBytes;
+
     public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     public bool IsReadOnly(ReadOnlySpan<byte> operation) => inner.IsReadOnly(operation);

@@ -21,6 +21,8 @@ internal sealed class LedgerService(IService inner, Ledger ledger, LedgerService
 
     public long? SpaceUsed => inner.SpaceUsed;
 
+    int IService.MaxOperationBytes => inner.MaxOperationBytes;
+
     public bool HasChoresIn(in ExecutionContext context) => inner.HasChoresIn(context);
 
     /// <summary>The last execution that the state reflects.</summary>

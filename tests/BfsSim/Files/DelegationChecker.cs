@@ -26,6 +26,8 @@ internal sealed class DelegationChecker(FileService service, ClusterConfig confi
 
     public long? SpaceUsed => service.SpaceUsed;
 
+    int IService.MaxOperationBytes => ((IService)service).MaxOperationBytes;
+
     private Volume Volume => service.Volume;
 
     /// <param name="Holder">The slot; -1: none.</param>

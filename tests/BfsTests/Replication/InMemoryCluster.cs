@@ -61,7 +61,10 @@ internal sealed class InMemoryCluster : IDisposable
             _exchanges.Add(Exchange(keys[n + i]));
             Clients.Add(new BftClient(Config.Clients[i].Id, Config,
                 clientNetwork ?? new Port(this, Config.Clients[i].Id.Value),
-                new TestEntropy((ulong)(100 + i)), _exchanges[n + i], results));
+                new TestEntropy((ulong)(100 + i)), _exchanges[n + i], results)
+            {
+                MaxOperationBytes = BulkLimits.MaxOperationBytes,
+            });
             results.Client = Clients[i];
         }
     }
@@ -259,6 +262,8 @@ internal sealed class InMemoryCluster : IDisposable
         public bool MonitorsLinks => self < cluster.Config.N && cluster._links is not null;
 
         public LinkState StateOf(ReplicaId replica) => cluster._links ?? default;
+
+        public bool CarriesBulk => true;
 
         public long MicrosSinceDelivery(ReplicaId replica, int slot) => long.MaxValue;
 
