@@ -77,10 +77,12 @@ internal sealed class SyncOperations(MountStackOptions options, InodeTable inode
     private async ValueTask<Errno> SyncThenTakeErrorAsync(OpenFile file)
     {
         // A write that is the durable request itself saves a round of agreement.
-        long unsynced = syncer.Unsynced?.Last ?? 0;
+        (long unsynced, long last) = (syncer.Unsynced?.Last ?? 0, inodes.LastMutation);
         if (await writes.TryFlushDurablyAsync(file.Inode))
         {
             syncer.Unsynced?.MarkSynced(unsynced);
+            // The write counts at its beginning and its end. Anything more may have been executed after it.
+            _syncedThrough = Math.Max(inodes.LastMutation == last + 2 ? last + 2 : last, _syncedThrough);
             await recovery.WaitAsync();
             return file.TakeError();
         }

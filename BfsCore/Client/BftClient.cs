@@ -117,7 +117,7 @@ public sealed class BftClient
     /// Whether bulk requests pay now. They complete in any case once this has been true: all replicas read them.
     /// </summary>
     internal bool CarriesBulk =>
-        BulkLimits.IsBulk(MaxOperationBytes) && _losses.HasVerifiers && _network.CarriesBulk;
+        BulkLimits.IsBulk(MaxOperationBytes) && HasVersion8 && _network.CarriesBulk;
 
     /// <summary>The configuration with the changes that this client has followed.</summary>
     internal ClusterConfig Members => _members.Members;

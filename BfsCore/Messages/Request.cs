@@ -53,6 +53,7 @@ public readonly ref struct Request
     public const int HeaderBytes = 80;
     public const int SignatureBytes = 64;
     public const ushort AllReplicas = 0xffff;
+    internal const int MaxBlocks = BulkLimits.MaxOperationBytes / ContentDigest.BlockBytes;
     private const int DigestAt = 16;
     private const int DigestedFrom = 48;
 
@@ -184,6 +185,29 @@ public readonly ref struct Request
         Span<Digest> blocks = room[..ContentDigest.BlocksIn(OperationBytes)];
         known = new Request(Message) { Blocks = blocks };
         return ComputeDigest(Message, OperationBytes, blocks) == Digest;
+    }
+
+    /// <summary>The same with block digests from <see cref="HashBlocks"/>, which are trusted.</summary>
+    internal bool DigestIsRightGiven(ReadOnlySpan<Digest> blocks, out Request known)
+    {
+        BfsAssert.That(blocks.Length == ContentDigest.BlocksIn(OperationBytes));
+        known = new Request(Message) { Blocks = blocks };
+        return ContentDigest.Combine(Message[DigestedFrom..HeaderBytes], ContentDigest.HeadOf(Operation), blocks)
+            == Digest;
+    }
+
+    /// <summary>Hashes the blocks of a REQUEST, on any thread. Any bytes are allowed.</summary>
+    /// <param name="room">For <see cref="MaxBlocks"/> digests.</param>
+    /// <returns>How many blocks it has; zero if it is another message.</returns>
+    internal static int HashBlocks(ReadOnlySpan<byte> message, MessageFormat format, Span<Digest> room)
+    {
+        if (!TryParse(message, format, out Request request))
+        {
+            return 0;
+        }
+        int count = ContentDigest.BlocksIn(request.OperationBytes);
+        ContentDigest.DigestBlocks(request.Operation, room[..count]);
+        return count;
     }
 
     /// <summary>

@@ -8,7 +8,7 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
     private readonly Inbox _inbox = parts.Core.Inbox;
 
     /// <returns>False if no component has seen the message.</returns>
-    public bool Dispatch(ReadOnlySpan<byte> message, SourceAddress source)
+    public bool Dispatch(ReadOnlySpan<byte> message, SourceAddress source, ReadOnlySpan<Digest> blocks)
     {
         if (!MessageHeader.TryReadTag(message, out MessageTag tag))
         {
@@ -22,15 +22,15 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
         }
         _inbox.Begin(source);
         parts.Schedule.NoteMessage(tag);
-        Handle(tag, message);
+        Handle(tag, message, blocks);
         return true;
     }
 
-    private void Handle(MessageTag tag, ReadOnlySpan<byte> message)
+    private void Handle(MessageTag tag, ReadOnlySpan<byte> message, ReadOnlySpan<Digest> blocks)
     {
         switch (tag)
         {
-            case MessageTag.Request: parts.Router.OnRequest(message); break;
+            case MessageTag.Request: parts.Router.OnRequest(message, blocks); break;
             case MessageTag.Relay: parts.Router.OnRelay(message); break;
             case MessageTag.Lease: parts.Leases.OnLease(message); break;
             case MessageTag.Report: parts.Testifier.OnReport(message); break;

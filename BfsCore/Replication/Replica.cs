@@ -243,9 +243,12 @@ public sealed class Replica : IServerEngine
     public void Start(Instant now) => _scheduler.Start(now);
 
     /// <summary>One message from the network. Any bytes are allowed.</summary>
-    public void Step(ReadOnlySpan<byte> message, SourceAddress source)
+    public void Step(ReadOnlySpan<byte> message, SourceAddress source) => StepHashed(message, source, default);
+
+    /// <param name="blocks">What <see cref="Messages.Request.HashBlocks"/> has given for these very bytes.</param>
+    internal void StepHashed(ReadOnlySpan<byte> message, SourceAddress source, ReadOnlySpan<Digest> blocks)
     {
-        if (_dispatcher.Dispatch(message, source))
+        if (_dispatcher.Dispatch(message, source, blocks))
         {
             _scheduler.Settle();
         }

@@ -60,10 +60,10 @@ public static class ContentDigest
     /// <summary>The bytes before a string's blocks.</summary>
     internal static ReadOnlySpan<byte> HeadOf(ReadOnlySpan<byte> content) => content[..(content.Length % BlockBytes)];
 
-    private static void DigestBlocks(ReadOnlySpan<byte> content, Span<Digest> blocks) =>
+    internal static void DigestBlocks(ReadOnlySpan<byte> content, Span<Digest> blocks) =>
         PageDigests.Of(content[HeadOf(content).Length..], blocks);
 
-    private static Digest Combine(ReadOnlySpan<byte> prefix, ReadOnlySpan<byte> head, ReadOnlySpan<Digest> blocks)
+    internal static Digest Combine(ReadOnlySpan<byte> prefix, ReadOnlySpan<byte> head, ReadOnlySpan<Digest> blocks)
     {
         BfsAssert.That(prefix.Length <= MaxPrefixBytes && head.Length < BlockBytes
             && blocks.Length <= BulkLimits.MaxOperationBytes / BlockBytes);

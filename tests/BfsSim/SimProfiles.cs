@@ -20,11 +20,11 @@ internal static class SimProfiles
         RelabellerName = "relabeller", UndoneName = "undone", HopperName = "hopper", UpgradedName = "upgraded",
         NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined", MountsName = "mounts",
         SlowLinksName = "slow-links", CrashOnlyName = "crash-only", CrashOnlyMixName = "crash-only-mix",
-        CrashOnlyReadsName = "crash-only-reads", CrashOnlyMountsName = "crash-only-mounts";
+        CrashOnlyReadsName = "crash-only-reads", CrashOnlyMountsName = "crash-only-mounts", BulkName = "bulk";
 
     /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
     public static IEnumerable<string> Names =>
-        [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName, CrashOnlyMountsName];
+        [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName, CrashOnlyMountsName, BulkName];
 
     /// <param name="profile">One of <see cref="Names"/>; null for the common mix.</param>
     internal static ISimulation Create(long seed, string? profile) => profile switch
@@ -32,6 +32,8 @@ internal static class SimProfiles
         CombinedName => new Combined.CombinedSimulation(seed),
         SlowLinksName => new Combined.CombinedSimulation(seed, slowLinks: true),
         CrashOnlyName => new Combined.CombinedSimulation(seed, tolerates: FaultModel.Crashes),
+        BulkName => new Combined.CombinedSimulation(seed, bulk: true,
+            tolerates: seed % 5 == 0 ? FaultModel.Crashes : FaultModel.Byzantine),
         MountsName => new Mounts.MountSimulation(seed),
         CrashOnlyMountsName => new Mounts.MountSimulation(seed, FaultModel.Crashes),
         _ => Simulate(seed, profile is null ? null : All[profile]),

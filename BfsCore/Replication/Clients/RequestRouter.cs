@@ -1,5 +1,4 @@
 using BfsCore.Messages;
-using BfsCore.State;
 
 namespace BfsCore.Replication;
 
@@ -8,9 +7,11 @@ internal sealed class RequestRouter(ReplicaCore core, StateMachine machine, Requ
     Agreement agreement, OrderedRequests ordered, ReadOnlyRequests reads, SystemOperations system)
 {
     /// <summary>The digests of the present request's blocks.</summary>
-    private readonly Digest[] _blocks = new Digest[ContentDigest.BlocksIn(BulkLimits.MaxOperationBytes)];
+    private readonly Digest[] _blocks = new Digest[Request.MaxBlocks];
 
-    public void OnRequest(ReadOnlySpan<byte> message) => Route(message, relayedBy: null);
+    /// <param name="blocks">From <see cref="Request.HashBlocks"/>; empty if that was not called.</param>
+    public void OnRequest(ReadOnlySpan<byte> message, ReadOnlySpan<Digest> blocks) =>
+        Route(message, relayedBy: null, blocks);
 
     public void OnRelay(ReadOnlySpan<byte> message)
     {
@@ -41,7 +42,7 @@ internal sealed class RequestRouter(ReplicaCore core, StateMachine machine, Requ
         }
     }
 
-    private void Route(ReadOnlySpan<byte> message, ReplicaId? relayedBy)
+    private void Route(ReadOnlySpan<byte> message, ReplicaId? relayedBy, ReadOnlySpan<Digest> blocks = default)
     {
         if (!Request.TryParse(message, core.Format, out Request request))
         {
@@ -66,7 +67,8 @@ internal sealed class RequestRouter(ReplicaCore core, StateMachine machine, Requ
         {
             return;
         }
-        if (!request.DigestIsRight(_blocks, out request))
+        if (!(blocks.IsEmpty ? request.DigestIsRight(_blocks, out request)
+            : request.DigestIsRightGiven(blocks, out request)))
         {
             core.Inbox.Drop(DropReason.BadDigest, core.Config.RequesterAt(requester));
             return;

@@ -7,8 +7,8 @@ namespace BfsCore.Replication;
 internal sealed class BulkRetransmissions(ReplicaCore core)
 {
     /// <summary>How long after the first question the primary sends it, and a backup does.</summary>
-    private const long PrimaryWaitMicros = 15_000;
-    private const long BackupWaitMicros = 100_000;
+    private const long PrimaryWaitMicros = 30_000;
+    private const long BackupWaitMicros = 120_000;
 
     private const long RepeatMicros = 150_000;
     private const long PeriodMicros = 20_000;

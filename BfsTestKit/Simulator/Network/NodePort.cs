@@ -16,6 +16,8 @@ internal sealed class NodePort(VirtualNetwork network, SimNode self, int replica
 
     public bool MonitorsLinks => network.Links is not null;
 
+    public bool CarriesBulk => true;
+
     public LinkState StateOf(ReplicaId replica) => network.Links!.StateOf(self.Address, replica.Value);
 
     public long MicrosSinceDelivery(ReplicaId replica, int slot) =>

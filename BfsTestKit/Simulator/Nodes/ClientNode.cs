@@ -29,7 +29,10 @@ internal sealed class ClientNode : SimNode, IClientHandler
         (_events, _random, _options, _workload, _history) = (events, random.Fork(), options, workload, history);
         Keys = keys;
         _port = new NodePort(network, this, config.N);
-        Client = new BftClient(id, config, _port, random.Fork(), keys, this);
+        Client = new BftClient(id, config, _port, random.Fork(), keys, this)
+        {
+            MaxOperationBytes = BulkLimits.MaxOperationBytes,
+        };
         _cache = options is { Leases: true, Files: false } ? new ReadCache(Client) : null;
         Client.Lease.MayWaive = _ => true;
     }

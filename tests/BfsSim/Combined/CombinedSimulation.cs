@@ -17,7 +17,7 @@ internal sealed class CombinedSimulation : ISimulation
     /// <summary>How long an operator waits where no progress is promised.</summary>
     private const long OperatorMicros = 1_500_000;
     private const long PollMicros = 50_000;
-    private const long ChainStream = 1, SnapshotStream = 2, DamageStream = 3;
+    private const long ChainStream = 1, SnapshotStream = 2, DamageStream = 3, BulkStream = 4;
 
     private readonly long _seed;
     private readonly SimRandom _random;
@@ -30,6 +30,7 @@ internal sealed class CombinedSimulation : ISimulation
     private readonly VerdictChecker _verdicts;
     private readonly int _firstVersion;
     private readonly bool _hasHolders;
+    private readonly bool _hasBulk;
     private readonly bool _isCrashOnly;
     private bool _keepsBudget = true;
 
@@ -37,11 +38,13 @@ internal sealed class CombinedSimulation : ISimulation
     /// <param name="extended">False leaves out the extended changes that the seed enables.</param>
     /// <param name="holders">False leaves out the partial delegations of every third seed.</param>
     /// <param name="snapshots">False leaves out the snapshots and resizes that the seed enables.</param>
+    /// <param name="bulk">Whether clients write in bulk; null: in every fourth seed without slow links.</param>
     public CombinedSimulation(long seed, bool slowLinks = false, bool extended = true, bool holders = true,
-        bool snapshots = true, FaultModel tolerates = FaultModel.Byzantine)
+        bool snapshots = true, FaultModel tolerates = FaultModel.Byzantine, bool? bulk = null)
     {
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
         _hasHolders = holders && seed % 3 == 0;
+        _hasBulk = bulk ?? (seed % 4 == 1 && !slowLinks);
         _enabled = FeatureSet.Draw(_random.Fork());
         _isCrashOnly = tolerates == FaultModel.Crashes;
         if (_isCrashOnly)
@@ -62,9 +65,9 @@ internal sealed class CombinedSimulation : ISimulation
         _firstVersion = _enabled.Has(Feature.VersionSwitch)
             ? _random.Choose(ProtocolVersion.Latest - 1, _random.Between(1, ProtocolVersion.Latest - 1))
             : ProtocolVersion.Latest;
-        _world = new World(slowLinks ? WithBulk(DrawOptions()) : DrawOptions(), _random.Fork(), slowLinks,
+        _world = new World(slowLinks ? WithLargeValues(DrawOptions()) : DrawOptions(), _random.Fork(), slowLinks,
             _enabled.HasExtended ? ChainNemesis.DrawFounders(_firstVersion, chainRandom) : null, _hasHolders,
-            _enabled.HasSnapshots);
+            _enabled.HasSnapshots, _hasBulk);
         _verdicts = new VerdictChecker(_world);
         _fleet = new Fleet(_world, _random.Fork());
         _nemesis = new Nemesis(_world, _fleet, _enabled, _random.Fork());
@@ -93,6 +96,10 @@ internal sealed class CombinedSimulation : ISimulation
         if (_isCrashOnly)
         {
             new DamageNemesis(_world, _fleet, _nemesis, SimRandom.For(_seed, DamageStream)).Begin();
+        }
+        if (_hasBulk)
+        {
+            new BulkNemesis(_world, _nemesis, SimRandom.For(_seed, BulkStream)).Begin();
         }
         _world.SlowLinks?.Schedule(_random.Fork());
         _world.Run(_world.Options.HealMicros);
@@ -134,7 +141,7 @@ internal sealed class CombinedSimulation : ISimulation
         int operations = _random.Between(30, 120) + (_hasHolders ? 300 : _enabled.HasSnapshots ? 100 : 0);
         return options with
         {
-            Files = options.Files || _hasHolders || _enabled.HasSnapshots,
+            Files = options.Files || _hasHolders || _hasBulk || _enabled.HasSnapshots,
             Tolerates = _isCrashOnly ? FaultModel.Crashes : FaultModel.Byzantine,
             Replicas = _isCrashOnly ? _random.Choose(3, 3, 5) : _random.PerMille(60) ? 7 : 4,
             Clients = clients,
@@ -168,7 +175,7 @@ internal sealed class CombinedSimulation : ISimulation
     }
 
     /// <summary>Only large operations fill a link, and only with several slots does a client hold any back.</summary>
-    private static SimOptions WithBulk(SimOptions options) =>
+    private static SimOptions WithLargeValues(SimOptions options) =>
         options with { LargeValuesPerMille = 600, SlotsPerClient = 2 * options.SlotsPerClient };
 
     /// <summary>Starts the cluster, which upgrades from version 0 to the version that its replicas support.</summary>

@@ -63,6 +63,9 @@ internal enum Feature
     SnapshotDeletion,
     Restore,
     Resize,
+
+    /// <summary>A correct client completes a write of more than 62 KiB. The seed enables it.</summary>
+    BulkWrite,
 }
 
 /// <summary>A set of features.</summary>
@@ -115,7 +118,8 @@ internal sealed class FeatureSet
     public void DrawSnapshots(SimRandom random)
     {
         int perMille = random.Choose(0, 0, 850);
-        foreach (Feature feature in All.Where(f => f >= Feature.Snapshot && random.PerMille(perMille)))
+        foreach (Feature feature in All.Where(f => f is >= Feature.Snapshot and <= Feature.Resize
+            && random.PerMille(perMille)))
         {
             Add(feature);
         }

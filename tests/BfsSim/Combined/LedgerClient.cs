@@ -76,6 +76,7 @@ internal sealed class LedgerClient : SimNode, IClientHandler
         _port = new NodePort(_world.Network, this, _world.Config.N, members);
         _client = new BftClient(Id, members, _port, _random.Fork(), _keys, this)
         {
+            MaxOperationBytes = BulkLimits.MaxOperationBytes,
             MembersChanged = change =>
             {
                 _world.Admin.CheckFollowed(Id, change);
@@ -116,7 +117,7 @@ internal sealed class LedgerClient : SimNode, IClientHandler
         _world.Note($"{call} is invoked: {kind}");
         _outstanding.Add(call.Number, (call, completed));
         Tick(Now);
-        _client.TryInvoke([.. operation, .. BitConverter.GetBytes(call.Number)], kind, call.Number);
+        _client.TryInvoke(LedgerService.Wrap(operation, call.Number), kind, call.Number);
         WakeUpSoon();
         return true;
     }

@@ -57,8 +57,17 @@ internal sealed class LedgerService(IService inner, Ledger ledger, LedgerService
         return length + sizeof(ulong);
     }
 
+    /// <summary>A bulk operation begins with its number instead: its blocks are counted from its end.</summary>
+    public static byte[] Wrap(byte[] operation, int number) => BulkLimits.IsBulk(operation.Length + sizeof(int))
+        ? [.. BitConverter.GetBytes(number), .. operation] : [.. operation, .. BitConverter.GetBytes(number)];
+
     private static ReadOnlySpan<byte> Unwrap(ReadOnlySpan<byte> operation, out int number)
     {
+        if (BulkLimits.IsBulk(operation.Length))
+        {
+            number = BitConverter.ToInt32(operation);
+            return operation[sizeof(int)..];
+        }
         bool numbered = operation.Length > sizeof(int);
         number = numbered ? BitConverter.ToInt32(operation[^sizeof(int)..]) : 0;
         return numbered ? operation[..^sizeof(int)] : operation;

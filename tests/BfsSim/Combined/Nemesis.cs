@@ -496,7 +496,7 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
             (to, message) => world.Network.Carry(client.Address, to, message));
         ISendStrategy strategy = random.Choose([.. StrategyLibrary.ForClients])(self);
         world.Note($"{client.Client.Id} lies: {strategy.GetType().Name}");
-        world.Network.SetStrategy(client.Address, strategy);
+        world.Network.SetStrategy(client.Address, world.WithBulkLies(self, strategy));
         client.Start();
         Happened(Feature.LyingClient);
     }

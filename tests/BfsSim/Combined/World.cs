@@ -1,8 +1,10 @@
 using BfsCore;
 using BfsCore.Crypto;
+using BfsCore.FileProtocol;
 using BfsCore.Replication;
 using BfsCore.State;
 using BfsReplica.Snfsd;
+using BfsSim.Byzantine;
 using BfsSim.Faults;
 using BfsSim.Network;
 using BfsSim.Nodes;
@@ -29,6 +31,9 @@ internal sealed class World : IDisposable
     /// <summary>Snapshots reserve about 3 MB.</summary>
     private const long SnapshotServiceBytes = 5 << 20;
 
+    /// <summary>More for bulk writes, which still fill the drive at times.</summary>
+    private const long BulkServiceBytes = 2 << 20;
+
     private readonly ulong _secret;
     private readonly LedgerService[] _services;
     private readonly SimNode[] _nodes;
@@ -39,9 +44,11 @@ internal sealed class World : IDisposable
     /// <param name="founders">Null: one administrator who makes basic changes only, which need no real keys.</param>
     /// <param name="hasHolders">The clients of the file service hold partial delegations.</param>
     /// <param name="hasSnapshots">The drive may get snapshots, and be enlarged.</param>
+    /// <param name="hasBulk">Clients write in bulk, the lying one too.</param>
     public World(SimOptions options, SimRandom random, bool slowLinks, Administrators? founders, bool hasHolders,
-        bool hasSnapshots)
+        bool hasSnapshots, bool hasBulk)
     {
+        BulkFiles = hasBulk ? [] : null;
         _snapshots = hasSnapshots ? new SnapshotLedger(Ledger, Tally) : null;
         _holders = hasHolders ? new Holders(options, random.Fork(), Tally) : null;
         (Options, _secret, HasRealKeys) = (options, random.NextUInt64(), founders is not null);
@@ -75,7 +82,8 @@ internal sealed class World : IDisposable
         Network.IsAt = (replica, host) => (host == MovedHost) == (Machines[replica].Node.Host == MovedHost);
         ServiceSuite suite = options.Files ? new FileSuite() : new KeyValueSuite();
         IWorkload workload = suite.CreateWorkload(options, random.Fork());
-        IWorkload lies = suite.CreateWorkload(options, random.Fork(), faulty: true);
+        IWorkload lies = BulkFiles is null ? suite.CreateWorkload(options, random.Fork(), faulty: true)
+            : new LyingBulkWorkload(new BulkWorkload(random.Fork(), BulkFiles));
         Clients = [.. Enumerable.Range(0, options.Clients).Select(i =>
             new LedgerClient(i, this, random.Fork(), _holders?.CreateWorkload() ?? workload))];
         LyingClients = [.. Enumerable.Range(options.Clients, options.FaultyClients).Select(i => new ClientNode(
@@ -86,7 +94,8 @@ internal sealed class World : IDisposable
     }
 
     /// <summary>The founding size of the service's state, without the ledger's page.</summary>
-    public long ServiceBytes => _snapshots is null ? SmallServiceBytes : SnapshotServiceBytes;
+    public long ServiceBytes => (_snapshots is null ? SmallServiceBytes : SnapshotServiceBytes)
+        + (BulkFiles is null ? 0 : BulkServiceBytes);
 
     public SimOptions Options { get; }
 
@@ -112,6 +121,12 @@ internal sealed class World : IDisposable
 
     /// <summary>Messages that do not arrive at present: those of one kind to one node.</summary>
     public List<(int To, BfsCore.Messages.MessageTag Tag)> Filters { get; } = [];
+
+    /// <summary>The files that bulk writes go to; null if there are no such writes.</summary>
+    public List<FileHandle>? BulkFiles { get; }
+
+    /// <summary>One bit for each replica that gets no bulk data from clients, until the network heals.</summary>
+    public ulong WithoutBulk { get; set; }
 
     public Action<string>? Trace
     {
@@ -141,6 +156,9 @@ internal sealed class World : IDisposable
         }
         return keys;
     }
+
+    public ISendStrategy WithBulkLies(FaultyNode liar, ISendStrategy strategy) =>
+        BulkFiles is null ? strategy : new BulkWithholder(liar, strategy);
 
     public LedgerEntry HeadOf(Machine machine) => _services[machine.Address].Head;
 
@@ -188,7 +206,11 @@ internal sealed class World : IDisposable
 
     private void Deliver(int from, int to, byte[] message)
     {
-        if (Filters.Count > 0 && Filters.Contains((to, Byzantine.FaultyReplica.TagOf(message))))
+        if (Filters.Count > 0 && Filters.Contains((to, FaultyReplica.TagOf(message))))
+        {
+            return;
+        }
+        if (from >= Config.N && (WithoutBulk >> to & 1) != 0 && !Network.Healed && BulkWithholder.HasBulk(message))
         {
             return;
         }
@@ -201,6 +223,8 @@ internal sealed class World : IDisposable
         }
         _nodes[to].Deliver(from, message);
     }
+
+    private static bool ReadsBulk(Machine machine) => machine.Node.Speaks >= ProtocolFeatures.BulkRequests;
 
     private IService CreateInner(int replica, ClusterConfig config)
     {
@@ -217,6 +241,9 @@ internal sealed class World : IDisposable
         CreateInner(replica, Config with { ServiceStateBytes = ServiceBytes }), Ledger,
         (entry, in context, operation, result) =>
         {
+            SimulationException.Require(
+                !BulkLimits.IsBulk(operation.Length) || Array.TrueForAll(Machines, ReadsBulk),
+                $"{entry} is a bulk request, which the build of some replica cannot read");
             Executions.Executing(replica, entry);
             _claims.Executed(entry);
             _snapshots?.Executed(replica, entry, context, operation, result);
@@ -226,4 +253,24 @@ internal sealed class World : IDisposable
             }
         })
     { MayGrow = _snapshots is not null };
+
+    /// <summary>Its operations are valid, and come whatever the version is.</summary>
+    private sealed class LyingBulkWorkload(BulkWorkload inner) : IWorkload
+    {
+        public int Remaining
+        {
+            get => inner.Remaining;
+            set => inner.Remaining = value;
+        }
+
+        public (byte[] Operation, bool ReadOnly) Next() => (LedgerService.Wrap(inner.Next().Operation, 0), false);
+
+        public void Completed(byte[] operation, ReadOnlySpan<byte> result)
+        {
+            if (!BulkLimits.IsBulk(operation.Length))
+            {
+                inner.Completed(operation, result);
+            }
+        }
+    }
 }

@@ -21,6 +21,7 @@ public static partial class MutantList
         .. _blackouts.Select(m => m with { Profile = SimProfiles.BlackoutName }),
         .. _combined.Select(m => m with { Profile = SimProfiles.CombinedName }),
         .. SnapshotMutants.All.Select(m => m with { Profile = SimProfiles.CombinedName }),
+        .. BulkMutants.All.Select(m => m with { Profile = SimProfiles.BulkName }),
         .. CrashOnlyMutants.All.Select(m => m with { Profile = SimProfiles.CrashOnlyName }),
         .. HostMutants.All.Select(m => m with { Profile = SoakHunt.Profile, Seeds = 5 }),
         .. _restarts.Select(m => m with { Profile = SimProfiles.RestartsName }),

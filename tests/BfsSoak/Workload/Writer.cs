@@ -13,6 +13,9 @@ internal sealed class Writer(Worker worker, History history, string mount, strin
     private const int OverwrittenBlocks = 48;
     private const int ReplacedBlocks = 10;
 
+    /// <summary>In blocks. The longer ones become bulk requests, even under a delegation.</summary>
+    private static readonly int[] s_largeWrites = [100, 100, 600, 1300];
+
     private readonly string _actor = ActorOf(mount, kind);
     private readonly string _directory = Path.Combine(mountPoint, mount);
     private int _number;
@@ -83,7 +86,7 @@ internal sealed class Writer(Worker worker, History history, string mount, strin
         {
             Repeat(writes, () =>
             {
-                int count = random.Next(30) == 0 ? 100 : random.Next(1, 9);
+                int count = random.Next(30) == 0 ? random.GetItems(s_largeWrites, 1)[0] : random.Next(1, 9);
                 int first = kind == FileKind.Append ? end : random.Next(OverwrittenBlocks);
                 Write(file, first, count);
                 end += count;

@@ -151,6 +151,8 @@ public sealed class BulkWriteBackTests : IDisposable
         data.AsSpan(8192, bytes).Clear();
         Write(file, 8192, new byte[bytes]);
         Assert.Equal((Errno.Ok, before + 1), (_mount.Fsync(file), _drive.OperationsOf(0)));
+        // The drive is clean, so sync(2) does not wait for the replicas.
+        Assert.Equal((Errno.Ok, before + 1), (_drive.Wait(_mount.Files.SyncFsAsync()), _drive.OperationsOf(0)));
         _mount.Mkdir("lost");
         _drive.Idle(0.05);
         _drive.LosePower();

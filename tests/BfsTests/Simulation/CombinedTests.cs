@@ -34,7 +34,7 @@ public sealed class CombinedTests(ITestOutputHelper output)
     [InlineData(3511)] // A batch outlives the ones before it, and its request gets another result.
     [InlineData(16152)] // A batch had prepared only at the replica that kept its power, and another one stays off.
     public void A_seed_that_once_failed_passes(long seed) =>
-        Assert.True(Run(seed, extended: false, holders: false, snapshots: false).Operations > 0);
+        Assert.True(Run(seed, extended: false, holders: false, snapshots: false, bulk: false).Operations > 0);
 
     [Theory]
     [InlineData(1603)] // A restarted replica that is not blank hears the votes of an erased first start, and new ones.
@@ -46,13 +46,13 @@ public sealed class CombinedTests(ITestOutputHelper output)
     [InlineData(19201)] // A replica that ended on a full disk restarts by itself while its recovery is due.
     [InlineData(5848)] // A replica whose disk has denied a stable checkpoint stays away.
     public void A_seed_with_extended_changes_that_once_failed_passes(long seed) =>
-        Assert.True(Run(seed, holders: false, snapshots: false).Operations > 0);
+        Assert.True(Run(seed, holders: false, snapshots: false, bulk: false).Operations > 0);
 
     [Theory]
     [InlineData(8232)] // The bytes between two handles in a result look like a third, which another client holds.
     [InlineData(15678)] // A replica replays a history that was undone, just before a change at those numbers.
     public void A_seed_with_holders_that_once_failed_passes(long seed) =>
-        Assert.True(Run(seed, snapshots: false).Operations > 0);
+        Assert.True(Run(seed, snapshots: false, bulk: false).Operations > 0);
 
     [Theory]
     [InlineData(9759)] // A replica misses a cold restart, catches up on its own history, and enters a later view.
@@ -84,9 +84,11 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.Equal(["Liar with Crash"], pairs.Missing);
     }
 
-    private static SimResult Run(long seed, bool extended = true, bool holders = true, bool snapshots = true)
+    private static SimResult Run(long seed, bool extended = true, bool holders = true, bool snapshots = true,
+        bool? bulk = null)
     {
-        using var simulation = new CombinedSimulation(seed, extended: extended, holders: holders, snapshots: snapshots);
+        using var simulation =
+            new CombinedSimulation(seed, extended: extended, holders: holders, snapshots: snapshots, bulk: bulk);
         try
         {
             return simulation.Run();

@@ -13,7 +13,9 @@ public sealed class SlowLinksTests
     {
         var results = new SimResult[FixedSeeds];
         Background.For(FixedSeeds, i => results[i] = Run(1 + i));
-        Assert.Empty(FeatureSet.All.Except(results.Where(result => result.Tally[SlowLinks.QueuedName] > 0)
+        // Clients send no bulk requests over slow links.
+        Assert.Equal([Feature.BulkWrite], FeatureSet.All.Except(results
+            .Where(result => result.Tally[SlowLinks.QueuedName] > 0)
             .SelectMany(result => ((CombinedResult)result).Occurred.Members)));
     }
 

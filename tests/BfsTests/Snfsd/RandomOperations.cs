@@ -124,6 +124,9 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
         }));
     }
 
+    /// <summary>Two are bulk writes, which only version 8 takes.</summary>
+    private int WriteBytes() => Pick(1, 300, 5000, 61_440, 200_000, FileLimits.MaxBulkWriteBytes);
+
     private int Kind() => random.Below(34);
 
     private Reply Call(int kind) => kind switch
@@ -137,7 +140,7 @@ internal sealed class RandomOperations(SimRandom random, TestVolume calls)
         9 or 10 or 11 => calls.Rename(AnyDirectory(), Name(), AnyDirectory(), Name(), (RenameFlags)Pick(0, 0, 1, 2, 4),
             Held()),
         12 or 13 => calls.Link(AnyFile(), AnyDirectory(), Name()),
-        14 or 15 => calls.Write(AnyFile(), Offset(), Data(Pick(1, 300, 5000, 61_440)), (byte)random.Below(4)),
+        14 or 15 => calls.Write(AnyFile(), Offset(), Data(WriteBytes()), (byte)random.Below(4)),
         16 => calls.WriteParts(AnyFile(), Pick<byte>(0, 2), [.. Enumerable.Range(0, Pick(2, FileLimits.MaxParts))
             .Select(_ => (((ulong)random.Below(1 << 20) << Pick(12, 22)) + Block - 1, Data(2)))]),
         17 or 18 => calls.Allocate(AnyFile(), Offset(), Pick(1u, 5000u, 1u << 19, 1u << 19),

@@ -1,0 +1,24 @@
+namespace BfsSim.Mutants;
+
+/// <summary>What keeps bulk requests readable, unaltered and available.</summary>
+internal static class BulkMutants
+{
+    private const string Source = "protocol.md, Bulk requests";
+
+    public static Mutant[] All { get; } =
+    [
+        new("bulk-version", "no bulk request is accepted before all builds can read it", Source,
+            Engine("StateMachine/StateMachine"), "m.Replies.Version) >= ProtocolFeatures.BulkRequests",
+            "m.Replies.Version) >= 0"),
+        new("bulk-digest", "the data of a bulk request is checked against its digest", Source,
+            Engine("Clients/RequestRouter"), "request.DigestIsRight(_blocks, out request)",
+            "request.DigestIsRight(_blocks, out request) || request.IsBulk"),
+        new("bulk-resend", "replicas supply the bulk data that a client has withheld", Source,
+            Engine("Retransmission/BulkRetransmissions"), "core.NowMicros - last.Micros < wait", "wait >= 0")
+        {
+            Stops = true,
+        },
+    ];
+
+    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+}
