@@ -21,6 +21,7 @@ internal sealed class RequestSender
     private readonly ViewTracker _views;
     private readonly ReplicaChoice _choice;
     private readonly RequestTimeouts _timeouts;
+    private readonly PacedStream _paced;
 
     // Null where the network monitors no links.
     private readonly LinkSurvey? _links;
@@ -37,6 +38,7 @@ internal sealed class RequestSender
         _views = new ViewTracker(_config.N, _config.WeakQuorum);
         _choice = new ReplicaChoice(_config.N, _config.Quorum);
         _timeouts = new RequestTimeouts(_config, _clock, entropy);
+        _paced = new PacedStream(_config, _clock);
         if (links is not null)
         {
             (_gate, _transit) = (new RequestGate(links, _slots, _config), new TransitTimers(links, _config));
@@ -150,6 +152,7 @@ internal sealed class RequestSender
 
     public void OnCompleted(ClientSlot slot, in Digest digest)
     {
+        _paced.OnCompleted(slot);
         if (slot.Attempts == 0)
         {
             _timeouts.OnCompleted(slot);
@@ -286,11 +289,12 @@ internal sealed class RequestSender
         }
     }
 
-    /// <summary>Nothing is retransmitted while the request or its result is in transit.</summary>
+    /// <summary>Nothing is retransmitted while the request or its result is in transit, or held back.</summary>
     private bool TryPostpone(ClientSlot slot)
     {
         long extension = _transit?.ExtensionMicros(slot, _views.Primary,
             _timeouts.AfterDeliveryMicros(slot, toPreferred: slot.Asked != _choice.All), _clock.Micros) ?? 0;
+        extension = Math.Max(extension, _paced.ExtensionMicros(slot));
         if (extension > 0)
         {
             slot.DeadlineMicros = _clock.Micros + extension;

@@ -220,8 +220,14 @@ internal sealed class ReplicaStorage : IDisposable
     }
 
     /// <summary>
-    /// Backpressure: so much is unsaved that checkpoints wait for the save in progress. The replicas thus order no more
-    /// than their disks can absorb.
+    /// Backpressure: how much more may be ordered during the save in progress. Without one there is no limit, because
+    /// only further batches lead to the next.
+    /// </summary>
+    public long UnsavedRoomBytes() => _file.IsSaving ? _space.UnsavedRoomBytes : long.MaxValue;
+
+    /// <summary>
+    /// Pacing has not sufficed: so much is unsaved that checkpoints wait for the save in progress. The replicas thus
+    /// order no more than their disks can absorb.
     /// </summary>
     public bool MustWaitForSave() => _file.IsSaving && _space.NeedsBackpressure;
 

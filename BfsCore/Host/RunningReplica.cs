@@ -133,6 +133,7 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 {
                     CheckpointBecameStable = _storage.OnStable,
                     HoldsCheckpointsBack = _storage.MustWaitForSave,
+                    UnsavedRoomBytes = _storage.UnsavedRoomBytes,
                     StateTransferred = OnTransferred,
                     DamagedPageFound = OnDamagedPage,
                     StateDistrusted = _storage.OnDistrusted,

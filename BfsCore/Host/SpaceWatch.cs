@@ -14,10 +14,12 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
 
     private const long MinThresholdBytes = 2 << 20;
 
-    /// <summary>A save starts when 1/n of the free space is unsaved; backpressure starts at half of it.</summary>
+    /// <summary>A save starts when 1/n of the free space is unsaved; checkpoints wait at half of it.</summary>
     private const int UnsavedPart = 16;
+    private const int PacingFactor = 4;
     private const int BackpressureFactor = 8;
     private const int LongLogFactor = 4;
+    private const int LogPacingFactor = 6;
 
     /// <summary>
     /// Removed files take no memory, and larger saves punch fewer holes, so their bytes count only 1/n.
@@ -39,6 +41,10 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
 
     /// <summary>It is time to rotate the log.</summary>
     public bool IsLogLong => votes?.Bytes > LongLogFactor * SaveThresholdBytes;
+
+    /// <summary>How much more may be unsaved before paced requests wait for the save in progress.</summary>
+    public long UnsavedRoomBytes => Math.Min((PacingFactor * SaveThresholdBytes) - file.UnsavedBytes,
+        (LogPacingFactor * SaveThresholdBytes) - (votes?.Bytes ?? 0));
 
     /// <summary>So much is unsaved that checkpoints must wait for the save in progress.</summary>
     public bool NeedsBackpressure =>

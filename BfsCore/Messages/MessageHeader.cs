@@ -58,6 +58,9 @@ public enum MessageTag : ushort
 
     /// <summary>A client reports what it has seen replicas do wrong.</summary>
     Report = 27,
+
+    /// <summary>How many more bytes of paced requests the sender can take.</summary>
+    Credit = 28,
 }
 
 /// <summary>

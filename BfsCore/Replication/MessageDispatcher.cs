@@ -40,6 +40,7 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
             case MessageTag.Committed: parts.CatchUp.OnCommitted(message); break;
             case MessageTag.Batch: OnBatch(message); break;
             case MessageTag.OnDisk: parts.Sync.OnOnDisk(message); break;
+            case MessageTag.Credit: parts.Credits.OnCredit(message); break;
             case MessageTag.Checkpoint: OnCheckpoint(message); break;
             case MessageTag.Fetch: parts.FetchAnswers.OnFetch(message); break;
             case MessageTag.MetaData: parts.Transfers.OnMetaData(message); break;

@@ -189,6 +189,20 @@ public sealed class Replica : IServerEngine
         set => _core.Host.HoldsCheckpointsBack = value;
     }
 
+    /// <summary>How much more the host can leave unsaved; paced requests wait before it holds back.</summary>
+    internal Func<long> UnsavedRoomBytes
+    {
+        get => _core.Host.UnsavedRoomBytes;
+        set => _core.Host.UnsavedRoomBytes = value;
+    }
+
+    /// <summary>The scale of backpressure. Simulations lower it, to reach its limits with little data.</summary>
+    internal int CreditUnitBytes
+    {
+        get => _core.Host.CreditUnitBytes;
+        set => _core.Host.CreditUnitBytes = value;
+    }
+
     /// <summary>Whether the service can use a larger region; if not, no change of size is proposed.</summary>
     internal bool ServiceGrows
     {

@@ -34,6 +34,11 @@ internal sealed class ReplicaComponents
         var replies = new ReplySender(core, machine);
         Authenticator = new(core, pending, replies);
 
+        // Flow
+        var traffic = new PacedTraffic(config);
+        Credits = new(core, machine, traffic);
+        var pacer = new Pacer(core, traffic, Credits);
+
         // Ordering
         var time = new AgreedTime(core.Peers);
         var batches = new BatchReader(core, pending, Authenticator, oldBatches);
@@ -41,7 +46,7 @@ internal sealed class ReplicaComponents
         Bodies = new(core, machine);
         ICommitRule commitRule = Choose<ICommitRule>(new ThreePhases(core, machine), new TwoPhases(core, machine));
         Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies, commitRule);
-        Proposer = new(core, machine, pending, Authenticator, time, Agreement);
+        Proposer = new(core, machine, pending, Authenticator, time, Agreement, pacer);
         var reproposals = new Reproposals(core, machine, pending, Authenticator, sets, oldBatches, Proposer,
             commitRule);
         Decided = new(core, oldBatches, batches, Agreement);
@@ -57,6 +62,7 @@ internal sealed class ReplicaComponents
         var diskReports = new DiskReports(core, disk);
         Durable = new(core, machine, leases, replies, disk, Mark, diskReports);
         Sync = new(core, machine, disk, Mark, diskReports, Durable);
+        CreditSender = new(core, machine, traffic, Credits, new Writeback(core, machine, disk, traffic, ports.Log));
 
         // SystemOperations
         var systemRequests = new SystemRequests(core, pending, relay);
@@ -90,8 +96,9 @@ internal sealed class ReplicaComponents
         Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer, checkpointRule);
 
         // Execution
-        var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system);
-        Executor = new(core, pages, machine, retained, batches, disk, Mark, reads, requests, Checkpoints, Scrubber);
+        var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system, Credits);
+        Executor = new(core, pages, machine, retained, batches, disk, Mark, reads, requests, Checkpoints, Scrubber,
+            Credits);
         CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor,
             Choose<IClaimRule>(new MatchingClaims(core), new ClaimsOfView(core)));
 
@@ -118,7 +125,7 @@ internal sealed class ReplicaComponents
         NewViews = new(core, oldBatches, Decided, proofs, store, pendingStatus, start, entry, commitRule,
             Choose<INewViewRule>(core.Format.Signed ? new CertificatesRule() : new ClaimsRule(config.F),
                 new LatestLogRule()));
-        ViewTimer = new(core, machine, pending, Authenticator, relay, Proposer, CatchUp, store);
+        ViewTimer = new(core, machine, pending, Authenticator, relay, Proposer, CatchUp, store, Credits);
 
         // Recovery
         Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
@@ -144,7 +151,7 @@ internal sealed class ReplicaComponents
             new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender, bulk));
         PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, NewViews, sender);
         StatusTimer = new(core, machine, relay, Decided, Backlog, Schedule, Status, Transfers, OwnViewChange,
-            pendingStatus);
+            pendingStatus, Bodies);
     }
 
     // The components that inputs reach, or that the facade reports on.
@@ -156,6 +163,8 @@ internal sealed class ReplicaComponents
     public RequestRelay Relay { get; }
     public RequestAuthenticator Authenticator { get; }
     public RequestsAwaitingKeys AwaitingKeys { get; }
+    public Credits Credits { get; }
+    public CreditSender CreditSender { get; }
     public MissingBodies Bodies { get; }
     public Agreement Agreement { get; }
     public Proposer Proposer { get; }

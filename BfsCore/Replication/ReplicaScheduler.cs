@@ -18,6 +18,7 @@ internal sealed class ReplicaScheduler
             new(() => parts.Router.Submit(parts.Space.Tick()), () => parts.Space.DeadlineMicros),
             new(TickMembers, () => parts.MemberChanges.DeadlineMicros),
             new(() => parts.Router.Submit(parts.Versions.Tick()), () => parts.Versions.DeadlineMicros),
+            new(parts.CreditSender.Tick, () => parts.CreditSender.DeadlineMicros),
             new(parts.Proposer.Tick, () => parts.Proposer.DeadlineMicros, Polls: true),
             new(_core.Voter.Tick, () => _core.Voter.DeadlineMicros),
             new(parts.Durable.Tick, () => parts.Durable.DeadlineMicros),
@@ -104,6 +105,7 @@ internal sealed class ReplicaScheduler
     {
         _parts.MemberChanges.ScheduleFetch();
         _parts.Confirmation.FollowState();
+        _parts.CreditSender.Tick();
         LogSync sync = _parts.Sync;
         bool ended = false;
         for (bool began = true; began && !sync.ImageNeeded; began = sync.TryBegin())

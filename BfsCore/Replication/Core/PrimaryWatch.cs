@@ -70,6 +70,7 @@ public sealed class PrimaryWatch(int n)
     private long _enteredMicros;
     private long _windowStartMicros;
     private long _bytes;
+    private long _pacedBytes;
     private int _small;
     private int _requests;
 
@@ -104,6 +105,9 @@ public sealed class PrimaryWatch(int n)
         }
         CollectionsMarshal.GetValueRefOrAddDefault(_clients, client, out _).Requests++;
     }
+
+    /// <summary>Executed bytes for which the primary may wait for a slow backup: half of the rate is due.</summary>
+    internal void Paced(long bytes) => _pacedBytes += bytes;
 
     /// <summary>Records a complaint: a client multicast its request because the reply is overdue.</summary>
     public void Complained(int client, long nowMicros) => Complained(client, nowMicros, ComplaintMicros);
@@ -147,6 +151,7 @@ public sealed class PrimaryWatch(int n)
         bool counts = waiting && _requests >= WindowRequests && nowMicros - _enteredMicros >= GraceWindows * minLength;
         bool delayed = MostAreDelayed(length);
         long small = _small * 1_000_000L / length, bytes = _bytes * 1_000_000 / length;
+        long paced = _pacedBytes * 1_000_000 / length;
         StartWindow(nowMicros);
         long roundTripMicros = RoundTripMicros(_view.Primary(n));
         if (roundTripMicros > (2 * _roundTripMicros) + SlowerNetworkMicros)
@@ -164,7 +169,7 @@ public sealed class PrimaryWatch(int n)
         {
             return false;
         }
-        if (!delayed || 8 * RelativeThroughput(small, bytes) >= (othersLeft ? 5 : 4) * Scale)
+        if (!delayed || 8 * RelativeThroughput(small, bytes + paced) >= (othersLeft ? 5 : 4) * Scale)
         {
             (_slowPrimaries, _slowWindows) = (0, 0);
             return false;
@@ -193,7 +198,7 @@ public sealed class PrimaryWatch(int n)
     {
         _windowStartMicros = nowMicros;
         _clients.Clear();
-        (_bytes, _small, _requests) = (0, 0, 0);
+        (_bytes, _pacedBytes, _small, _requests) = (0, 0, 0, 0);
     }
 
     private bool MostAreDelayed(long windowMicros)

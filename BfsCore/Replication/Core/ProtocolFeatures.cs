@@ -12,6 +12,9 @@ internal static class ProtocolFeatures
     /// <summary>Replies carry a verifier, from which clients detect lost operations.</summary>
     public const int Verifiers = 8;
 
+    /// <summary>Replicas send CREDIT, by which the primary paces writers.</summary>
+    public const int Credits = 8;
+
     /// <summary>Dates and timeouts have agreed times of their own.</summary>
     public const int SeparateClocks = 8;
 

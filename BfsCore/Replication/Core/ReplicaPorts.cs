@@ -14,5 +14,7 @@ internal sealed class HostCallbacks
     public Action? StateDistrusted { get; set; }
     public Action<MemberChange>? MembersChanged { get; set; }
     public Func<bool> HoldsCheckpointsBack { get; set; } = () => false;
+    public Func<long> UnsavedRoomBytes { get; set; } = () => long.MaxValue;
+    public int CreditUnitBytes { get; set; } = FlowLimits.UnitBytes;
     public bool ServiceGrows { get; set; } = true;
 }

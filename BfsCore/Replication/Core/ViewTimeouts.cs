@@ -6,8 +6,9 @@ namespace BfsCore.Replication;
 /// <param name="FirstRequest">The arrival number of the request that the primary must order; zero if none.</param>
 /// <param name="AnotherHasLeft">Another replica is in a later view, not far ahead.</param>
 /// <param name="IsBehind">A correct replica has committed more than this one.</param>
+/// <param name="PausedUntilMicros">Until then the primary may hold the first request for backpressure.</param>
 internal readonly record struct ViewProgress(bool IsActive, bool IsPrimary, bool StateIsWhole, long BatchInFlight,
-    long FirstRequest, bool AnotherHasLeft, bool IsBehind);
+    long FirstRequest, bool AnotherHasLeft, bool IsBehind, long PausedUntilMicros);
 
 /// <summary>
 /// The view-change timers. They decide when to leave a view: progress has timed out (§2.3.5), the primary is slower
@@ -81,6 +82,9 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     /// <summary>When <see cref="Tick"/> is next due.</summary>
     public long DeadlineMicros => Math.Min(Math.Max(_deadlineMicros, _extendedUntilMicros), _followMicros);
 
+    /// <summary>When half a timeout is left for the first request; far in the future if there is none.</summary>
+    public long RequestHalfTimeMicros { get; private set; } = long.MaxValue;
+
     private long ConfiguredMicros => peers.Applied.ViewChangeTimeoutMillis * 1000L;
 
     /// <summary>
@@ -105,6 +109,9 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
 
     /// <summary>Records the execution of an ordered request.</summary>
     public void Executed(int client, int operationBytes) => _watch.Executed(operationBytes, client);
+
+    /// <inheritdoc cref="PrimaryWatch.Paced"/>
+    public void Paced(long bytes) => _watch.Paced(bytes);
 
     /// <summary>Records a client's complaint, and how long this replica saw its request wait for the primary.</summary>
     public void Complained(int client, long nowMicros, long waitedMicros) =>
@@ -189,7 +196,9 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
                 Restart(ref _batchWait, nowMicros);
                 Restart(ref _requestWait, nowMicros);
             }
-            _deadlineMicros = Math.Min(_batchWait.DeadlineMicros, _requestWait.DeadlineMicros);
+            long requestMicros = RequestDeadlineMicros(progress);
+            _deadlineMicros = Math.Min(_batchWait.DeadlineMicros, requestMicros);
+            RequestHalfTimeMicros = requestMicros - (TimeoutMicros / 2);
         }
         if (HasTimedOut(progress, nowMicros, firstIsProven))
         {
@@ -198,6 +207,14 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
         }
         return PrimaryIsTooSlow(progress, nowMicros) ? ViewChangeReason.SlowPrimary : ViewChangeReason.None;
     }
+
+    /// <summary>
+    /// A paced request may wait behind others while they keep executing. Bounded, so that the primary cannot starve it.
+    /// </summary>
+    private long RequestDeadlineMicros(in ViewProgress progress) => _requestWait.DeadlineMicros == long.MaxValue
+        ? long.MaxValue
+        : Math.Clamp(progress.PausedUntilMicros + TimeoutMicros, _requestWait.DeadlineMicros,
+            _requestWait.DeadlineMicros + (MaxTimeouts * ConfiguredMicros));
 
     private bool HasTimedOut(in ViewProgress progress, long nowMicros, Func<bool> firstIsProven)
     {

@@ -10,7 +10,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
     BatchReader batches, DiskProgress disk, DurabilityMark mark, ReadOnlyRequests reads, RequestExecutor requests,
-    CheckpointAgreement checkpoints, Scrubber scrubber)
+    CheckpointAgreement checkpoints, Scrubber scrubber, Credits credits)
 {
     /// <summary>Holds a learned or replayed batch: the message log is for what this replica voted for.</summary>
     private readonly LogEntry _learned = new(core.Format);
@@ -115,6 +115,7 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
         }
         entry.ExecutedMicros = core.NowMicros;
         core.Counters.BatchesExecuted++;
+        credits.OnExecuted(entry);
         core.Ports.Observer?.OnExecuted(core.Id, entry.View, entry.Seq, entry.Digest, tentative);
         if (core.Marks.IsCheckpoint(entry.Seq))
         {

@@ -4,7 +4,7 @@ namespace BfsCore.Replication;
 
 /// <summary>Executes one request of a batch, exactly once, and replies (§2.3.3).</summary>
 internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, LeaseTable leases,
-    PendingRequests pending, ReplySender replies, DurableReplies durable, SystemOperations system)
+    PendingRequests pending, ReplySender replies, DurableReplies durable, SystemOperations system, Credits credits)
 {
     public void Execute(LogEntry entry, int requester, in Request request, long timeNanos, bool tentative)
     {
@@ -62,13 +62,14 @@ internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, Le
 
     /// <summary>
     /// A retransmission counts against the primary if the request spent most of its time waiting for a proposal that
-    /// the window allowed.
+    /// the window and the credits allowed.
     /// </summary>
     private void NoteComplaint(LogEntry entry, StoredRequest request)
     {
         long windowOpenMicros = core.Log.Find(entry.Seq - core.Settings.WindowSize)?.ExecutedMicros ?? 0;
         long waited = entry.PrePreparedMicros - Math.Max(request.ArrivedMicros, windowOpenMicros);
-        if (waited > 2 * (core.NowMicros - entry.PrePreparedMicros))
+        if (waited > 2 * (core.NowMicros - entry.PrePreparedMicros)
+            && !(PacedTraffic.IsPaced(request) && credits.WasQuorumShort))
         {
             core.Timeouts.Complained(request.ClientIndex, core.NowMicros, waited);
         }

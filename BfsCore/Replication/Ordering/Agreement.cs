@@ -99,6 +99,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         {
             if (FindIncomplete(seq) is { } entry && TrySupply(entry, request, requester, authentic))
             {
+                bodies.NoteSupplied(seq, request);
                 PrepareIfAuthentic(entry);
             }
         }

@@ -1,3 +1,5 @@
+using BfsCore.Messages;
+
 namespace BfsCore.Replication;
 
 /// <summary>
@@ -15,7 +17,25 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
     private const long LongWaitMicros = 64_000;
     private const int LongWaitPartOfLog = 8;
 
+    /// <summary>
+    /// While missing paced requests keep arriving, those of later batches are queued behind them. One of an earlier
+    /// batch may be in another client's queue, and gets this long.
+    /// </summary>
+    private const long OvertakenWaitMicros = 500_000;
+    private const int OvertakenPartOfLog = 4;
+
+    /// <summary>The longest gap between requests that keep arriving.</summary>
+    private const long ArrivalGapMicros = 250_000;
+
+    private SeqNum _lastSupplied;
+    private long _arrivingUntilMicros;
+
     public long DeadlineMicros { get; private set; } = long.MaxValue;
+
+    /// <summary>The next batch to execute lacks a request that is probably queued for this replica.</summary>
+    public bool IsNextOnItsWay =>
+        core.EntryInView(machine.LastExecuted.Next) is { HasPrePrepare: true, Complete: false } entry
+        && IsPreparedByOthers(entry) && IsQueuedBehindOthers(entry);
 
     public void Watch(LogEntry entry)
     {
@@ -23,6 +43,15 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
         {
             entry.MissingSinceMicros = core.NowMicros;
             DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + WaitMicros);
+        }
+    }
+
+    /// <summary>A request has arrived that a batch lacked.</summary>
+    public void NoteSupplied(SeqNum seq, in Request request)
+    {
+        if (request.OperationBytes >= FlowLimits.PacedBytes)
+        {
+            (_lastSupplied, _arrivingUntilMicros) = (seq, core.NowMicros + ArrivalGapMicros);
         }
     }
 
@@ -58,8 +87,16 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
         && core.NowMicros < entry.MissingSinceMicros + (core.Settings.ViewChangeTimeoutMillis * 1000L);
 
     /// <summary>The batch prepares without this replica, whose path from the client is slower.</summary>
-    private bool OthersProceed(LogEntry entry) =>
-        entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary) >= core.Quorums.Prepares(entry.Anew)
-        && core.NowMicros < entry.MissingSinceMicros + LongWaitMicros
-        && core.Log.Find(entry.Seq + (core.Config.LogSize / LongWaitPartOfLog)) is not { HasPrePrepare: true };
+    private bool OthersProceed(LogEntry entry) => IsPreparedByOthers(entry)
+        && (IsRecent(entry, LongWaitMicros, LongWaitPartOfLog) || IsQueuedBehindOthers(entry));
+
+    private bool IsPreparedByOthers(LogEntry entry) =>
+        entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary) >= core.Quorums.Prepares(entry.Anew);
+
+    private bool IsQueuedBehindOthers(LogEntry entry) => core.NowMicros < _arrivingUntilMicros
+        && (entry.Seq >= _lastSupplied || IsRecent(entry, OvertakenWaitMicros, OvertakenPartOfLog));
+
+    private bool IsRecent(LogEntry entry, long waitMicros, int partOfLog) =>
+        core.NowMicros < entry.MissingSinceMicros + waitMicros
+        && core.Log.Find(entry.Seq + (core.Config.LogSize / partOfLog)) is not { HasPrePrepare: true };
 }

@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 
 /// <summary>The primary's side of ordering: puts waiting requests into batches and proposes them (§5.1.4).</summary>
 internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRequests pending,
-    RequestAuthenticator authenticator, AgreedTime time, Agreement agreement)
+    RequestAuthenticator authenticator, AgreedTime time, Agreement agreement, Pacer pacer)
 {
     /// <summary>A batch with a bulk request stays below what backups vote for.</summary>
     private const int MaxBatchBytes = BulkLimits.MaxMessageBytes - (128 * 1024);
@@ -123,7 +123,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         }
     }
 
-    /// <summary>A delayed request waits a little longer for others to join its batch.</summary>
+    /// <summary>A delayed request waits a little longer for others to join its batch, a paced one for credit.</summary>
     private bool HasOrderable(RequestQueue queue)
     {
         for (StoredRequest? request = queue.FirstUnordered; request is not null; request = request.Next)
@@ -133,6 +133,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
                 continue;
             }
             long due = request.OrderableMicros == 0 ? 0 : request.OrderableMicros + MissingBodies.WaitMicros;
+            due = due <= core.NowMicros && PacedTraffic.IsPaced(request) ? pacer.NextDueMicros() : due;
             if (due <= core.NowMicros)
             {
                 return true;
@@ -196,7 +197,8 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         {
             next = request.Next;
             if (request.Ordered || _itemsOfClient[request.ClientIndex] >= maxOfClient
-                || request.OrderableMicros > core.NowMicros)
+                || request.OrderableMicros > core.NowMicros
+                || (PacedTraffic.IsPaced(request) && pacer.NextDueMicros() > core.NowMicros))
             {
                 continue;
             }
@@ -256,6 +258,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         entry.SetPrePrepare(size, digest, timeNanos);
         (entry.Anew, entry.PrePrepared) = (flags == PrePrepareFlags.Anew, true);
         core.Outbox.Authenticate(message[..size], PrePrepare.HeaderBytes);
+        pacer.OnProposed(entry);
         agreement.CastFirstVote(Ballot.Proposal, entry);
         agreement.Advance(entry);
     }

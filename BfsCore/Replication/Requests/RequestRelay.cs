@@ -8,16 +8,15 @@ internal sealed class RequestRelay(ReplicaCore core, PendingRequests pending)
     /// <summary>Between two relays of one request: replicas in different views would send it back and forth.</summary>
     private const long IntervalMicros = 10_000;
 
+    private byte[]? _pacedMessage;
+    private long _pacedArrival;
+    private long _pacedMicros = long.MaxValue;
+
     /// <summary>
-    /// The primary usually has a bulk request or is about to, so one is relayed only when the primary has been held to
-    /// it for this part of the shortest timeout, and again after each timeout.
+    /// The primary usually has a paced request, and may be holding it. So one is relayed only when half a timeout is
+    /// left for it, and again after each timeout.
     /// </summary>
-    private const int BulkWaitPart = 4;
-
-    private byte[]? _bulkMessage;
-    private long _bulkArrival;
-
-    public long DeadlineMicros { get; private set; } = long.MaxValue;
+    public long DeadlineMicros => Math.Max(_pacedMicros, core.Timeouts.RequestHalfTimeMicros);
 
     private long ShortestTimeoutMicros => core.Settings.ViewChangeTimeoutMillis * 1000L / 4;
 
@@ -28,7 +27,7 @@ internal sealed class RequestRelay(ReplicaCore core, PendingRequests pending)
     public void Offer(in Request request, StoredRequest stored, bool retransmitted)
     {
         if ((retransmitted || request.OperationBytes <= core.Config.InlineThresholdBytes) && !core.View.IsPrimary
-            && !request.IsBulk && core.NowMicros - stored.RelayedMicros >= IntervalMicros)
+            && !PacedTraffic.IsPaced(stored) && core.NowMicros - stored.RelayedMicros >= IntervalMicros)
         {
             stored.RelayedMicros = core.NowMicros;
             Send(request.Message);
@@ -38,29 +37,31 @@ internal sealed class RequestRelay(ReplicaCore core, PendingRequests pending)
     /// <summary>Relays the request that the primary is held to.</summary>
     public void SendFirst()
     {
-        if (core.View.IsActive && !core.View.IsPrimary && pending.FirstSigned is { IsBulk: false } first)
+        if (core.View.IsActive && !core.View.IsPrimary && pending.FirstSigned is { } first
+            && !PacedTraffic.IsPaced(first))
         {
             Send(first.Message);
         }
     }
 
-    /// <summary>The same for a bulk request.</summary>
+    /// <summary>The same for a paced request.</summary>
     public void Tick()
     {
-        if (!core.View.IsActive || core.View.IsPrimary || pending.FirstSigned is not { IsBulk: true } first)
+        if (!core.View.IsActive || core.View.IsPrimary || pending.FirstSigned is not { } first
+            || !PacedTraffic.IsPaced(first))
         {
-            (_bulkArrival, DeadlineMicros) = (0, long.MaxValue);
+            (_pacedArrival, _pacedMicros) = (0, long.MaxValue);
         }
-        else if (first.Arrival != _bulkArrival)
+        else if (first.Arrival != _pacedArrival)
         {
-            (_bulkArrival, DeadlineMicros) = (first.Arrival, core.NowMicros + (ShortestTimeoutMicros / BulkWaitPart));
+            (_pacedArrival, _pacedMicros) = (first.Arrival, core.NowMicros);
         }
         else if (core.NowMicros >= DeadlineMicros)
         {
-            DeadlineMicros = core.NowMicros + ShortestTimeoutMicros;
+            _pacedMicros = core.NowMicros + ShortestTimeoutMicros;
             if (!IsProposed(first))
             {
-                Send(first.Message, _bulkMessage ??= new byte[BulkLimits.MaxMessageBytes]);
+                Send(first.Message, _pacedMessage ??= new byte[BulkLimits.MaxMessageBytes]);
             }
         }
     }

@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class StatusTimer(ReplicaCore core, StateMachine machine, RequestRelay relay, DecidedBatches decided,
     Backlog backlog, StatusSchedule schedule, StatusSender status, StateTransfers transfers,
-    OwnViewChange ownViewChange, ViewChangeStatus viewChangeStatus)
+    OwnViewChange ownViewChange, ViewChangeStatus viewChangeStatus, MissingBodies bodies)
 {
     /// <summary>An idle replica still sends its status this often, in case it has missed something.</summary>
     private const long IdleStatusMicros = 1_000_000;
@@ -23,7 +23,12 @@ internal sealed class StatusTimer(ReplicaCore core, StateMachine machine, Reques
         bool progress = machine.LastCommitted > _atLastCheck.Committed || core.Marks.Stable > _atLastCheck.Stable;
         _atLastCheck = (machine.LastCommitted, core.Marks.Stable);
         bool idle = false;
-        if (progress)
+        if (core.View.IsActive && machine.IsWhole && bodies.IsNextOnItsWay)
+        {
+            // A status would make every replica send the batches that are in this one's queue already.
+            schedule.NoteProgress();
+        }
+        else if (progress)
         {
             schedule.NoteProgress();
             SendStatusIf(status.IsCatchingUp);

@@ -4,7 +4,8 @@ namespace BfsCore.Replication;
 /// Where a view change starts: tells <see cref="ViewTimeouts"/> what is overdue, and acts on its verdict.
 /// </summary>
 internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, PendingRequests pending,
-    RequestAuthenticator authenticator, RequestRelay relay, Proposer proposer, CatchUp catchUp, ViewChangeStore store)
+    RequestAuthenticator authenticator, RequestRelay relay, Proposer proposer, CatchUp catchUp, ViewChangeStore store,
+    Credits credits)
 {
     private readonly Func<bool> _firstIsProven = () => authenticator.IsProven(pending.FirstSigned!);
 
@@ -20,7 +21,7 @@ internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, PendingR
         }
         var progress = new ViewProgress(core.View.IsActive, core.View.IsPrimary, machine.IsWhole, BatchInFlight(),
             IsLogFull ? 0 : pending.FirstSigned?.Arrival ?? 0, store.FurthestNearby > core.View.Current,
-            catchUp.IsBehind);
+            catchUp.IsBehind, PausedUntilMicros());
         ViewChangeReason reason = core.Timeouts.Tick(progress, core.NowMicros, _firstIsProven, out bool anotherFirst);
         if (anotherFirst)
         {
@@ -32,6 +33,9 @@ internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, PendingR
                 reason == ViewChangeReason.AnotherLeft ? store.ViewBehindLeavers() : core.View.Current.Next, reason);
         }
     }
+
+    private long PausedUntilMicros() => pending.FirstSigned is { } first && PacedTraffic.IsPaced(first)
+        ? credits.ExecutedMicros + FlowLimits.MaxPauseMicros(core.Settings.ViewChangeTimeoutMillis) : long.MinValue;
 
     /// <summary>
     /// The number that must commit next; zero if there is none. A primary times its own batches too: when it has lost

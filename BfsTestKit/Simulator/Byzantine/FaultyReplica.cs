@@ -84,6 +84,7 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
         MessageTag.PrePrepare => PrePrepare.HeaderBytes,
         MessageTag.Prepare or MessageTag.Commit or MessageTag.Committed => Vote.HeaderBytes,
         MessageTag.Checkpoint => Checkpoint.HeaderBytes,
+        MessageTag.Credit => Credit.HeaderBytes,
         MessageTag.ViewChange => ViewChange.HeaderBytes,
         MessageTag.ViewChangeAck => ViewChangeAck.HeaderBytes,
         MessageTag.NewView => NewView.HeaderBytes,

@@ -23,6 +23,10 @@ internal sealed record SimOptions
     /// True in three clusters of four. Derived instead of drawn, so that existing seeds keep their options.
     /// </summary>
     public bool PreferredQuorums => Operations % 4 != 0;
+
+    /// <summary>So small in two clusters of three that a few large values exhaust the credit. Derived too.</summary>
+    public int CreditUnitBytes => Operations % 3 == 0 ? FlowLimits.UnitBytes : 4096;
+
     public required bool PiggybackCommits { get; init; }
 
     /// <summary>Operations of all clients together.</summary>

@@ -304,6 +304,8 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         {
             CheckpointBecameStable = OnStable,
             HoldsCheckpointsBack = storage.MustWaitForSave,
+            UnsavedRoomBytes = storage.UnsavedRoomBytes,
+            CreditUnitBytes = _options.CreditUnitBytes,
             StateDistrusted = storage.OnDistrusted,
             MembersChanged = Disk.KeepMember,
             DamagedPageFound = page =>

@@ -38,6 +38,7 @@ internal readonly record struct MessageShape(int View, int Seq, int Sender, int 
         MessageTag.PrePrepare => new(8, 16, 66, 24, 64, 1, PrePrepare.HeaderBytes, -1, Proof.Replicas),
         MessageTag.Prepare or MessageTag.Commit => new(8, 16, 56, -1, -1, 0, Vote.HeaderBytes, -1, Proof.Replicas),
         MessageTag.Checkpoint => new(-1, 8, 48, -1, -1, 0, Checkpoint.HeaderBytes, -1, Proof.Replicas),
+        MessageTag.Credit => new(-1, 8, 28, 16, 24, 2, Credit.HeaderBytes, -1, Proof.Replicas),
         MessageTag.ViewChange => new(8, 16, 24, -1, 26, 3, ViewChange.HeaderBytes, 32, Proof.Replicas),
         MessageTag.ViewChangeAck => new(8, -1, 16, -1, 18, 1, ViewChangeAck.HeaderBytes, -1, Proof.Replicas),
         MessageTag.NewView => new(8, 16, 56, -1, 58, 2, NewView.HeaderBytes, 64, Proof.Replicas),

@@ -31,6 +31,7 @@ internal static class Parsers
             }
         }
         sum += Vote.TryParse(m, MessageTag.Prepare, config.Format, out Vote vote) ? vote.Authenticator.Length : 0;
+        sum += Credit.TryParse(m, config.Format, out Credit credit) ? credit.Authenticator.Length : 0;
         sum += Checkpoint.TryParse(m, config.Format, out Checkpoint checkpoint) ? checkpoint.Authenticator.Length : 0;
         sum += StatusActive.TryParse(m, config.LogSize, config.Format, out StatusActive status)
             ? Walk(status, config) : 0;

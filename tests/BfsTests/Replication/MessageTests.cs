@@ -177,6 +177,9 @@ public sealed class MessageTests
             "a47417f7eadafeb1" },
         { "checkpoint", Written(Checkpoint.SizeFor(MessageFormat.Macs(N)), b =>
             Checkpoint.Write(b, MessageFormat.Macs(N), new SeqNum(128), D, new ReplicaId(1))), "b44695534810144a" },
+        { "credit", Written(Credit.SizeFor(MessageFormat.Macs(N)), b =>
+            Credit.Write(b, MessageFormat.Macs(N), new SeqNum(128), 7, 1 << 20, new ReplicaId(1))),
+            "53bbfa65ef8162a3" },
         { "status", NewStatus(), "97c6651a5f56d05f" },
         { "new-key", Written(NewKey.SizeFor(N), b => NewKey.WriteHeader(b, N, 1024, 12, 11, new byte[65])),
             "2fb18f0195ad2e43" },
@@ -220,7 +223,7 @@ public sealed class MessageTests
             "Request=1 Reply=2 PrePrepare=3 Prepare=4 Commit=5 Checkpoint=6 ViewChange=7 ViewChangeAck=8 NewView=9 "
             + "NewKey=10 StatusActive=11 StatusPending=12 Fetch=13 MetaData=14 Data=15 QueryStable=16 ReplyStable=17 "
             + "KeyRequest=18 Batch=19 Committed=20 Relay=21 Lease=22 Grant=23 OnDisk=24 Member=25 "
-            + "MemberQuery=26 Report=27",
+            + "MemberQuery=26 Report=27 Credit=28",
             string.Join(' ', Enum.GetValues<MessageTag>().Select(t => $"{t}={(int)t}")));
     }
 
@@ -472,6 +475,11 @@ public sealed class MessageTests
         {
             any = true;
             Assert.Equal(8 * N, checkpoint.Authenticator.Length);
+        }
+        if (Credit.TryParse(message, MessageFormat.Macs(N), out Credit credit))
+        {
+            any = true;
+            Assert.Equal(8 * N, credit.Authenticator.Length);
         }
         if (StatusActive.TryParse(message, 256, MessageFormat.Macs(N), out StatusActive status))
         {

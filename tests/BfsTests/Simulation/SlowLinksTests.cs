@@ -17,6 +17,7 @@ public sealed class SlowLinksTests
         Assert.Equal([Feature.BulkWrite], FeatureSet.All.Except(results
             .Where(result => result.Tally[SlowLinks.QueuedName] > 0)
             .SelectMany(result => ((CombinedResult)result).Occurred.Members)));
+        Assert.Contains(results, result => result.Tally["lies of CreditLiar"] > 0);
     }
 
     [Fact]

@@ -1,0 +1,86 @@
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Decides when the primary may order the next paced request (docs/protocol.md, "Backpressure"). It waits while a
+/// quorum lacks credit. It also waits for other replicas, which may lie, but only for as long as it has not waited:
+/// the time in which paced requests flow is saved up as an allowance, which such waits spend.
+/// </summary>
+internal sealed class Pacer(ReplicaCore core, PacedTraffic traffic, Credits credits)
+{
+    private const long MaxAllowanceMicros = Credits.ExpiryMicros;
+
+    /// <summary>The most that one unit adds to the allowance. In a longer gap the clients were idle.</summary>
+    private const long MaxSavedMicros = 125_000;
+
+    /// <summary>
+    /// So many units flow after the allowance has run out. Shorter waits would not help a slow replica, because the
+    /// clients' requests in flight would bridge them.
+    /// </summary>
+    private const int RunUnits = 16;
+
+    // The last batch of paced requests.
+    private long _lastMicros = long.MinValue / 2;
+    private long _lastBytes;
+
+    private long _allowanceMicros;
+
+    /// <summary>A replica was overdrawn, and not all have credit again.</summary>
+    private bool _awaitsAll;
+
+    /// <summary>Up to this total, only a quorum is waited for.</summary>
+    private long _runsThrough;
+
+    // The wait that is not yet charged to the allowance, and what was charged since the last batch.
+    private (long From, long Until) _waitMicros;
+    private long _chargedMicros;
+
+    private long Unit => core.Host.CreditUnitBytes;
+
+    /// <summary>When the next paced request may be ordered. Call only while one is waiting.</summary>
+    public long NextDueMicros()
+    {
+        ChargeWait();
+        // Clients and backups take a longer pause for a failure.
+        long pause = FlowLimits.MaxPauseMicros(core.Settings.ViewChangeTimeoutMillis);
+        long latest = _lastMicros + ShareOf(pause, Math.Min(_lastBytes, Unit));
+        if (credits.IsQuorumShort)
+        {
+            return latest;
+        }
+        _awaitsAll = _awaitsAll ? credits.IsAnyShort : traffic.Total >= _runsThrough && credits.IsAnyOverdrawn;
+        if (_awaitsAll && _allowanceMicros <= 0)
+        {
+            (_awaitsAll, _runsThrough) = (false, traffic.Total + (RunUnits * Unit));
+        }
+        if (!_awaitsAll)
+        {
+            return 0;
+        }
+        _waitMicros = (core.NowMicros, Math.Min(latest, core.NowMicros + _allowanceMicros));
+        return _waitMicros.Until;
+    }
+
+    public void OnProposed(LogEntry entry)
+    {
+        long bytes = PacedTraffic.BytesOf(entry);
+        traffic.Add(entry.Seq, bytes);
+        if (bytes == 0)
+        {
+            return;
+        }
+        ChargeWait();
+        long flowed = Math.Min(core.NowMicros - _lastMicros - _chargedMicros, ShareOf(MaxSavedMicros, bytes));
+        _allowanceMicros = Math.Min(_allowanceMicros + flowed, MaxAllowanceMicros);
+        (_lastMicros, _lastBytes, _chargedMicros) = (core.NowMicros, bytes, 0);
+    }
+
+    private long ShareOf(long unitMicros, long bytes) => unitMicros * bytes / Unit;
+
+    private void ChargeWait()
+    {
+        long waited = Math.Max(0, Math.Min(core.NowMicros, _waitMicros.Until) - _waitMicros.From);
+        _allowanceMicros -= waited;
+        _chargedMicros += waited;
+        _waitMicros = default;
+    }
+}

@@ -1,0 +1,59 @@
+using BfsCore;
+using BfsCore.Hosting.Replicas;
+using BfsCore.Hosting.Storage;
+using BfsCore.State;
+using BfsTests.Replication;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace BfsTests.Hosting.Files;
+
+/// <summary>During a save, writers are paced long before checkpoints are held back, which stops everybody.</summary>
+public sealed class UnsavedRoomTests
+{
+    private const int SaveAfterBytes = 16 * PagedState.PageBytes;
+
+    [Theory]
+    [InlineData(false, 4)]
+    [InlineData(true, 6)]
+    public void Credit_ends_before_checkpoints_wait_for_a_save(bool logGrows, int thresholds)
+    {
+        using var directory = new TempDirectory();
+        using var cluster = new InMemoryCluster(config => config with { Durability = Durability.Memory });
+        var host = new StorageHost(SystemStorage.Instance, directory.Path, () => 1L << 40, SaveAfterBytes);
+        // Nothing that is posted runs, so a save never ends.
+        using var storage = new ReplicaStorage(host, cluster.Config, recovers: false, NullLogger.Instance, _ => { });
+        long dirty = 0, logged = 0;
+        while (dirty <= SaveAfterBytes)
+        {
+            Modify();
+        }
+        Assert.Equal(long.MaxValue, storage.UnsavedRoomBytes());
+        storage.OnSecond(executed: 1);
+        Assert.InRange(storage.UnsavedRoomBytes(), 1, 4 * SaveAfterBytes);
+
+        Action write = logGrows ? Log : Modify;
+        while (storage.UnsavedRoomBytes() > 0 && !storage.MustWaitForSave())
+        {
+            write();
+        }
+        Assert.Equal(thresholds, (Math.Max(dirty, logged) + PagedState.PageBytes) / SaveAfterBytes);
+        while (!storage.MustWaitForSave())
+        {
+            write();
+        }
+        Assert.Equal(8, (Math.Max(dirty, logged) + PagedState.PageBytes) / SaveAfterBytes);
+
+        void Modify()
+        {
+            storage.Pages.Window(0, storage.Pages.SizeBytes).Modify(dirty, 1)[0] = 1;
+            dirty += PagedState.PageBytes;
+        }
+
+        void Log()
+        {
+            storage.Votes!.Reserve(PagedState.PageBytes).Fill(1);
+            storage.Votes.Append();
+            logged = storage.Votes.Bytes;
+        }
+    }
+}
