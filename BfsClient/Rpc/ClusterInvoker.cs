@@ -46,7 +46,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         _client.Start(loop.Now);
         loop.AddReader(transport.Descriptor, () => transport.Receive(this));
         loop.AddClient(this);
-        transport.Join(loop);
+        transport.Join(loop, this);
         new KeyWatch(loop, _client, OnSuperseded).Start();
     }
 
@@ -168,6 +168,7 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     {
         _loop.RemoveClient(this);
         _loop.RemoveReader(_transport.Descriptor);
+        _transport.Streams?.Dispose();
     }
 
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>

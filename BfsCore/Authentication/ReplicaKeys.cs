@@ -105,6 +105,7 @@ public sealed class ReplicaKeys
             if (_fromClient[client] is not null && _clientKeyMicros[client] < micros)
             {
                 (_fromClient[client], _toClient[client], _forgotten[client]) = (null, null, true);
+                _network.ForgetSecrets(_config.Clients[client].Id.Value);
             }
         }
     }
@@ -275,6 +276,7 @@ public sealed class ReplicaKeys
         int index = PrincipalIndex(principal);
         _lastCounter[index] = 0;
         _store.SaveCounter(principal, 0);
+        _network.ForgetSecrets(principal);
         if (index < _config.N)
         {
             _toReplica[index] = _fromReplica[index] = null;

@@ -132,7 +132,7 @@ internal sealed class ClientLoop : IClientHandler, IMessageHandler, ILoopClient,
             _loop.AddReader(_transport.Descriptor, () => _transport.Receive(this));
             _client.Start(_loop.Now);
             _loop.AddClient(this);
-            _transport.Join(_loop);
+            _transport.Join(_loop, this);
             _loop.Run();
         }
         catch (Exception e)

@@ -60,6 +60,8 @@ internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogg
     public void UseSecret(int self, int peer, bool chosenHere, ulong counter, ReadOnlySpan<byte> secret) =>
         network.UseSecret(self, peer, chosenHere, counter, secret);
 
+    public void ForgetSecrets(int peer) => network.ForgetSecrets(peer);
+
     public long RoundTripMicros(ReplicaId replica) => network.RoundTripMicros(replica);
 
     public void Move(ReplicaId replica, string host, int port) => network.Move(replica, host, port);

@@ -24,7 +24,7 @@ internal readonly record struct ReplicaStart(bool Recovers, bool VotesAnyway, bo
 /// engine never sees.
 /// </summary>
 [SupportedOSPlatform("linux")]
-internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDisposable
+internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClient, IDisposable
 {
     /// <summary>"1" lets anybody who reaches the port cut links and make the replica lie. For tests only.</summary>
     public const string TestFaultsVariable = "BFS_TEST_FAULTS";
@@ -246,7 +246,11 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
         }
         _channel?.Attach(_loop, OnControl);
         _loop.AddClient(this);
-        _transport.Join(_loop);
+        _transport.Join(_loop, this);
+        if (_transport.Streams?.Problem is { } problem)
+        {
+            _logger.LogWarning("large messages go over UDP, which is slower: {Problem}", problem);
+        }
         _loop.AddTimer(Second, OnSecond);
         _engine.Start(_loop.Now);
         AnnounceFirstVersion(times: 30);
@@ -285,7 +289,9 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
     /// <summary>Ends <see cref="Run"/>. Thread-safe.</summary>
     public void Stop() => _loop.Stop();
 
-    public void Receive(ReadOnlySpan<byte> message, SourceAddress source)
+    public void Receive(ReadOnlySpan<byte> message, SourceAddress source) => Receive(message, source, blocks: default);
+
+    public void Receive(ReadOnlySpan<byte> message, SourceAddress source, ReadOnlySpan<Digest> blocks)
     {
         if (MonitorProtocol.IsMonitor(message))
         {
@@ -300,7 +306,14 @@ internal sealed partial class RunningReplica : IMessageHandler, ILoopClient, IDi
                 break;
             }
         }
-        _engine.Step(message, source);
+        if (_replica is null)
+        {
+            _engine.Step(message, source);
+        }
+        else
+        {
+            _replica.StepHashed(message, source, blocks);
+        }
     }
 
     public void Tick(Instant now)

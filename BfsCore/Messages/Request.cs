@@ -71,7 +71,7 @@ public readonly ref struct Request
     public Digest Digest => MessageHeader.Digest(Message, DigestAt);
     public ClientId Client => new((int)U32(Message, 48));
     public int Slot => SlotOf(Message);
-    public RequestKind Kind => (RequestKind)U16(Message, 54);
+    public RequestKind Kind => KindOf(Message);
     public bool ReadOnly => Kind == RequestKind.ReadOnly;
     public bool Durable => Kind == RequestKind.Durable;
     public ulong Session => U64(Message, 56);
@@ -91,6 +91,8 @@ public readonly ref struct Request
     internal bool IsBulk => BulkLimits.IsBulk(OperationBytes);
 
     internal static int SlotOf(ReadOnlySpan<byte> request) => U16(request, 52);
+
+    internal static RequestKind KindOf(ReadOnlySpan<byte> request) => (RequestKind)U16(request, 54);
 
     /// <summary>Size without a signature.</summary>
     public static int SizeFor(int operationBytes, MessageFormat format) =>
@@ -197,7 +199,7 @@ public readonly ref struct Request
     }
 
     /// <summary>Hashes the blocks of a REQUEST, on any thread. Any bytes are allowed.</summary>
-    /// <param name="room">For <see cref="MaxBlocks"/> digests.</param>
+    /// <param name="room">For a digest of each block; <see cref="MaxBlocks"/> always suffice.</param>
     /// <returns>How many blocks it has; zero if it is another message.</returns>
     internal static int HashBlocks(ReadOnlySpan<byte> message, MessageFormat format, Span<Digest> room)
     {

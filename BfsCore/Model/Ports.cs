@@ -37,6 +37,12 @@ public interface INetwork
         // The simulator and loopback need no encryption.
     }
 
+    /// <summary>A principal's session keys have been revoked or have expired.</summary>
+    void ForgetSecrets(int peer)
+    {
+        // See UseSecret.
+    }
+
     /// <summary>The round-trip time to a replica; 0 if it is unknown or negligible.</summary>
     long RoundTripMicros(ReplicaId replica) => 0;
 

@@ -56,6 +56,7 @@ public sealed class EventLoop : IDisposable
     private bool _admitsVisitors;
     private long _waitsUntil;
     private bool _hadInput;
+    private bool _isDisposed;
     private long _busySince;
     private volatile bool _stopped;
 
@@ -114,9 +115,13 @@ public sealed class EventLoop : IDisposable
     {
         lock (_lock)
         {
-            _posted.Add(action);
+            // After Dispose, the descriptor that wakes the loop may be another file's.
+            if (!_isDisposed)
+            {
+                _posted.Add(action);
+                _waits.Wake();
+            }
         }
-        _waits.Wake();
     }
 
     /// <summary>Ends <see cref="Run"/> after the present wake-up; from any thread.</summary>
@@ -308,5 +313,12 @@ public sealed class EventLoop : IDisposable
         _running.Clear();
     }
 
-    public void Dispose() => _waits.Dispose();
+    public void Dispose()
+    {
+        lock (_lock)
+        {
+            _isDisposed = true;
+        }
+        _waits.Dispose();
+    }
 }

@@ -88,7 +88,7 @@ internal sealed class Channels : IDisposable
     /// <param name="self">The owner of these channels.</param>
     public void Bind(int self, int principal, SocketAddress? address, SourceAddress source)
     {
-        ref Peer? peer = ref _peers[PlaceOf(principal)];
+        ref Peer? peer = ref _peers[_config.PlaceOf(principal)];
         if (peer is null || IsClient(principal))
         {
             peer ??= new Peer(
@@ -121,7 +121,7 @@ internal sealed class Channels : IDisposable
 
     /// <summary>After <see cref="Bind"/>; as <see cref="INetwork.UseSecret"/>.</summary>
     public void UseSecret(int principal, bool chosenHere, ulong counter, ReadOnlySpan<byte> secret) =>
-        _peers[PlaceOf(principal)]!.Channel.UseSecret(chosenHere, counter, secret, WaitSet.ClockMicros);
+        _peers[_config.PlaceOf(principal)]!.Channel.UseSecret(chosenHere, counter, secret, WaitSet.ClockMicros);
 
     /// <summary>Notes a message for all replicas: a NEW-KEY is retransmitted to those that may lack it.</summary>
     public void Announce(ReadOnlySpan<byte> message)
@@ -140,15 +140,15 @@ internal sealed class Channels : IDisposable
     {
         if (_envelope is not null && MemberEnvelope.Carries(message))
         {
-            SendMembership(_peers[PlaceOf(principal)], message);
+            SendMembership(_peers[_config.PlaceOf(principal)], message);
             return true;
         }
-        if (_peers[PlaceOf(principal)] is { IsLegacy: true })
+        if (_peers[_config.PlaceOf(principal)] is { IsLegacy: true })
         {
             return false;
         }
         bool brings = BringsKeys(TagOf(message));
-        if (_peers[PlaceOf(principal)] is { } peer && (!brings || peer.Channel.IsEstablished))
+        if (_peers[_config.PlaceOf(principal)] is { } peer && (!brings || peer.Channel.IsEstablished))
         {
             peer.Channel.Send(message, WaitSet.ClockMicros);
         }
@@ -201,7 +201,7 @@ internal sealed class Channels : IDisposable
     private static bool BringsKeys(MessageTag tag) => tag is MessageTag.NewKey or MessageTag.KeyRequest
         or MessageTag.Member or MessageTag.MemberQuery;
 
-    public Channel? To(int replica) => _peers[replica]?.Channel;
+    public Channel? To(int principal) => _peers[_config.PlaceOf(principal)]?.Channel;
 
     /// <summary>A message came in a plain datagram.</summary>
     public void OnPlain(ReadOnlySpan<byte> message, SourceAddress source)
@@ -223,7 +223,7 @@ internal sealed class Channels : IDisposable
             Deliver(enclosed, source, through: null, handler);
             return;
         }
-        int place = PlaceOf(SealedPacket.Sender(packet));
+        int place = _config.PlaceOf(SealedPacket.Sender(packet));
         if (place < 0 || _peers[place] is not { } peer)
         {
             return;
@@ -361,9 +361,6 @@ internal sealed class Channels : IDisposable
     }
 
     private static bool IsClient(int principal) => principal >= Limits.FirstClientId;
-
-    private int PlaceOf(int principal) => principal >= 0 && principal < _config.N ? principal
-        : _config.ClientIndex(new ClientId(principal)) is var client and >= 0 ? _config.N + client : -1;
 
     public void Dispose()
     {

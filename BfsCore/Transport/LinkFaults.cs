@@ -14,6 +14,9 @@ internal sealed class LinkFaults(SourceAddress[] replicas, ulong from, ulong to)
 
     public bool IsCutTo(int replica) => (to >> replica & 1) != 0;
 
+    /// <summary>In either direction: a stream needs both.</summary>
+    public bool IsCut(int replica) => ((from | to) >> replica & 1) != 0;
+
     private bool Contains(ulong set, SourceAddress address)
     {
         int index = Array.IndexOf(replicas, address);

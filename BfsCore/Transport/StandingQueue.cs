@@ -7,7 +7,7 @@ namespace BfsCore.Hosting.Net;
 /// </summary>
 internal sealed class StandingQueue
 {
-    private const long MinDelayMicros = 20_000;
+    public const long MinDelayMicros = 20_000;
     private const long BaseLifetimeMicros = 120_000_000;
     private const long SampleLifetimeMicros = 1_000_000;
     private const long SampleIntervalMicros = 150_000;

@@ -163,15 +163,6 @@ internal sealed class UdpSocket : IPacketSink, IDisposable
         }
     }
 
-    /// <summary>Whether this machine gives unprivileged processes a receive buffer of this size.</summary>
-    public static bool AnyUserGetsBuffer(int bytes)
-    {
-        using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
-        socket.ReceiveBufferSize =
-            int.TryParse(Environment.GetEnvironmentVariable(TestBufferVariable), out int few) ? few : SocketBufferBytes;
-        return socket.ReceiveBufferSize >= bytes;
-    }
-
     /// <summary>The largest buffer that is allowed; as root beyond the system's limit.</summary>
     [UnsupportedOSPlatform("windows")]
     private unsafe void SetBuffer(int option, int forceOption)

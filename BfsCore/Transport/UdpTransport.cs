@@ -23,9 +23,10 @@ public sealed class TransportException : Exception
 /// Messages over UDP (§6.1) for a replica or a client. Best effort: never blocks on a peer.
 ///
 /// On one machine they go in plain datagrams (<see cref="PlainSender"/>). Between machines each pair of parties has a
-/// <see cref="Channel"/>; for its timers the transport joins the event loop, after the engine that uses it.
+/// <see cref="Channel"/>; for its timers the transport joins the event loop, after the engine that uses it. Large
+/// messages go over TCP while that is faster (<see cref="Streams"/>).
 /// </summary>
-public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposable
+public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IStreamHost, IDisposable
 {
     /// <summary>Most batches of datagrams handled in one wake-up, so that timers are never starved.</summary>
     private const int MaxBatchesPerWake = 4;
@@ -35,9 +36,6 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
 
     /// <summary>What a packet takes of a socket's buffer, by the kernel's count, with the worst drivers.</summary>
     private const int BufferBytesOfPacket = 4_608;
-
-    /// <summary>In smaller plain datagrams, the fragments of bulk requests would overflow a socket's buffer.</summary>
-    private const int MinBulkDatagramBytes = 32 * 1024;
 
     private readonly UdpSocket _socket;
     private readonly UdpSocket? _fromReplicas;
@@ -51,10 +49,10 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
     private readonly Reassembler _replicaReassembler = new();
     private readonly MulticastPath? _multicast;
     private readonly Channels? _channels;
+    private readonly Streams? _streams;
     private readonly ReplicaEndPoints _endPoints;
     private readonly SourceAddress[] _replicaSources;
     private readonly int _self;
-    private readonly bool _plainCarriesBulk;
     private LinkFaults? _faults;
 
     /// <summary>The offset of the loop's clock from the one that channels read.</summary>
@@ -107,8 +105,11 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
             _multicast = MulticastPath.TryJoin(group, local, _socket.Socket, self, config.N);
         }
         _plain = new PlainSender(_socket, _replicas, _multicast, config.DatagramBytes, isClient: self < 0);
-        _plainCarriesBulk = _channels is null && endPoints.OnOneMachine && config.DatagramBytes >= MinBulkDatagramBytes
-            && UdpSocket.AnyUserGetsBuffer(BulkLimits.MaxInFlight * BulkLimits.MaxMessageBytes);
+        // Between machines, multicast is there to save the copies that streams would send.
+        if (config.Mode != ClusterMode.NoRep && (_channels is not null || endPoints.OnOneMachine))
+        {
+            _streams = new Streams(config, this, isClient: self < 0, onOneMachine: _channels is null);
+        }
     }
 
     private SourceAddress Source(SocketAddress address) => _addresses.Encode(address.Buffer.Span[..address.Size]);
@@ -149,6 +150,11 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
 
     /// <summary>Null where datagrams go without channels, as on one machine.</summary>
     internal Channels? Channels => _channels;
+
+    /// <summary>Null where there can be none.</summary>
+    internal Streams? Streams => _streams;
+
+    public bool CarriesBulk => _streams?.CarriesBulk == true;
 
     /// <summary>How many replicas get multicast datagrams, as far as probes tell.</summary>
     public int ReachedByMulticast
@@ -296,6 +302,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
         {
             OnNewAddress(BitOperations.TrailingZeroCount(changed));
         }
+        _streams?.Maintain();
         _plain.Flush();
         _channels?.Flush();
         if (_multicast is not null)
@@ -307,38 +314,72 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
             }
         }
         _socket.Flush();
+        _streams?.Flush();
     }
 
-    public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message)
-    {
-        if (_toReplica[to.Value] is { } bundle && _channels?.Send(to.Value, message) != true)
-        {
-            _plain.Post(bundle, message);
-        }
-    }
+    public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message) => Send(to.Value, message);
+
+    public void SendToClient(ClientId to, ReadOnlySpan<byte> message) => Send(to.Value, message);
 
     public void MulticastToReplicas(ReadOnlySpan<byte> message)
     {
-        if (_channels is null)
+        PooledMessage? copy = null;
+        ulong streamed = 0;
+        for (int i = 0; i < _toReplica.Length; i++)
+        {
+            streamed |= _streams?.TrySend(i, message, ref copy) == true ? 1UL << i : 0;
+        }
+        copy?.Release();
+        if (_channels is null && streamed == 0)
         {
             _plain.PostToReplicas(message);
             return;
         }
-        _channels.Announce(message);
+        _channels?.Announce(message);
         for (int i = 0; i < _toReplica.Length; i++)
         {
-            SendToReplica(new ReplicaId(i), message);
+            if ((streamed >> i & 1) == 0)
+            {
+                SendInDatagrams(i, message);
+            }
         }
     }
 
-    public void SendToClient(ClientId to, ReadOnlySpan<byte> message)
+    private void Send(int principal, ReadOnlySpan<byte> message)
     {
-        int client = _config.ClientIndex(to);
-        if (client >= 0 && _toClient[client] is { } bundle && _channels?.Send(to.Value, message) != true)
+        PooledMessage? copy = null;
+        if (_streams?.TrySend(principal, message, ref copy) != true)
+        {
+            SendInDatagrams(principal, message);
+        }
+        copy?.Release();
+    }
+
+    private void SendInDatagrams(int principal, ReadOnlySpan<byte> message)
+    {
+        if (BundleFor(principal) is { } bundle && _channels?.Send(principal, message) != true)
         {
             _plain.Post(bundle, message);
         }
     }
+
+    /// <summary>Null while the principal has no address.</summary>
+    private BundleBuffer? BundleFor(int principal) => _config.PlaceOf(principal) is var place && place < 0 ? null
+        : place < _config.N ? _toReplica[place] : _toClient[place - _config.N];
+
+    void IStreamHost.SendInDatagrams(int principal, ReadOnlySpan<byte> message) => SendInDatagrams(principal, message);
+
+    void IStreamHost.ReceiveDatagrams(IMessageHandler handler) =>
+        _ = ReceiveFromReplicas(handler, MaxBatchesBefore) | ReceiveFromAnybody(handler);
+
+    IPEndPoint? IStreamHost.AddressOf(int replica) => _endPoints[replica];
+
+    bool IStreamHost.IsCut(int principal) => principal < _config.N && _faults?.IsCut(principal) == true;
+
+    LinkReport IStreamHost.LinkTo(int principal) => _channels?.To(principal)?.Report ?? default;
+
+    SourceAddress IStreamHost.SourceOf(int principal) => principal < _config.N ? _replicaSources[principal]
+        : (_channels?.To(principal)?.Address ?? BundleFor(principal)?.To) is { } address ? Source(address) : default;
 
     public void Answer(SourceAddress to, ReadOnlySpan<byte> message)
     {
@@ -363,20 +404,33 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
     public IReadOnlyList<LinkReport> Links =>
         [.. Enumerable.Range(0, _config.N).Select(i => LinkTo(new ReplicaId(i)))];
 
-    bool INetwork.CarriesBulk => _plainCarriesBulk;
-
     public long RoundTripMicros(ReplicaId replica) => LinkTo(replica).RoundTripMicros;
 
     /// <summary>One of <see cref="Links"/>.</summary>
     public LinkReport LinkTo(ReplicaId replica) => _channels?.To(replica.Value)?.Report ?? default;
 
-    bool ILinkMonitor.MonitorsLinks => _channels is not null;
+    bool ILinkMonitor.MonitorsLinks => _channels is not null || (_streams is not null && _self < 0);
 
-    LinkState ILinkMonitor.StateOf(ReplicaId replica) =>
-        _channels?.To(replica.Value)?.StateAt(WaitSet.ClockMicros) ?? default;
+    LinkState ILinkMonitor.StateOf(ReplicaId replica)
+    {
+        long now = WaitSet.ClockMicros;
+        LinkState channel = _channels?.To(replica.Value)?.StateAt(now) ?? default;
+        if (_streams?.To(replica.Value)?.StateAt(now) is not { } stream)
+        {
+            return channel;
+        }
+        // Nothing that a replica's timers wait for queues in its streams.
+        return new LinkState(channel.BacklogBytes + stream.BacklogBytes, channel.HasRequests || stream.HasRequests,
+            channel.IsQueueing || (stream.IsQueueing && _self < 0), channel.IsReceiving || stream.IsReceiving,
+            channel.IsReceiving || !stream.IsReceiving ? channel.TransferMicros : stream.TransferMicros);
+    }
 
-    long ILinkMonitor.MicrosSinceDelivery(ReplicaId replica, int slot) =>
-        _channels?.To(replica.Value)?.MicrosSinceDelivery(slot, WaitSet.ClockMicros) ?? long.MaxValue;
+    long ILinkMonitor.MicrosSinceDelivery(ReplicaId replica, int slot)
+    {
+        long now = WaitSet.ClockMicros;
+        return Math.Min(_channels?.To(replica.Value)?.MicrosSinceDelivery(slot, now) ?? long.MaxValue,
+            _streams?.To(replica.Value)?.MicrosSinceDelivery(slot, now) ?? long.MaxValue);
+    }
 
     private IEnumerable<IPEndPoint> OtherEndPoints =>
         Enumerable.Range(0, _config.N).Where(i => i != _self).SelectMany(_endPoints.AllOf);
@@ -404,6 +458,7 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
     public void Move(ReplicaId replica, string host, int port)
     {
         _channels?.Close(replica.Value);
+        _streams?.Forget(replica.Value);
         _endPoints.Move(replica.Value, host, port);
         OnNewAddress(replica.Value);
     }
@@ -417,6 +472,24 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
                 _channels.Bind(self, peer, _replicas[peer], _replicaSources[peer]);
             }
             _channels.UseSecret(peer, chosenHere, counter, secret);
+        }
+        _streams?.UseSecret(self, peer, chosenHere, counter, secret);
+    }
+
+    public void ForgetSecrets(int peer) => _streams?.Forget(peer);
+
+    /// <summary>
+    /// As <see cref="Join(EventLoop)"/>, and large messages go over TCP where that passes. A replica listens on the TCP
+    /// port with the number of its UDP port.
+    /// </summary>
+    /// <param name="handler">Gets the messages of streams, and datagrams before them, on the loop's thread.</param>
+    public void Join(EventLoop loop, IMessageHandler handler)
+    {
+        if (_streams is not null)
+        {
+            loop.AddClient(this);
+            _streams.Start(loop, handler, _self, _self < 0 ? []
+                : _socket.OtherFamily is { } other ? [LocalEndPoint, other.LocalEndPoint] : [LocalEndPoint]);
         }
     }
 
@@ -434,7 +507,8 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
     void ILoopClient.Tick(Instant now) => _loopClockMicros = now.MonotonicMicros - WaitSet.ClockMicros;
 
     long ILoopClient.NextDeadlineMicros =>
-        _channels?.NextDeadlineMicros is { } next and < long.MaxValue ? next + _loopClockMicros : long.MaxValue;
+        Math.Min(_channels?.NextDeadlineMicros ?? long.MaxValue, _streams?.NextDeadlineMicros ?? long.MaxValue)
+            is var next and < long.MaxValue ? next + _loopClockMicros : long.MaxValue;
 
     bool ILoopClient.ExpectsInput => false;
 
@@ -452,10 +526,12 @@ public sealed class UdpTransport : INetwork, ILinkMonitor, ILoopClient, IDisposa
         {
             UpdateAddress(i);
         }
+        _streams?.Review();
     }
 
     public void Dispose()
     {
+        _streams?.Dispose();
         _multicast?.Dispose();
         _channels?.Dispose();
         _fromReplicas?.Dispose();

@@ -4,6 +4,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
+using BfsCore.State;
 
 namespace BfsBench;
 
@@ -13,11 +14,10 @@ namespace BfsBench;
 /// </summary>
 internal sealed unsafe class FloorNode(int megabytes, bool isSealed) : IDisposable
 {
-    private const int ChunkBytes = 1 << 20, BlockBytes = 4096, TagBytes = 16;
+    private const int ChunkBytes = 1 << 20, TagBytes = 16, WarmUpChunks = 8;
 
     // Aligned for direct writes, with the tag behind the data.
     private readonly byte* _memory = Posix.MapMemory(ChunkBytes + TagBytes);
-    private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
 
     // The data is no secret: only the cost matters.
     private readonly AesGcm _cipher = new(new byte[16], TagBytes);
@@ -34,7 +34,6 @@ internal sealed unsafe class FloorNode(int megabytes, bool isSealed) : IDisposab
     {
         List<NetworkStream> streams = [.. replicas.Select(Connect)];
         byte[] sealedRecord = new byte[ChunkBytes + TagBytes];
-        new Random(1).NextBytes(Chunk);
         return Measure(() =>
         {
             for (int i = 0; i < megabytes; i++)
@@ -78,7 +77,6 @@ internal sealed unsafe class FloorNode(int megabytes, bool isSealed) : IDisposab
 
     public void Dispose()
     {
-        _hash.Dispose();
         _cipher.Dispose();
         Posix.UnmapMemory(_memory, ChunkBytes + TagBytes);
     }
@@ -88,6 +86,18 @@ internal sealed unsafe class FloorNode(int megabytes, bool isSealed) : IDisposab
         var socket = new Socket(replica.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         socket.Connect(replica);
         return new NetworkStream(socket, ownsSocket: true);
+    }
+
+    /// <summary>Loading and compiling code is no part of the floor. It also fills the chunk.</summary>
+    public void WarmUp()
+    {
+        new Random(1).NextBytes(Chunk);
+        for (int i = 0; i < WarmUpChunks; i++)
+        {
+            _cipher.Encrypt(_nonce, Chunk, Chunk, new Span<byte>(_memory + ChunkBytes, TagBytes));
+            HashChunk(i);
+            _ = Usage.Of(Environment.ProcessId);
+        }
     }
 
     private static (double Seconds, Usage Used) Measure(Action work)
@@ -105,11 +115,10 @@ internal sealed unsafe class FloorNode(int megabytes, bool isSealed) : IDisposab
         {
             _cipher.Decrypt(_nonce, Chunk, Record[ChunkBytes..], Chunk);
         }
-        Span<byte> digest = stackalloc byte[SHA256.HashSizeInBytes];
-        for (int at = 0; at < ChunkBytes; at += BlockBytes)
+        // With the code that BFS uses, which hashes several blocks at once where the processor can.
+        for (int at = 0; at < ChunkBytes; at += ContentDigest.MaxContentBytes)
         {
-            _hash.AppendData(Chunk.Slice(at, BlockBytes));
-            _hash.GetHashAndReset(digest);
+            _ = ContentDigest.Of(Chunk.Slice(at, ContentDigest.MaxContentBytes));
         }
     }
 }

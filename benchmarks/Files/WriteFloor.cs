@@ -42,8 +42,12 @@ internal static class WriteFloor
                 string[] arguments = [typeof(WriteFloor).Assembly.Location, CommandName, option, value, "--file",
                     scratch.In($"{host}"), "--megabytes", $"{megabytes}", "--sealed", $"{isSealed}"];
                 string output = "";
+                ProcessStartInfo start =
+                    network?.On(host, "dotnet", arguments) ?? new ProcessStartInfo("dotnet", arguments);
+                // Otherwise methods would be compiled a second time during the measurement.
+                start.Environment["DOTNET_TieredCompilation"] = "0";
                 return ChildProgram.RunReading(
-                    network?.On(host, "dotnet", arguments) ?? new ProcessStartInfo("dotnet", arguments), null, text =>
+                    start, null, text =>
                     {
                         output += text;
                         _ = output.Contains('\n') && firstLine.TrySetResult(output.Split('\n')[0]);
@@ -62,6 +66,7 @@ internal static class WriteFloor
         command.SetAction(parsed =>
         {
             using var node = new FloorNode(parsed.GetValue(megabytes), parsed.GetValue(isSealed));
+            node.WarmUp();
             (double seconds, Usage used) = parsed.GetValue(listen) is { } address
                 ? node.Receive(IPAddress.Parse(address), parsed.GetValue(file)!, Console.WriteLine)
                 : node.Send([.. parsed.GetRequiredValue(send)!.Split(',').Select(text => IPEndPoint.Parse(text))]);

@@ -34,6 +34,10 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
         {
             yield return Replica(replica, probes[replica.Id.Value], reachable >= config.Quorum);
         }
+        if (reachable > 0 && config.Mode != ClusterMode.NoRep)
+        {
+            yield return StreamsAsync(probes).GetAwaiter().GetResult();
+        }
         if (!Alone)
         {
             yield return Loss(links.GetAwaiter().GetResult(), config.Quorums.Lying);
@@ -89,6 +93,20 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
                 $"see which, and end it: ss -lunp sport = {port}")
             : new Finding(check, condition, $"{where} does not run or answer",
                 $"bfs replica start {replica.Id.Value} --cluster {directory.Path}");
+    }
+
+    /// <summary>Whether TCP passes to the replicas that answer over UDP.</summary>
+    private async Task<Finding> StreamsAsync(Probe[][] probes)
+    {
+        bool[] passes = await Task.WhenAll(config.Replicas.Select(async replica =>
+            Array.Find(probes[replica.Id.Value], probe => probe.Answers) is not { Address: var address }
+            || await StreamHandshake.ProbeAsync(address, replica.Id, 2 * Timeout).ConfigureAwait(false)))
+            .ConfigureAwait(false);
+        string closed = string.Join(", ", config.Replicas.Where(replica => !passes[replica.Id.Value])
+            .Select(replica => $"{replica.Host}:{replica.Port}"));
+        // Nothing fails without TCP, so scripts that passed with earlier releases still do.
+        return Finding.Well("TCP", closed.Length == 0 ? "passes to the replicas that answer"
+            : $"does not pass to {closed}, so large files are slower; allow it, or upgrade those replicas");
     }
 
     /// <summary>Leaves out the best reports: liars could dilute the others' losses with invented packets.</summary>

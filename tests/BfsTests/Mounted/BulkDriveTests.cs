@@ -1,7 +1,5 @@
 using BfsClient.Admin.Status;
-using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Hosting.Net;
 
 namespace BfsTests.Mounted;
 
@@ -18,10 +16,6 @@ public sealed class BulkDriveTests : IDisposable
     public void A_large_file_takes_few_requests_and_outlives_the_primary_and_a_crash_of_all()
     {
         string drive = _cluster.Start("--size", "256M").Mount(), local = _cluster.PathOf("local");
-        using (var transport = UdpTransport.ForClient(ClusterFile.Read(_cluster.Files.ClusterFile)))
-        {
-            Assert.SkipUnless(((INetwork)transport).CarriesBulk, "this machine's socket buffers are too small");
-        }
         long before = RequestsExecuted();
         _cluster.Work(drive, $"head -c 24000001 /dev/urandom > {local}; dd if={local} of=large bs=1M conv=fsync");
         // Ordinary writes would take 390.

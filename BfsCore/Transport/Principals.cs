@@ -1,0 +1,8 @@
+namespace BfsCore.Hosting.Net;
+
+internal static class Principals
+{
+    /// <summary>A principal's index in a table of replicas, then clients; negative for a stranger.</summary>
+    public static int PlaceOf(this ClusterConfig config, int principal) => principal >= 0 && principal < config.N
+        ? principal : config.ClientIndex(new ClientId(principal)) is var client and >= 0 ? config.N + client : -1;
+}
