@@ -57,11 +57,11 @@ internal sealed class Soak(Run run, Cluster cluster, Fault[] faults)
             }
         }
         LeaveOut([Fault.Cut, Fault.Slow, Fault.Mtu, Fault.Address, Fault.Nat, Fault.Power, Fault.Full, Fault.Names,
-            Fault.Force], "root, and namespaces with veth devices", () => run.Options.Isolated);
+            Fault.Tcp, Fault.Force], "root, and namespaces with veth devices", () => run.Options.Isolated);
         LeaveOut([Fault.Power, Fault.Full], "loop devices and ext4", () => Disk.IsPossible(run));
         LeaveOut([Fault.Slow], "tc and its tbf queue", () => Network.CanShape);
         LeaveOut([Fault.Address], "IPv6", () => Network.CanUseIPv6);
-        LeaveOut([Fault.Nat], "nft", () => Network.CanTranslate);
+        LeaveOut([Fault.Nat, Fault.Tcp], "nft", () => Network.CanTranslate);
         return possible.Length > 0 ? possible : throw new SoakFailure("none of the chosen faults is possible here");
     }
 

@@ -30,6 +30,7 @@ internal enum Fault
     Slow,
     Mtu,
     Address,
+    Tcp,
 
     /// <summary>Part of the setup: it counts in an episode that hits a replica behind NAT.</summary>
     Nat,
@@ -70,7 +71,8 @@ internal static class FaultRules
     public static bool IsInjected(this Fault fault) => fault is not (Fault.Watchdog or Fault.Nat);
 
     /// <summary>Its targets may stop taking part. The others must not keep any replica from working.</summary>
-    public static bool Impairs(this Fault fault) => fault is not (Fault.Mtu or Fault.Address or Fault.Fsck);
+    public static bool Impairs(this Fault fault) =>
+        fault is not (Fault.Mtu or Fault.Address or Fault.Tcp or Fault.Fsck);
 
     public static bool UsesSnapshots(this Fault fault) =>
         fault is Fault.Snapshot or Fault.Delete or Fault.Schedule or Fault.Revert;

@@ -47,6 +47,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
             Fault.Slow => _network.Slow(targets, variant),
             Fault.Mtu => _network.ShrinkMtu(targets, variant),
             Fault.Address => _network.SilenceAddress(targets, variant),
+            Fault.Tcp => _network.BlockTcp(targets, variant),
             Fault.Power => CutPower(targets, deferSyncs: variant % 4 != 0),
             Fault.Full => Fill(targets),
             Fault.Relay => KillRelay(variant),

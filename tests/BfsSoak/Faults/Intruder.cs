@@ -11,8 +11,8 @@ namespace BfsSoak.Faults;
 
 /// <summary>
 /// A process that has a replica's address and private key, and attacks what the simulator does not run: the commands
-/// and the transport. It casts no votes. It lies to commands, forwards what others sign, and seals packets with the
-/// session keys that it is sent, also after it has been driven out.
+/// and the transport. It casts no votes. It lies to commands, forwards what others sign, and seals packets and
+/// records with the session keys that it is sent, also after it has been driven out.
 /// </summary>
 internal sealed class Intruder : IDisposable
 {
@@ -34,6 +34,7 @@ internal sealed class Intruder : IDisposable
     private readonly KeySigner _signer;
     private readonly KeyExchange _exchange;
     private readonly FalseAnswers _answers;
+    private readonly IntruderStreams _streams;
     private readonly IPEndPoint[] _others;
     private readonly Dictionary<(int Peer, ulong Counter), (PacketKey Key, IPEndPoint Address)> _stolen = [];
     private readonly HashSet<string> _forwarded = [];
@@ -45,6 +46,7 @@ internal sealed class Intruder : IDisposable
             () => throw new InvalidOperationException("the intruder chooses no keys"));
         _exchange = new KeyExchange(_config, _signer);
         _answers = new FalseAnswers(_config, id, _signer, _random);
+        _streams = new IntruderStreams(id, seed);
         _others = [.. _config.Replicas.Where(r => r.Id != id).SelectMany(AddressesOf)];
     }
 
@@ -94,6 +96,7 @@ internal sealed class Intruder : IDisposable
         ReplicaInfo self = _config.Replicas[_id.Value];
         using Socket socket = Open(new IPEndPoint(
             IPAddress.TryParse(self.Host, out IPAddress? own) ? own : IPAddress.Any, self.Port));
+        using Socket? listening = _streams.TryListen((IPEndPoint)socket.LocalEndPoint!);
         Console.WriteLine(Listening);
         byte[] buffer = new byte[ushort.MaxValue];
         while (!until.IsCompleted)
@@ -118,6 +121,7 @@ internal sealed class Intruder : IDisposable
             {
                 SendSealed(socket, key, address);
             }
+            _streams.ConnectAgain();
         }
     }
 
@@ -161,6 +165,10 @@ internal sealed class Intruder : IDisposable
             var key = new PacketKey(secret, newKey.Counter, _id.Value, newKey.Principal);
             _stolen[(newKey.Principal, newKey.Counter)] = (key, source);
             SendSealed(socket, key, source);
+            if (Array.Exists(_others, source.Equals) && newKey.Principal < _config.N)
+            {
+                _streams.Connect(newKey.Principal, newKey.Counter, secret, source);
+            }
         }
     }
 

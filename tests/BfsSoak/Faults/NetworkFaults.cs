@@ -62,6 +62,14 @@ internal sealed class NetworkFaults(Run run, Cluster cluster, Clients clients)
             Network.ShrinkMtu([.. MachinesOf(targets), .. mounts], blackHole));
     }
 
+    public ActiveFault BlockTcp(Replica[] targets, int variant)
+    {
+        bool blackHole = variant % 2 == 0;
+        Machine[] mounts = variant / 2 % 2 == 0 ? Mounts[..1] : [];
+        return Of($"{(blackHole ? "dropped" : "refused")} the TCP of {Names(targets, mounts)}",
+            MachinesOf(targets).Concat(mounts).Distinct().Select(m => Network.BlockTcp(m, blackHole)));
+    }
+
     /// <summary>Every two machines keep an address that works.</summary>
     public ActiveFault SilenceAddress(Replica[] targets, int variant)
     {

@@ -84,6 +84,22 @@ internal sealed class Network
         });
     }
 
+    /// <summary>Only UDP passes to a machine; open connections are hit too.</summary>
+    /// <param name="blackHole">Segments vanish; otherwise they are answered with a reset.</param>
+    /// <returns>The repair.</returns>
+    public Action BlockTcp(Machine machine, bool blackHole)
+    {
+        string rule = $"iifname eth0 meta l4proto tcp {(blackHole ? "drop" : "reject with tcp reset")}";
+        // Behind NAT the edge is a router, which forwards.
+        AtEdge(machine, $$"""
+            nft 'table inet no_tcp {
+              chain in { type filter hook input priority 0; {{rule}}; }
+              chain through { type filter hook forward priority 0; {{rule}}; }
+            }'
+            """);
+        return () => AtEdge(machine, "nft delete table inet no_tcp");
+    }
+
     /// <summary>Limits the rate of a machine's link in one direction or both.</summary>
     /// <returns>The repair.</returns>
     public Action Throttle(Machine machine, bool up, bool down, int megabits, int bufferMillis)
@@ -156,6 +172,7 @@ internal sealed class Network
             nft 'table ip nat {
               chain in {
                 type nat hook prerouting priority dstnat; iifname eth0 udp dport 7000-7099 dnat to {{PrivateAddress}}
+                iifname eth0 tcp dport 7000-7099 dnat to {{PrivateAddress}}
               }
               chain out { type nat hook postrouting priority srcnat; oifname eth0 masquerade random; }
             }'
