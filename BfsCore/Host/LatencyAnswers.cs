@@ -1,12 +1,11 @@
 using BfsCore.Hosting.Net;
-using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
 
 namespace BfsCore.Hosting.Replicas;
 
 /// <summary>Answers the query for a replica's latencies.</summary>
-internal sealed class LatencyAnswers(ReplicaId id, UdpTransport transport, ReplicaCounters counters, IVoteLog? log)
-    : IStatusQuery
+internal sealed class LatencyAnswers(ReplicaId id, UdpTransport transport, ReplicaCounters counters,
+    LatencyHistogram? syncs) : IStatusQuery
 {
     public bool TryAnswer(ReadOnlySpan<byte> message, SourceAddress source)
     {
@@ -15,7 +14,7 @@ internal sealed class LatencyAnswers(ReplicaId id, UdpTransport transport, Repli
             return false;
         }
         Span<byte> answer = stackalloc byte[LatencyProtocol.SizeBytes];
-        LatencyProtocol.WriteAnswer(answer, nonce, id, counters.RequestLatency, (log as VoteLogFile)?.SyncLatency);
+        LatencyProtocol.WriteAnswer(answer, nonce, id, counters.RequestLatency, syncs);
         transport.Answer(source, answer);
         return true;
     }

@@ -37,6 +37,9 @@ internal sealed class ReplicaStorage : IDisposable
     private readonly IStorageSystem _system;
     private readonly StateFile _file;
     private VoteLogFile? _votes;
+
+    /// <summary>A replica's log, over <see cref="_votes"/>. Its syncs cover bulk data too.</summary>
+    private readonly BulkLog? _log;
     private Replica? _replica;
     private readonly bool _recovers;
 
@@ -73,11 +76,15 @@ internal sealed class ReplicaStorage : IDisposable
     public ReplicaStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
     {
         (_system, _recovers, _logger, _post) = (host.System, recovers, logger, post);
-        _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config), new StateFileOptions(
-            config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger()));
-        Pages.Grower = Grow;
+        BulkReplay? replay = null;
         try
         {
+            _file = StateFile.Open(_system, host.Directory, Replica.StateBytes(config),
+                new StateFileOptions(config.Identity(), ReplyTable.SizeFor(config), recovers, ProgressLogger())
+                {
+                    LoggedPages = image => (replay = OpenLog(host.Directory, config, image)).PagesAbove(image),
+                });
+            Pages.Grower = Grow;
             if (config.Mode == ClusterMode.NoRep && !Pages.IsTrusted)
             {
                 throw new ReplicaStartException(
@@ -85,7 +92,9 @@ internal sealed class ReplicaStorage : IDisposable
             }
             if (config is not { Mode: ClusterMode.NoRep, Durability: Durability.Memory })
             {
-                OpenLog(host.Directory, config);
+                replay ??= OpenLog(host.Directory, config, _file.SavedCheckpoint);
+                _log = config.Mode == ClusterMode.NoRep ? null
+                    : new BulkLog(_system, host.Directory, host.Bulk, _votes!, replay, _file, post);
             }
             _space = new SpaceWatch(host, _file, _votes);
         }
@@ -103,9 +112,9 @@ internal sealed class ReplicaStorage : IDisposable
         }
     }
 
-    private void OpenLog(string directory, ClusterConfig config)
+    private BulkReplay OpenLog(string directory, ClusterConfig config, SeqNum image)
     {
-        if (VoteLogRepair.Rejoin(_system, directory, _file.SavedCheckpoint))
+        if (VoteLogRepair.Rejoin(_system, directory, image))
         {
             _logger.LogWarning("the vote log began above the image; the batches in between were in its other file");
         }
@@ -130,6 +139,7 @@ internal sealed class ReplicaStorage : IDisposable
             // The image remains, and with a first record the replica does not count as blank.
             new VoteWriter(_votes).Mark(VoteRecordKind.NonVoting, default, default, default);
         }
+        return new BulkReplay(_votes);
     }
 
     public PagedState Pages => _file.State;
@@ -141,7 +151,10 @@ internal sealed class ReplicaStorage : IDisposable
     public IServerEngine? Engine { get; set; }
 
     /// <summary>The write-ahead log. Null for an unreplicated server whose durability is memory.</summary>
-    public IVoteLog? Votes => _votes;
+    public IVoteLog? Votes => _log ?? (IVoteLog?)_votes;
+
+    /// <inheritdoc cref="VoteLogFile.SyncLatency"/>
+    public LatencyHistogram? SyncLatency => _votes?.SyncLatency;
 
     /// <summary>
     /// The log is missing, or its tail may be lost. A reboot between the clean stop for a recovery and this start
@@ -177,7 +190,7 @@ internal sealed class ReplicaStorage : IDisposable
         _votes.Adopt();
         RestartLog();
         // Before the first vote: the previous clean stop must not appear to be the latest event.
-        _votes.Sync();
+        _log!.Sync();
         _idle.Saved(replica.LastExecuted.Value);
         return problem;
     }
@@ -281,7 +294,7 @@ internal sealed class ReplicaStorage : IDisposable
         {
             Try(() =>
             {
-                _ = _votes.RequestSync();
+                _ = _log!.RequestSync();
                 if (replica.StableCheckpoint > _file.SavedCheckpoint)
                 {
                     BeginSave(replica.StableCheckpoint, replica.LastExecuted.Value);
@@ -296,7 +309,7 @@ internal sealed class ReplicaStorage : IDisposable
                 }
             });
         }
-        else if (_idle.HasBegun && _votes!.Bytes > LongLogBytes)
+        else if (_idle.HasBegun && _log!.ReplayBytes > LongLogBytes)
         {
             replica.ReachCheckpoint();
         }
@@ -312,7 +325,7 @@ internal sealed class ReplicaStorage : IDisposable
         {
             _syncedBytes = _votes.Bytes;
             _nextSyncMillis = _system.NowMillis + SyncMillis;
-            _ = _votes.RequestSync();
+            _ = Votes!.RequestSync();
         }
     }
 
@@ -346,7 +359,7 @@ internal sealed class ReplicaStorage : IDisposable
             NoteSaved();
             RestartLog();
         }
-        _votes!.Sync(clean: true);
+        _log!.Sync(clean: true);
     }
 
     /// <summary>Saves the unreplicated server's state.</summary>
@@ -367,7 +380,8 @@ internal sealed class ReplicaStorage : IDisposable
         // A save is still running only after a failure, and its outcome does not matter.
         _saving?.Wait();
         _votes?.Dispose();
-        _file.Dispose();
+        _log?.Dispose();
+        _file?.Dispose();
     }
 
     /// <summary>Logs progress: an operator may be waiting for a large drive.</summary>
@@ -397,7 +411,7 @@ internal sealed class ReplicaStorage : IDisposable
     {
         if (!_file.IsSaving && Engine is { SpaceUsed: { } used } engine)
         {
-            _space.Update(used);
+            _space.Update(used, _log?.PlacedSinceSaveBytes ?? 0);
             SpaceLeftBytes = Math.Max(0, _space.LimitBytes - used);
             if (_space.FreeBytes > _file.UnsavedBytes)
             {
@@ -415,7 +429,7 @@ internal sealed class ReplicaStorage : IDisposable
     private void RestartLog()
     {
         if (_replica!.StateIsWhole && _file.SavedCheckpoint == _replica.StableCheckpoint
-            && _file.SavedCheckpoint == _replica.LowWaterMark)
+            && _file.SavedCheckpoint == _replica.LowWaterMark && !_log!.LacksImage)
         {
             _replica.RestartLog();
         }
@@ -562,6 +576,7 @@ internal sealed class ReplicaStorage : IDisposable
         {
             Try(_file.TruncateIdleJournal);
             Try(() => _votes?.TruncateIdle());
+            Try(() => _log?.TrimSpool());
         }
     }
 

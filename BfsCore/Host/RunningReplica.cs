@@ -194,7 +194,7 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         _queries.Add(new HealthQuery(id, _config.N, _transport, _replica, _restarts));
         _queries.Add(new JoinAnswers(directory, id, () => _replica?.MembersInForce ?? _config, _transport));
         _queries.Add(new SettingsQuery(id, _transport, () => _replica?.Applied ?? _config));
-        _queries.Add(new LatencyAnswers(id, _transport, _counters, _storage.Votes));
+        _queries.Add(new LatencyAnswers(id, _transport, _counters, _storage.SyncLatency));
         _changes = new ChangeWatch(directory, id, _config, logger);
         _heardMicros = new long[_config.N];
         _startMicros = _nowMicros = _loop.Now.MonotonicMicros;

@@ -29,6 +29,7 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     // The service's usage as of the image on disk, and as of the save in progress.
     private long? _usedOnDisk;
     private long? _usedBySave;
+    private long _placedBytes;
 
     /// <summary>This replica's share of the free disk space.</summary>
     public long FreeBytes { get; private set; } = host.FreeBytes();
@@ -53,7 +54,7 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
 
     /// <summary>How much the service may use, as far as this disk is concerned.</summary>
     public long LimitBytes => (_usedOnDisk ?? 0) + Math.Max(0, FreeBytes - MarginBytes) + (votes?.ExcessBytes ?? 0)
-        + file.JournalExcessBytes;
+        + file.JournalExcessBytes + _placedBytes;
 
     /// <param name="used">The service's current usage.</param>
     public void BeginSave(long? used) => _usedBySave = used;
@@ -62,8 +63,10 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
 
     /// <summary>Call every second and after each save, but not during one.</summary>
     /// <param name="used">The service's current usage.</param>
-    public void Update(long used)
+    /// <param name="placedBytes">What bulk data has taken of the disk ahead of its save.</param>
+    public void Update(long used, long placedBytes)
     {
+        _placedBytes = placedBytes;
         file.KeepReserve();
         try
         {

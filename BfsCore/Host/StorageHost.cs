@@ -6,6 +6,8 @@ namespace BfsCore.Hosting.Storage;
 internal sealed record StorageHost(IStorageSystem System, string Directory, Func<long> FreeBytes,
     long SaveAfterBytes = StateFile.LargeBytes)
 {
+    public BulkOptions Bulk { get; init; } = new();
+
     /// <summary>The replica's directory on this machine.</summary>
     public static StorageHost Of(ClusterDirectory directory, ClusterConfig config, ReplicaId id) =>
         new(SystemStorage.Instance, directory.Replica(id), () => new HostSpace(directory, config, id).FreeBytes);

@@ -120,10 +120,12 @@ public sealed unsafe class PagedState : IDisposable
     internal void SetPage(long offset, ReadOnlySpan<byte> content)
     {
         BfsAssert.That(offset % PageBytes == 0 && content.Length == PageBytes);
+        long page = offset >> PageBits;
+        bool isVacant = !Dirty.Contains(page) && !Saving.Contains(page) && _tree[_tree.PageLevel, page].IsZero;
         content.CopyTo(Modify(offset, PageBytes));
-        if (Operation.TryFind(content, out Digest digest))
+        if (Operation.TryFind(content, isVacant ? page : OperationBlocks.NoPage, out Digest digest))
         {
-            _epoch.SetDigest(offset >> PageBits, digest);
+            _epoch.SetDigest(page, digest);
         }
     }
 
@@ -318,6 +320,12 @@ public sealed unsafe class PagedState : IDisposable
 
     /// <inheritdoc cref="UnsavedPages.BeginSave"/>
     internal void BeginSave(SeqNum n) => _unsaved.BeginSave(n);
+
+    /// <inheritdoc cref="UnsavedPages.LeaveUnsaved"/>
+    internal void LeaveUnsaved(long page) => _unsaved.LeaveUnsaved(page);
+
+    /// <inheritdoc cref="UnsavedPages.ClearStray"/>
+    internal void ClearStray(long page) => _unsaved.ClearStray(page);
 
     /// <inheritdoc cref="UnsavedPages.EndSave"/>
     internal void EndSave(bool saved) => _unsaved.EndSave(saved);

@@ -36,6 +36,13 @@ internal sealed class UnsavedPages(PageMemory memory, CheckpointChain checkpoint
         return true;
     }
 
+    /// <summary>At a start: the page is zero, whatever the image holds there.</summary>
+    public void ClearStray(long page)
+    {
+        Dirty.Add(page);
+        _cleared.Add(page);
+    }
+
     /// <summary>Before a page is accessed: if it was cleared lazily, zeroes its memory.</summary>
     public void Materialize(long page)
     {
@@ -101,6 +108,13 @@ internal sealed class UnsavedPages(PageMemory memory, CheckpointChain checkpoint
                 }
             }
         }
+    }
+
+    /// <summary>The save that has just begun must not touch a page.</summary>
+    public void LeaveUnsaved(long page)
+    {
+        Saving.Remove(page);
+        Dirty.Add(page);
     }
 
     /// <param name="saved">False if the save failed: its pages become dirty again.</param>

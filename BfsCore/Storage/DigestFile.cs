@@ -32,6 +32,27 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
         }
     }
 
+    /// <summary>Reads the digests of a family of pages.</summary>
+    /// <returns>Whether they lead to the checkpoint's root.</returns>
+    public bool TryReadVerified(long family, StateMeta meta, Span<Digest> digests)
+    {
+        long first = family * TreeLayout.Fanout;
+        disk.Read(StatePart.Digests, layout.OffsetOf(layout.PageLevel, first), MemoryMarshal.AsBytes(digests));
+        // An interrupted save may have left others there.
+        digests[(int)Math.Clamp(meta.Used - first, 0, TreeLayout.Fanout)..].Clear();
+        Digest digest = layout.NodeDigest(layout.PageLevel - 1, family, MemoryMarshal.AsBytes(digests));
+        for (int level = layout.PageLevel - 1; level > 0; level--)
+        {
+            if (Read(level, family) != digest)
+            {
+                return false;
+            }
+            family = TreeLayout.ParentOf(family);
+            digest = Compute(level - 1, family);
+        }
+        return digest == meta.Root;
+    }
+
     /// <summary>Durably removes the root, so that the digests belong to no checkpoint.</summary>
     public void Invalidate()
     {
@@ -106,8 +127,9 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
     /// </summary>
     /// <param name="endPage">Pages from this one on count as zeros too.</param>
     /// <param name="onProgress">Called periodically with the number of pages read.</param>
+    /// <param name="strays">Count as zeros too.</param>
     /// <returns>How many pages were in use.</returns>
-    public long Build(long endPage, Action<long>? onProgress)
+    public long Build(long endPage, Action<long>? onProgress, PageSet? strays = null)
     {
         if (Exists)
         {
@@ -126,7 +148,12 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
                 int count = (int)Math.Min(PiecePages, end - first);
                 content = content.Length < count * PageBytes ? new byte[count * PageBytes] : content;
                 ReadImage(first, content.AsSpan(0, count * PageBytes));
-                Write(first, Hash(content, count));
+                Digest[] digests = Hash(content, count);
+                for (int i = 0; i < count && strays is not null; i++)
+                {
+                    digests[i] = strays.Contains(first + i) ? default : digests[i];
+                }
+                Write(first, digests);
                 read += count;
                 onProgress?.Invoke(read);
             }

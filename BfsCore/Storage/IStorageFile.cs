@@ -22,6 +22,17 @@ internal interface IStorageFile : IDisposable
 
     /// <summary>Makes content and length durable, but not the name.</summary>
     void Sync();
+
+    /// <summary>Fills the span; throws at the end of the file.</summary>
+    void ReadExactly(long offset, Span<byte> bytes)
+    {
+        while (!bytes.IsEmpty)
+        {
+            int count = ReadSome(offset, bytes);
+            offset += count > 0 ? count : throw new EndOfStreamException($"the file has no byte {offset}");
+            bytes = bytes[count..];
+        }
+    }
 }
 
 /// <summary>A sparse, memory-mapped file of the state.</summary>
@@ -29,6 +40,11 @@ internal interface ISparseFile : IStorageFile
 {
     /// <summary>Fills the span; throws at the end of the file.</summary>
     void Read(long offset, Span<byte> bytes);
+
+    /// <summary>Starts writing a range to the disk. It promises nothing, and reports no error.</summary>
+    void BeginWriteback(long offset, int length)
+    {
+    }
 
     /// <summary>Zeroes a range, by punching a hole where the file system can.</summary>
     void Punch(long offset, long length);

@@ -40,6 +40,9 @@ internal interface IStorageSystem
     /// </summary>
     IBackgroundJob Start(Action work, Action<IBackgroundJob>? ended = null);
 
+    /// <summary>Calls <paramref name="action"/> in the background after a delay.</summary>
+    void After(long millis, Action action);
+
     /// <summary>Starts a thread that runs <paramref name="round"/> whenever it is woken.</summary>
     IBackgroundWorker StartWorker(string name, Action round);
 }

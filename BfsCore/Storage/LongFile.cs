@@ -20,8 +20,9 @@ internal sealed unsafe class LongFile : ISparseFile
     private readonly long _segmentBytes;
     private readonly List<SafeFileHandle> _segments = [];
 
-    /// <summary>The ranges written since the last <see cref="Sync"/>.</summary>
+    /// <summary>The ranges written since the last <see cref="Sync"/>; several threads write the image.</summary>
     private readonly List<(long Offset, int Bytes)> _written = [];
+    private readonly Lock _writtenLock = new();
 
     /// <param name="pieceBytes">A multiple of the unit of mapping.</param>
     /// <exception cref="IOException">The file cannot be opened, for example because another process has it.</exception>
@@ -73,7 +74,10 @@ internal sealed unsafe class LongFile : ISparseFile
 
     public void Resize(long bytes)
     {
-        _written.RemoveAll(written => written.Offset >= bytes);
+        lock (_writtenLock)
+        {
+            _written.RemoveAll(written => written.Offset >= bytes);
+        }
         while (_segments.Count > 1 && (_segments.Count - 1) * _segmentBytes >= bytes)
         {
             _segments[^1].Dispose();
@@ -125,10 +129,19 @@ internal sealed unsafe class LongFile : ISparseFile
             (SafeFileHandle segment, long at, long room) = Find(offset);
             int count = (int)Math.Min(room, bytes.Length);
             RandomAccess.Write(segment, bytes[..count], at);
-            _written.Add((offset, count));
+            lock (_writtenLock)
+            {
+                _written.Add((offset, count));
+            }
             offset += count;
             bytes = bytes[count..];
         }
+    }
+
+    public void BeginWriteback(long offset, int length)
+    {
+        (SafeFileHandle segment, long at, _) = Find(offset);
+        _ = LibC.SyncRange(segment, at, length, LibC.BeginWriting);
     }
 
     public int ReadSome(long offset, Span<byte> bytes)
@@ -173,31 +186,36 @@ internal sealed unsafe class LongFile : ISparseFile
     /// </summary>
     public void Sync()
     {
+        (long Offset, int Bytes)[] written;
+        lock (_writtenLock)
+        {
+            written = [.. _written];
+            _written.Clear();
+        }
         int begun = 0;
         long bytes = 0;
-        for (int i = 0; i < _written.Count; i++)
+        for (int i = 0; i < written.Length; i++)
         {
-            bytes += _written[i].Bytes;
-            SyncRange(i, LibC.BeginWriting);
-            if (bytes >= StepBytes || i == _written.Count - 1)
+            bytes += written[i].Bytes;
+            SyncRange(written[i], LibC.BeginWriting);
+            if (bytes >= StepBytes || i == written.Length - 1)
             {
                 for (; begun <= i; begun++)
                 {
-                    SyncRange(begun, LibC.AwaitWriting);
+                    SyncRange(written[begun], LibC.AwaitWriting);
                 }
                 bytes = 0;
             }
         }
-        _written.Clear();
         for (int i = 0; i < _segments.Count; i++)
         {
             DurableFile.FlushContent(_segments[i], PathOf(i));
         }
     }
 
-    private void SyncRange(int written, uint what)
+    private void SyncRange((long Offset, int Bytes) written, uint what)
     {
-        (long offset, int bytes) = _written[written];
+        (long offset, int bytes) = written;
         (SafeFileHandle segment, long at, _) = Find(offset);
         if (LibC.SyncRange(segment, at, bytes, what) != 0
             && Marshal.GetLastPInvokeError() is not (LibC.Enosys or LibC.Einval))

@@ -54,21 +54,24 @@ public sealed unsafe partial class StateFile
             CleanStop = cleanStop,
             Used = State.EndOfUse(stable),
         };
+        PlacedPages placed;
         try
         {
             FinishPending();
+            placed = Tenant?.BeginSave(stable) ?? new PlacedPages();
         }
         catch (IOException e)
         {
             throw CannotSave(target, e);
         }
         State.BeginSave(stable);
+        placed.Retained.ForEach(State.LeaveUnsaved);
         _save = new ImageSave(target);
         if (State.Saving.Count > 0)
         {
-            var journal = StateJournal.Of(State, target, end: _meta.Used);
+            var journal = StateJournal.Of(State, target, end: _meta.Used, placed.Released);
             _save.Journal = journal;
-            _save.Writing = journal.Write(_disk, State).Concat(WriteNewPages(stable)).GetEnumerator();
+            _save.Writing = journal.Write(_disk, State).Concat(WriteNewPages(stable, placed)).GetEnumerator();
             State.BeginReading(stable, () => TryWrite(int.MaxValue));
         }
     }
@@ -126,6 +129,10 @@ public sealed unsafe partial class StateFile
                 SpendReserve(journal, () => journal.Apply(_disk, _meta.Used));
             }
             SpendReserve(save.Journal, () => WriteMeta(save.Target));
+            if (IsShared)
+            {
+                InvalidateJournalDurably();
+            }
         }
         catch (IOException e)
         {
@@ -160,6 +167,8 @@ public sealed unsafe partial class StateFile
             {
                 (_save, _meta) = (null, save.Target);
                 State.EndSave(saved: true);
+                _isUnknown = false;
+                Tenant?.EndSave(saved: true);
                 InvalidateJournal();
                 return true;
             }
@@ -175,6 +184,7 @@ public sealed unsafe partial class StateFile
         }
         _save = null;
         State.EndSave(saved: false);
+        Tenant?.EndSave(saved: false);
         if (save.JournalIsDurable)
         {
             _pending = save.Journal;
@@ -195,7 +205,7 @@ public sealed unsafe partial class StateFile
     /// was complete. Also clears pages that a failed save left and that are zero now.
     /// </summary>
     /// <returns>The number of pages written in each step.</returns>
-    private IEnumerable<int> WriteNewPages(SeqNum stable)
+    private IEnumerable<int> WriteNewPages(SeqNum stable, PlacedPages placed)
     {
         const int MaxPages = 256;
         var digests = new DigestFile(_disk, _meta.Layout);
@@ -203,9 +213,13 @@ public sealed unsafe partial class StateFile
         for (long page = State.Saving.Next(_meta.Used); page >= 0; page = State.Saving.Next(page + run))
         {
             run = 1;
+            if (placed.Released.ContainsKey(page))
+            {
+                continue;
+            }
             bool zero = IsZero(page);
             while (page + run < State.PageCount && (zero || run < MaxPages) && State.Saving.Contains(page + run)
-                && IsZero(page + run) == zero)
+                && IsZero(page + run) == zero && !placed.Released.ContainsKey(page + run))
             {
                 run++;
             }

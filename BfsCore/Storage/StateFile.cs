@@ -38,7 +38,11 @@ public sealed class StateFileException : IOException
 /// <param name="OnProgress">Called periodically with the number of pages read to compute digests.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct StateFileOptions(Digest Cluster = default, long ComparedBytes = 0,
-    bool ComputesDigests = false, Action<long>? OnProgress = null);
+    bool ComputesDigests = false, Action<long>? OnProgress = null)
+{
+    /// <summary>The pages that the vote log refers to above a checkpoint, if it shares the image.</summary>
+    internal Func<SeqNum, IEnumerable<long>>? LoggedPages { get; init; }
+}
 
 /// <summary>
 /// A replica's state on disk: always the image of a stable checkpoint. The image is mapped copy-on-write, so execution
@@ -62,8 +66,12 @@ public sealed unsafe partial class StateFile : IDisposable
     // A complete journal that is not fully applied, because an earlier save failed half way.
     private StateJournal? _pending;
 
+    // No save has ended since the image was found not to be its checkpoint's.
+    private bool _isUnknown;
+
     private StateFile(IStateDisk disk, StateMeta meta, StateMeta? written)
     {
+        IsShared = written?.IsShared ?? false;
         _disk = disk;
         _meta = meta;
         _written = written;
@@ -102,6 +110,16 @@ public sealed unsafe partial class StateFile : IDisposable
     /// Bytes zeroed since the last save. They take no memory, but occupy the disk until they are saved.
     /// </summary>
     public long ClearedBytes => State.ClearedPages * PagedState.PageBytes;
+
+    /// <inheritdoc cref="StateMeta.IsShared"/>
+    internal bool IsShared { get; private set; }
+
+    internal SharedImage Shared => _disk.Shared!;
+
+    internal IImageTenant? Tenant { get; set; }
+
+    /// <summary>Whether vacant pages may be written now.</summary>
+    internal bool MayPlace => IsShared && State.IsTrusted && !_isUnknown;
 
     /// <summary>
     /// Opens or creates the state in a directory, and completes an interrupted save. Pages are verified against their
@@ -172,25 +190,37 @@ public sealed unsafe partial class StateFile : IDisposable
         }
         long computed = 0;
         bool hadDigests = problem == null && digests.Has(meta.Root);
+        bool isShared = written is { IsShared: true } || disk.Shared is { HasRegions: true };
+        using StraySearch? search = problem == null && isShared
+            ? FindStrays(disk, meta, options, ref hadDigests) : null;
+        PageSet? strays = search?.Strays;
         if (options.ComputesDigests || !hadDigests)
         {
-            computed = digests.Build(meta.Used, options.OnProgress);
+            computed = digests.Build(meta.Used, options.OnProgress, strays);
             problem ??= digests.Root == meta.Root
                 ? null : $"state.image does not have the digest of checkpoint {meta.Checkpoint}";
         }
         // An image that does not match its metadata may be a good image of another checkpoint, so remove nothing.
         if (hadDigests || problem == null)
         {
-            PunchUnused(disk, StatePart.Image, meta.Used * PagedState.PageBytes, sizeBytes);
+            for (long first = meta.Used, end; first < pages; first = end + 1)
+            {
+                end = strays?.Next(first) is >= 0 and long stray ? stray : pages;
+                PunchUnused(disk, StatePart.Image, first * PagedState.PageBytes, end * PagedState.PageBytes);
+            }
             PunchUnused(disk, StatePart.Digests, meta.Used * Digest.SizeBytes, pages * Digest.SizeBytes);
         }
         else if (meta.Used < pages && disk.TryNextData(StatePart.Image, meta.Used * PagedState.PageBytes, out _, out _))
         {
-            computed = digests.Build(pages, options.OnProgress);
+            computed = digests.Build(pages, options.OnProgress, strays);
         }
         var file = new StateFile(disk, meta, written) { PagesChecked = computed };
         try
         {
+            for (long page = strays?.Next(0) ?? -1; page >= 0; page = strays!.Next(page + 1))
+            {
+                file.State.ClearStray(page);
+            }
             file.Load(problem, isNew: found == null, options.ComparedBytes);
         }
         catch
@@ -209,7 +239,27 @@ public sealed unsafe partial class StateFile : IDisposable
     {
         BfsAssert.That(!State.IsTrusted && _save == null);
         _meta = UnknownContent(_meta.Layout) with { Used = _meta.Used, Cluster = _meta.Cluster };
-        _pending = null;
+        (_pending, _isUnknown) = (null, true);
+    }
+
+    /// <summary>Lets the vote log share the image. The first time it blocks for the disk, between two saves.</summary>
+    /// <returns><see cref="MayPlace"/>.</returns>
+    internal bool TryShare()
+    {
+        if (!IsShared && State.IsTrusted && !_isUnknown && !IsSaving && _pending is null)
+        {
+            try
+            {
+                InvalidateJournalDurably();
+                IsShared = true;
+                WriteMeta(_meta);
+            }
+            catch (IOException)
+            {
+                IsShared = false;
+            }
+        }
+        return MayPlace;
     }
 
     /// <summary>Frees the memory; what was not saved is lost.</summary>
@@ -217,6 +267,38 @@ public sealed unsafe partial class StateFile : IDisposable
     {
         State.Dispose();
         _disk.Dispose();
+    }
+
+    /// <param name="hasDigests">Becomes false if they turn out to be damaged.</param>
+    private static StraySearch FindStrays(IStateDisk disk, StateMeta meta, in StateFileOptions options,
+        ref bool hasDigests)
+    {
+        var search = new StraySearch(disk, meta, options.LoggedPages?.Invoke(meta.Checkpoint).ToHashSet() ?? []);
+        try
+        {
+            hasDigests = hasDigests && search.TryFindAll(disk.Shared?.ReadRegions() ?? []);
+            if (!hasDigests)
+            {
+                search.FindLogged();
+            }
+            else if (options.ComputesDigests)
+            {
+                search.PunchUnlogged();
+            }
+            return search;
+        }
+        catch
+        {
+            search.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Replaying an applied journal could erase a page that was placed since.</summary>
+    private void InvalidateJournalDurably()
+    {
+        StateJournal.Invalidate(_disk, long.MaxValue);
+        _disk.Sync(StatePart.Journal);
     }
 
     private static void RefuseLaterVersion(ReadOnlySpan<byte> meta)
@@ -373,6 +455,7 @@ public sealed unsafe partial class StateFile : IDisposable
     private void Distrust(bool wasBlank)
     {
         _meta = UnknownContent(_meta.Layout) with { Cluster = _meta.Cluster };
+        _isUnknown = true;
         State.GiveUpDamaged();
         State.Distrust();
         if (wasBlank)
@@ -397,6 +480,7 @@ public sealed unsafe partial class StateFile : IDisposable
     internal void Grow(TreeLayout grown)
     {
         BfsAssert.That(_save?.Writing is null);
+        Tenant?.AwaitWrites();
         var digests = new DigestFile(_disk, _meta.Layout);
         _image = ExtendFiles(digests, grown);
         long used = _save is { Failure: null } save ? save.Target.Used : _meta.Used;
@@ -451,6 +535,7 @@ public sealed unsafe partial class StateFile : IDisposable
 
     private void WriteMeta(StateMeta meta)
     {
+        meta = meta with { IsShared = IsShared };
         if (meta != _written)
         {
             _written = null;

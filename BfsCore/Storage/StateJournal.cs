@@ -8,7 +8,8 @@ namespace BfsCore.Hosting.Storage;
 /// The redo journal of a save. It holds the pages that overwrite used ones, and is durable before the first of them
 /// reaches the image, so an interrupted save is either replayed or has not begun. Layout: header (one page), table
 /// (page index u64 and 32-byte digest for each page, padded to whole pages), then the non-zero pages. Digests cover
-/// everything, so an incomplete journal is rejected. The header is the commit record.
+/// everything, so an incomplete journal is rejected. The header is the commit record. If an index has its highest bit
+/// set, the image holds that page already, as bulk data, and the journal has only its digest.
 /// </summary>
 internal sealed class StateJournal
 {
@@ -23,6 +24,7 @@ internal sealed class StateJournal
     /// <summary>The format without the used range, which has the checksum at that offset.</summary>
     private const uint OldFormat = 1;
     private const int ChunkPages = 256;
+    private const long PlacedBit = long.MinValue;
 
     private static readonly byte[] NoHeader = new byte[HeaderBytes];
 
@@ -42,20 +44,24 @@ internal sealed class StateJournal
 
     /// <summary>Its size in the file.</summary>
     public long CountBytes() =>
-        ContentStart + (Enumerable.Range(0, Count).LongCount(entry => !DigestOf(entry).IsZero) * PageBytes);
+        ContentStart + (Enumerable.Range(0, Count).LongCount(HasContent) * PageBytes);
 
-    public long PageAt(int entry) => BinaryPrimitives.ReadInt64LittleEndian(_table.AsSpan(entry * EntryBytes));
+    public long PageAt(int entry) => IndexOf(entry) & ~PlacedBit;
 
-    /// <summary>The pages, ascending, each with the offset of its content in the file unless it is zero.</summary>
-    public IEnumerable<(long Page, Digest Digest, long Offset)> Entries()
+    /// <summary>The pages, ascending, each with the offset of its content unless it is zero or placed.</summary>
+    public IEnumerable<(long Page, Digest Digest, long? Offset)> Entries()
     {
         long offset = ContentStart;
         for (int entry = 0; entry < Count; entry++)
         {
-            yield return (PageAt(entry), DigestOf(entry), offset);
-            offset += DigestOf(entry).IsZero ? 0 : PageBytes;
+            yield return (PageAt(entry), DigestOf(entry), HasContent(entry) ? offset : null);
+            offset += HasContent(entry) ? PageBytes : 0;
         }
     }
+
+    private long IndexOf(int entry) => BinaryPrimitives.ReadInt64LittleEndian(_table.AsSpan(entry * EntryBytes));
+
+    private bool HasContent(int entry) => (IndexOf(entry) & PlacedBit) == 0 && !DigestOf(entry).IsZero;
 
     private Digest DigestOf(int entry) => Digest.Read(_table.AsSpan((entry * EntryBytes) + 8));
 
@@ -66,8 +72,9 @@ internal sealed class StateJournal
     /// it takes the image to <paramref name="target"/>. It is valid after <see cref="Write"/> and
     /// <see cref="Complete"/>.
     /// </summary>
-    public static StateJournal Of(PagedState state, StateMeta target, long end) =>
-        new(target, TableOf(state, target.Checkpoint, end));
+    /// <param name="placed">Belong to it wherever they lie; see <see cref="PlacedPages.Released"/>.</param>
+    public static StateJournal Of(PagedState state, StateMeta target, long end,
+        Dictionary<long, Digest>? placed = null) => new(target, TableOf(state, target.Checkpoint, end, placed ?? []));
 
     /// <summary>This journal, if it applies to an image; the image may have grown since it was written.</summary>
     public StateJournal? For(StateMeta image) =>
@@ -154,7 +161,7 @@ internal sealed class StateJournal
             {
                 disk.Punch(StatePart.Image, offset, (long)run * PageBytes);
             }
-            else
+            else if (HasContent(first))
             {
                 Span<byte> bytes = chunk.AsSpan(0, run * PageBytes);
                 disk.Read(StatePart.Journal, content, bytes);
@@ -194,17 +201,20 @@ internal sealed class StateJournal
 
     private byte[] NewChunk() => GC.AllocateUninitializedArray<byte>(Math.Min(Count, ChunkPages) * PageBytes);
 
-    private static byte[] TableOf(PagedState state, SeqNum n, long end)
+    private static byte[] TableOf(PagedState state, SeqNum n, long end, Dictionary<long, Digest> placed)
     {
         var table = new byte[checked((int)(state.Saving.Count * EntryBytes))];
         int used = 0;
-        for (long page = state.Saving.Next(0); page >= 0 && page < end; page = state.Saving.Next(page + 1))
+        for (long page = state.Saving.Next(0); page >= 0; page = state.Saving.Next(page + 1))
         {
-            BinaryPrimitives.WriteInt64LittleEndian(table.AsSpan(used), page);
-            if (!state.IsCleared(page))
+            if (!placed.TryGetValue(page, out Digest held) && page >= end)
             {
-                state.NodeDigestAt(n, state.Levels - 1, page).Write(table.AsSpan(used + 8));
+                continue;
             }
+            Digest digest = state.IsCleared(page) ? default : state.NodeDigestAt(n, state.Levels - 1, page);
+            BinaryPrimitives.WriteInt64LittleEndian(table.AsSpan(used),
+                digest == held && !held.IsZero ? page | PlacedBit : page);
+            digest.Write(table.AsSpan(used + 8));
             used += EntryBytes;
         }
         return table[..used];
@@ -219,7 +229,7 @@ internal sealed class StateJournal
         int used = 0;
         for (int entry = 0; entry < Count; entry++)
         {
-            if (!DigestOf(entry).IsZero)
+            if (HasContent(entry))
             {
                 state.PageAt(Target.Checkpoint, PageAt(entry)).CopyTo(chunk.AsSpan(used));
                 used += PageBytes;
@@ -272,7 +282,7 @@ internal sealed class StateJournal
             {
                 return false;
             }
-            if (DigestOf(entry).IsZero)
+            if (!HasContent(entry))
             {
                 continue;
             }
@@ -291,14 +301,14 @@ internal sealed class StateJournal
     }
 
     /// <summary>
-    /// The length of a run of adjacent pages, all zero or all non-zero, within one chunk. Holes are bounded too:
-    /// punching one may issue a discard, which stalls the log's syncs.
+    /// The length of a run of adjacent pages, all zero, all placed or all neither, within one chunk. Holes are bounded
+    /// too: punching one may issue a discard, which stalls the log's syncs.
     /// </summary>
     private int RunLength(int first, bool zero)
     {
         int run = 1;
         while (first + run < Count && (PageAt(first) + run) % ChunkPages != 0
-            && PageAt(first + run) == PageAt(first) + run && DigestOf(first + run).IsZero == zero)
+            && IndexOf(first + run) == IndexOf(first) + run && DigestOf(first + run).IsZero == zero)
         {
             run++;
         }

@@ -18,8 +18,8 @@ internal readonly record struct StateMeta(
 {
     public const int SizeBytes = 136;
 
-    /// <summary>The size once the state has grown.</summary>
-    public const int MaxBytes = 144;
+    /// <summary>The size of the latest version.</summary>
+    public const int MaxBytes = 152;
 
     private const ulong Magic = 0x4554_4154_5353_4642; // "BFSSTATE"
     private const int ClusterOffset = 64;
@@ -30,8 +30,11 @@ internal readonly record struct StateMeta(
     private const int FormatWithUsed = 3;
     private const int FormatWithGrowth = 4;
 
+    /// <summary>It ends with eight zeros, because each version has a size of its own.</summary>
+    private const int FormatShared = 5;
+
     /// <summary>The size of each format version, from 1. The version covers all files of a state.</summary>
-    private static readonly int[] SizesBytes = [96, 128, SizeBytes, MaxBytes];
+    private static readonly int[] SizesBytes = [96, 128, SizeBytes, 144, MaxBytes];
 
     /// <summary>The latest version that this build reads.</summary>
     public static int Version => SizesBytes.Length;
@@ -41,6 +44,9 @@ internal readonly record struct StateMeta(
 
     public TreeLayout Layout => new(Pages, FoundingPages);
 
+    /// <summary>The image may hold bulk data of the vote log, which earlier releases would erase.</summary>
+    public bool IsShared { get; init; }
+
     /// <summary>Zero unless the state has grown.</summary>
     private long GrownFrom { get; init; }
 
@@ -48,10 +54,10 @@ internal readonly record struct StateMeta(
     public StateMeta In(TreeLayout layout) =>
         this with { Pages = layout.Pages, GrownFrom = layout.Pages == layout.FoundingPages ? 0 : layout.FoundingPages };
 
-    /// <summary>Earlier releases can read it until the state has grown.</summary>
+    /// <summary>Earlier releases can read it until the state has grown, or is shared.</summary>
     public byte[] Encode()
     {
-        int format = GrownFrom == 0 ? FormatWithUsed : FormatWithGrowth;
+        int format = IsShared ? FormatShared : GrownFrom == 0 ? FormatWithUsed : FormatWithGrowth;
         var bytes = new byte[SizesBytes[format - 1]];
         BinaryPrimitives.WriteUInt64LittleEndian(bytes, Magic);
         BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(8), (uint)format);
@@ -61,7 +67,7 @@ internal readonly record struct StateMeta(
         Root.Write(bytes.AsSpan(32));
         Cluster.Write(bytes.AsSpan(ClusterOffset));
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(UsedOffset), Used);
-        if (format == FormatWithGrowth)
+        if (format >= FormatWithGrowth)
         {
             BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(GrownFromOffset), GrownFrom);
         }
@@ -100,8 +106,9 @@ internal readonly record struct StateMeta(
         long used = format >= FormatWithUsed ? BinaryPrimitives.ReadInt64LittleEndian(bytes[UsedOffset..]) : pages;
         long from = format >= FormatWithGrowth ? BinaryPrimitives.ReadInt64LittleEndian(bytes[GrownFromOffset..]) : 0;
         bool valid = flags <= 1 && pages >= 1 && checkpoint >= 0 && used >= 0 && used <= pages
-            && (format < FormatWithGrowth || (from >= 1 && from < pages && pages <= TreeLayout.MaxPages));
+            && (format < FormatWithGrowth || (format == FormatShared && from == 0)
+                || (from >= 1 && from < pages && pages <= TreeLayout.MaxPages));
         var meta = new StateMeta(pages, new SeqNum(checkpoint), Digest.Read(bytes[32..]), flags == 1, used, cluster);
-        return valid ? meta with { GrownFrom = from } : null;
+        return valid ? meta with { GrownFrom = from, IsShared = format == FormatShared } : null;
     }
 }

@@ -58,6 +58,9 @@ internal sealed class SystemStorage : IStorageSystem
         return job;
     }
 
+    public void After(long millis, Action action) =>
+        _ = Task.Delay(TimeSpan.FromMilliseconds(millis)).ContinueWith(_ => action(), TaskScheduler.Default);
+
     public IBackgroundWorker StartWorker(string name, Action round) => new Worker(name, round);
 
     private sealed class Job(Task task) : IBackgroundJob

@@ -20,6 +20,12 @@ public sealed partial class VoteLogFile
     /// </summary>
     public Action<IOException>? SyncFailed { get; set; }
 
+    /// <summary>
+    /// Called on the sync thread, to sync what the records refer to. If it returns false, the requests wait for the
+    /// next one.
+    /// </summary>
+    internal Func<bool>? BeforeSync { get; set; }
+
     public long Synced => Volatile.Read(ref _synced);
 
     /// <summary>How long the requested syncs took.</summary>
@@ -72,6 +78,10 @@ public sealed partial class VoteLogFile
         long began = Stopwatch.GetTimestamp();
         try
         {
+            if (BeforeSync?.Invoke() == false)
+            {
+                return;
+            }
             part.Sync();
         }
         catch (IOException failure)

@@ -78,6 +78,15 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     /// <summary>The disk has damaged the log, so it may lack records that were synced.</summary>
     internal bool HasLostRecords { get; private set; }
 
+    /// <summary>An earlier process found that the log on disk may differ from what it wrote.</summary>
+    internal bool WasTailMarkedAsLost => _parts[_current].Header.Boot == Guid.Empty;
+
+    /// <inheritdoc cref="VoteLogPart.HasBulkRecords"/>
+    internal bool HasBulkRecords => _parts[_current].HasBulkRecords;
+
+    /// <summary>The offset in the file at which the records end.</summary>
+    internal long End => _parts[_current].End;
+
     /// <summary>Opens or creates the files in a directory.</summary>
     /// <exception cref="StateFileException">They cannot be opened or created.</exception>
     public static VoteLogFile Open(string directory) => Open(SystemStorage.Instance, directory);
@@ -288,6 +297,17 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         Array.ForEach(_parts, MarkEndAsLost);
     }
 
+    /// <summary>At a start: durably makes <see cref="MayHaveLostItsEnd"/> true, until <see cref="Adopt"/>.</summary>
+    internal void DistrustTail()
+    {
+        if (!MayHaveLostItsEnd)
+        {
+            _parts[_current].Adopt(Guid.Empty);
+            _parts[_current].Sync();
+            MayHaveLostItsEnd = true;
+        }
+    }
+
     private static void MarkEndAsLost(VoteLogPart part)
     {
         try
@@ -300,7 +320,12 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         }
     }
 
-    public void Read(LogRecordHandler handler) => _parts[_current].Read(handler);
+    public void Read(LogRecordHandler handler) => _parts[_current].Read((_, record) => handler(record));
+
+    /// <inheritdoc cref="VoteLogPart.Read"/>
+    internal void ReadWithOffsets(Action<long, ReadOnlySpan<byte>> handler) => _parts[_current].Read(handler);
+
+    internal void ReadAt(long offset, Span<byte> bytes) => _parts[_current].ReadAt(offset, bytes);
 
     public void Dispose()
     {

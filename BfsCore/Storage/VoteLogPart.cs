@@ -60,7 +60,10 @@ internal sealed class VoteLogPart : IDisposable
     /// <summary>The allocated size in bytes.</summary>
     public long Length { get; private set; }
 
-    private long End => _next.Offset;
+    /// <summary><see cref="FindEnd"/> has met a record of <see cref="BulkLog"/>.</summary>
+    public bool HasBulkRecords { get; private set; }
+
+    public long End => _next.Offset;
 
     /// <summary>A power failure cut the generation's initial records.</summary>
     public bool IsTorn => End < Header.InitialEnd;
@@ -98,6 +101,7 @@ internal sealed class VoteLogPart : IDisposable
         while (Generation > 0 && records.MoveNext())
         {
             _next = records.Position;
+            HasBulkRecords |= records.Current[0] >= (byte)BulkRecordKind.Stub;
         }
         int begun = (int)(End % PageBytes);
         records.Get(End - begun, begun).CopyTo(_pages);
@@ -130,7 +134,10 @@ internal sealed class VoteLogPart : IDisposable
         }
     }
 
-    public void Read(LogRecordHandler handler)
+    public void ReadAt(long offset, Span<byte> bytes) => _file.ReadExactly(offset, bytes);
+
+    /// <param name="handler">Gets the offset of each record's content, and the content.</param>
+    public void Read(Action<long, ReadOnlySpan<byte>> handler)
     {
         var records = new VoteLogReader(_file, VoteLogPosition.First(Generation), End);
         while (records.Position.Offset < End)
@@ -139,7 +146,7 @@ internal sealed class VoteLogPart : IDisposable
             {
                 throw new StateFileException("the vote log has changed while it was read");
             }
-            handler(records.Current);
+            handler(records.CurrentOffset, records.Current);
         }
     }
 

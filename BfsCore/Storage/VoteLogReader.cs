@@ -51,6 +51,9 @@ internal sealed class VoteLogReader(IStorageFile file, VoteLogPosition start, lo
     /// <summary>The position after the current record.</summary>
     public VoteLogPosition Position { get; private set; } = start;
 
+    /// <summary>Where the current record's content is.</summary>
+    public long CurrentOffset => _current.Offset;
+
     /// <summary>The current record's content, valid until the next call.</summary>
     public ReadOnlySpan<byte> Current => Get(_current.Offset, _current.Bytes);
 

@@ -48,10 +48,10 @@ internal static class VoteLogRepair
             {
                 return false;
             }
-            newer.Read(record =>
+            newer.Read((_, record) =>
             {
                 record.CopyTo(older.Reserve(record.Length));
-                _ = older.Append();
+                older.Append();
             });
             // Whether the tail may be lost depends on the last writer's boot.
             older.Adopt(newer.Header.Boot);

@@ -19,6 +19,12 @@ internal sealed class VerifiedImage : IDisposable
         (Damaged, Unreadable) = (new PageSet(image.Meta.Pages), new PageSet(image.Meta.Pages));
         (DigestTree actual, DigestTree stored) = Scan(progress);
         Digest root = image.Meta.Root;
+        if (actual.Root != root && stored.Root != root && image.TakeStraysFromLog())
+        {
+            Damaged.Clear();
+            PagesChecked = 0;
+            (actual, stored) = Scan(progress);
+        }
         bool hasDigests = !root.IsZero && image.StoredRoot == root;
         _usesStored = stored.Root == root && (image.KnowsCheckpoint || hasDigests);
         Tree = _usesStored ? stored : actual;

@@ -1,4 +1,6 @@
+using System.Buffers.Binary;
 using BfsCore.Messages;
+using BfsCore.State;
 
 namespace BfsCore.Replication;
 
@@ -23,9 +25,15 @@ internal sealed class VoteWriter(IVoteLog log)
     {
         ReadOnlySpan<byte> prePrepare = entry.PrePrepareMessage;
         int size = VoteRecord.HeaderBytes + 4 + prePrepare.Length;
+        int taken = -1;
         for (int i = 0; i < entry.ItemCount; i++)
         {
-            size += entry.Items[i].Body is { } body ? 4 + body.SizeBytes : 0;
+            if (entry.Items[i].Body is { } body)
+            {
+                ReadOnlySpan<Digest> digests = body.Blocks.AsSpan(0, body.BlockCount);
+                taken = taken < 0 && TryTakeBlocks(entry.Seq, body.Message, digests, size) ? i : taken;
+                size += SizeOf(body.Message, i == taken);
+            }
         }
         Span<byte> record = log.Reserve(size);
         VoteRecord.Write(record, kind, entry.Seq, view, entry.Digest);
@@ -34,7 +42,7 @@ internal sealed class VoteWriter(IVoteLog log)
         {
             if (entry.Items[i].Body is { } body)
             {
-                at = BatchMessage.Append(record, at, body.Message);
+                at = AppendRequest(record, at, body.Message, i == taken);
             }
         }
         log.Append();
@@ -42,13 +50,19 @@ internal sealed class VoteWriter(IVoteLog log)
 
     public void Batch(VoteRecordKind kind, View view, OldBatch batch)
     {
-        Span<byte> record = log.Reserve(VoteRecord.HeaderBytes + 4 + batch.PrePrepare.Length
-            + batch.Bodies.Sum(b => 4 + b.Length));
+        int size = VoteRecord.HeaderBytes + 4 + batch.PrePrepare.Length;
+        int taken = -1;
+        for (int i = 0; i < batch.Bodies.Count; i++)
+        {
+            taken = taken < 0 && TryTakeBlocks(batch.Seq, batch.Bodies[i], [], size) ? i : taken;
+            size += SizeOf(batch.Bodies[i], i == taken);
+        }
+        Span<byte> record = log.Reserve(size);
         VoteRecord.Write(record, kind, batch.Seq, view, batch.Digest);
         int at = BatchMessage.Append(record, VoteRecord.HeaderBytes, batch.PrePrepare);
-        foreach (byte[] body in batch.Bodies)
+        for (int i = 0; i < batch.Bodies.Count; i++)
         {
-            at = BatchMessage.Append(record, at, body);
+            at = AppendRequest(record, at, batch.Bodies[i], i == taken);
         }
         log.Append();
     }
@@ -69,5 +83,32 @@ internal sealed class VoteWriter(IVoteLog log)
             at = BatchMessage.Append(record, at, message);
         }
         log.Append();
+    }
+
+    /// <param name="at">Where in the record the request's part begins.</param>
+    private bool TryTakeBlocks(SeqNum seq, ReadOnlySpan<byte> request, ReadOnlySpan<Digest> digests, int at)
+    {
+        (int start, int bytes) = BlocksOf(request);
+        return log is IBulkLog bulk && bytes >= bulk.MinBlocks * ContentDigest.BlockBytes
+            && bulk.TryTakeBlocks(seq, Request.DigestOf(request), request.Slice(start, bytes), digests, at + 4 + start);
+    }
+
+    private static int SizeOf(ReadOnlySpan<byte> request, bool omitsBlocks) =>
+        4 + request.Length - (omitsBlocks ? BlocksOf(request).Bytes : 0);
+
+    private static int AppendRequest(Span<byte> record, int at, ReadOnlySpan<byte> request, bool omitsBlocks)
+    {
+        (int start, int bytes) = omitsBlocks ? BlocksOf(request) : default;
+        BinaryPrimitives.WriteInt32LittleEndian(record[at..], request.Length);
+        request[..start].CopyTo(record[(at + 4)..]);
+        request[(start + bytes)..].CopyTo(record[(at + 4 + start)..]);
+        return at + 4 + request.Length - bytes;
+    }
+
+    /// <summary>The blocks are counted from the operation's end; see <see cref="ContentDigest"/>.</summary>
+    private static (int Start, int Bytes) BlocksOf(ReadOnlySpan<byte> request)
+    {
+        int operation = Request.OperationBytesOf(request), head = operation % ContentDigest.BlockBytes;
+        return (Request.HeaderBytes + head, operation - head);
     }
 }

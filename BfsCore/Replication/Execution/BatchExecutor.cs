@@ -132,7 +132,7 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
             pages.Operation.Set(body.Buffer, Request.HeaderBytes + body.OperationBytes, body.Blocks, body.BlockCount);
         }
         requests.Execute(entry, item.ClientIndex, request, timeNanos, tentative);
-        pages.Operation.Clear();
+        pages.Operation.End(request.Digest);
     }
 
     /// <summary>The write-ahead log must lead to every checkpoint that is announced.</summary>

@@ -1,4 +1,5 @@
 using BfsCore.Messages;
+using BfsCore.State;
 
 namespace BfsCore.Replication;
 
@@ -89,6 +90,11 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
                 // No digest covers the client that the PRE-PREPARE names; one covers the request itself.
                 item.ClientIndex = core.Config.RequesterIndex(request.Client, request.Slot);
                 item.Slot = request.Slot;
+                if (request.IsBulk && item.Body is null)
+                {
+                    // With the digests of its blocks, the log can write it once.
+                    _ = request.DigestIsRight(new Digest[ContentDigest.BlocksIn(request.OperationBytes)], out request);
+                }
                 item.Body ??= core.Pool.Keep(request, item.ClientIndex, authentic: true);
             }
         }

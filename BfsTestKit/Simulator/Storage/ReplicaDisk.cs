@@ -216,8 +216,8 @@ internal sealed class ReplicaDisk
     }
 
     internal ReplicaStorage OpenStorage(SimProcess process, bool recovers, Action<Action> post) =>
-        new(new StorageHost(process, Directory, FreeBytes, SaveAfterBytes), _config, recovers, NullLogger.Instance,
-            post);
+        new(new StorageHost(process, Directory, FreeBytes, SaveAfterBytes) { Bulk = new(RegionPages: 64) }, _config,
+            recovers, NullLogger.Instance, post);
 
     internal FileStableStore OpenCounters(SimProcess process) =>
         new(process, Path.Combine(Directory, "stable.store"), _config.N + _config.Clients.Count);

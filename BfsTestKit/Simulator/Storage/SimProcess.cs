@@ -95,7 +95,8 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
     public void Sync(SimFile file)
     {
         BeforeChange();
-        disk.Sync(file, _syncHorizon);
+        // The log's worker may itself write to the state's files before it syncs them.
+        disk.Sync(file, _syncHorizon == long.MaxValue || IsOfState(file) ? long.MaxValue : _syncHorizon);
     }
 
     public IBackgroundJob Start(Action work, Action<IBackgroundJob>? ended = null)
@@ -105,6 +106,8 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
         Later(random.Below(slowestSyncMicros + (random.PerMille(200) ? LongestJobMicros : UsualJobMicros)), job.Wait);
         return job;
     }
+
+    public void After(long millis, Action action) => Later(millis * 1000, action);
 
     public IBackgroundWorker StartWorker(string name, Action round) => new Worker(this, round);
 
@@ -157,6 +160,9 @@ internal sealed class SimProcess(SimFileSystem disk, EventQueue events, SimRando
             action();
         }
     });
+
+    private bool IsOfState(SimFile file) =>
+        file == disk.Find("state.image") || file == disk.Find(ImageRegions.Name + ".new");
 
     private void AfterSyncDelay(Action action)
     {

@@ -3,7 +3,7 @@ using BfsSim.Storage;
 
 namespace BfsTests.State;
 
-/// <summary>The simulator's disk with one process at a time. Time stands still: workers never run.</summary>
+/// <summary>The simulator's disk with one process at a time. Workers run only when time is let pass.</summary>
 internal sealed class SimulatedMachine
 {
     public const string Directory = "replica";
@@ -26,6 +26,14 @@ internal sealed class SimulatedMachine
     {
         _process?.End();
         return _process = new SimProcess(Files, _events, Random.Fork(), slowestSyncMicros: 1);
+    }
+
+    public void LetTimePass(long micros)
+    {
+        for (long end = _events.NowMicros + micros; _events.TryNext(end, out SimEvent next);)
+        {
+            next.Action!();
+        }
     }
 
     public void FailPower(PowerLoss loss)

@@ -223,11 +223,11 @@ public sealed class StateFileTests : IDisposable
     {
         SaveOne();
         byte[] meta = [.. File.ReadAllBytes(PathOf("state.meta"))[..^32], 1, 2, 3];
-        meta[8] = 5;
+        meta[8] = 6;
         File.WriteAllBytes(PathOf("state.meta"), [.. meta, .. SHA256.HashData(meta)]);
         byte[][] files = [.. Directory.GetFiles(_directory).Order().Select(File.ReadAllBytes)];
         var e = Assert.Throws<StateFileException>(Open);
-        Assert.Equal("the saved state is of version 5, and this release of BFS reads up to 4: start the replica with "
+        Assert.Equal("the saved state is of version 6, and this release of BFS reads up to 5: start the replica with "
             + "the release that saved it, or a later one", e.Message);
         Assert.Equal(files, Directory.GetFiles(_directory).Order().Select(File.ReadAllBytes));
     }

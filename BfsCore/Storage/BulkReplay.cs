@@ -1,0 +1,122 @@
+using BfsCore.Replication;
+
+namespace BfsCore.Hosting.Storage;
+
+/// <summary>
+/// The vote log at a start: verifies the payloads that the replay needs, cuts the log where one is missing
+/// (docs/state.md, "Bulk data", rule 3), and gives the engine its records whole.
+/// </summary>
+internal sealed class BulkReplay
+{
+    private readonly VoteLogFile _log;
+    private readonly BulkIndex _index = new();
+
+    /// <summary>The records that are void at this start.</summary>
+    private readonly List<BulkCut> _cuts = [];
+    private BulkFiles _files = null!;
+    private SeqNum _base;
+    private SeqNum _checkpoint;
+
+    /// <summary>Only reads the log.</summary>
+    public BulkReplay(VoteLogFile log)
+    {
+        _log = log;
+        if (log.HasBulkRecords)
+        {
+            log.ReadWithOffsets((offset, record) =>
+            {
+                _index.Add(offset, record);
+                bool isBase = VoteRecord.TryParse(record, out VoteRecord parsed) && parsed.Kind == VoteRecordKind.Base;
+                _base = isBase ? parsed.Seq : _base;
+            });
+        }
+    }
+
+    /// <summary>Payloads are missing that another image, the log's own, may have.</summary>
+    public bool LacksImage { get; private set; }
+
+    /// <inheritdoc cref="BulkIndex.PagesAbove"/>
+    public IEnumerable<long> PagesAbove(SeqNum checkpoint) => _index.PagesAbove(checkpoint);
+
+    /// <summary>Hands the payloads in the image to the store, and copies those in the spool into the log.</summary>
+    public void Restore(StateFile state, Spool spool, BulkStore store)
+    {
+        _files = new BulkFiles(_log.ReadAt, spool.Read, state.Shared.Read);
+        (_checkpoint, store.LastSerial) = (state.SavedCheckpoint, _index.LastSerial);
+        bool isOwnImage = state.IsShared && state.State.IsTrusted && _checkpoint >= _base;
+        // A sync has failed, so the page cache may have what the disk lacks.
+        bool isReliable = !_log.WasTailMarkedAsLost;
+        var placements = new Dictionary<long, Placement>();
+        foreach ((long offset, BulkStub stub) in _index.Above(_checkpoint).ToList())
+        {
+            if (_cuts.Exists(cut => cut.Contains(offset)))
+            {
+                continue;
+            }
+            if (placements.TryGetValue(stub.Serial, out Placement? known))
+            {
+                known.Stub = known.Stub with { Seq = SeqNum.Max(known.Stub.Seq, stub.Seq) };
+            }
+            else if (_index.Load(stub, _files) is not { } payload)
+            {
+                CutAt(offset, isOwnImage);
+            }
+            else
+            {
+                placements[stub.Serial] = Keep(stub, payload);
+            }
+        }
+        foreach (Placement placement in placements.Values.OrderBy(p => p.Stub.Serial).Where(p => p.Pages.Any()))
+        {
+            placement.IsReliable = isReliable && placement.Pages.All(at => state.State.IsCleared(at.Page));
+            store.Restore(placement);
+        }
+    }
+
+    public void Read(LogRecordHandler handler) => _log.ReadWithOffsets((offset, record) =>
+    {
+        if (BulkIndex.IsHiddenFromEngine(record) || _index.IsVoid(offset) || _cuts.Exists(cut => cut.Contains(offset)))
+        {
+            return;
+        }
+        if (!BulkStub.TryParse(record, out BulkStub stub))
+        {
+            handler(record);
+        }
+        else if (stub.Seq > _checkpoint)
+        {
+            handler(stub.Join(record, _index.Load(stub, _files)?.Bytes
+                ?? throw new StateFileException("the vote log's bulk data has changed while it was read")));
+        }
+    });
+
+    private Placement Keep(in BulkStub stub, Payload payload)
+    {
+        var placement = new Placement(stub with { Slot = Spool.NoSlot }, payload.Blocks);
+        if (payload.IsFromSpool)
+        {
+            BulkMove.Append(_log, stub.Serial, [new BlockRun(0, stub.Blocks, BlockRun.InLog)],
+                (_, into) => payload.Bytes.CopyTo(into));
+        }
+        else
+        {
+            placement.Runs = BlockRun.Of(_index.PagesOf(stub));
+        }
+        return placement;
+    }
+
+    /// <summary>Within a tentative cut, what later processes have appended still counts.</summary>
+    private void CutAt(long offset, bool isOwnImage)
+    {
+        BulkCut earlier = _index.Cuts.FirstOrDefault(cut => cut.Contains(offset));
+        var cut = new BulkCut(offset, earlier.IsTentative ? earlier.To : _log.End, IsTentative: !isOwnImage);
+        _cuts.Add(cut);
+        LacksImage |= cut.IsTentative;
+        // First, so that no later start takes the log for whole before it says that the replica is non-voting.
+        _log.DistrustTail();
+        if (!(cut.IsTentative && earlier.IsTentative))
+        {
+            cut.Append(_log);
+        }
+    }
+}
