@@ -1,3 +1,4 @@
+using BfsCore.Replication;
 using BfsCore.State;
 
 namespace BfsCore.Hosting.Storage;
@@ -29,6 +30,9 @@ internal sealed class BulkIndex
 
     public long LastSerial { get; private set; }
 
+    /// <summary>A start has cut the log for damage, and ended before the engine had logged the consequence.</summary>
+    public bool HasUnhandledDamage { get; private set; }
+
     /// <summary>A move or a cut.</summary>
     public static bool IsHiddenFromEngine(ReadOnlySpan<byte> record) =>
         record[0] is (byte)BulkRecordKind.Move or (byte)BulkRecordKind.Cut;
@@ -50,6 +54,11 @@ internal sealed class BulkIndex
         else if (BulkCut.TryParse(record, out BulkCut cut))
         {
             _cuts.Add(cut);
+            HasUnhandledDamage |= cut.IsDamage;
+        }
+        else if (record[0] == (byte)VoteRecordKind.NonVoting)
+        {
+            HasUnhandledDamage = false;
         }
     }
 

@@ -155,10 +155,11 @@ internal static class BulkMove
 /// <summary>
 /// The engine's records in a range of the file are void, because the first one's payload was missing at a start.
 ///
-///      0 kind u8, tentative u8, zero (6)   8 from i64   16 to i64
+///      0 kind u8, tentative u8, damage u8, zero (5)   8 from i64   16 to i64
 /// </summary>
 /// <param name="IsTentative">The image was not the log's. Each start looks for the first missing payload again.</param>
-internal readonly record struct BulkCut(long From, long To, bool IsTentative)
+/// <param name="IsDamage">No power failure explains the loss, so the records may have been synced.</param>
+internal readonly record struct BulkCut(long From, long To, bool IsTentative, bool IsDamage)
 {
     private const int SizeBytes = 24;
 
@@ -168,14 +169,15 @@ internal readonly record struct BulkCut(long From, long To, bool IsTentative)
     {
         bool isCut = record.Length == SizeBytes && record[0] == (byte)BulkRecordKind.Cut;
         cut = !isCut ? default : new BulkCut(BinaryPrimitives.ReadInt64LittleEndian(record[8..]),
-            BinaryPrimitives.ReadInt64LittleEndian(record[16..]), record[1] != 0);
+            BinaryPrimitives.ReadInt64LittleEndian(record[16..]), record[1] != 0, record[2] != 0);
         return isCut;
     }
 
     public void Append(IVoteLog log)
     {
         Span<byte> record = log.Reserve(SizeBytes);
-        BinaryPrimitives.WriteInt64LittleEndian(record, (long)BulkRecordKind.Cut | (IsTentative ? 1L << 8 : 0));
+        BinaryPrimitives.WriteInt64LittleEndian(record, (long)BulkRecordKind.Cut);
+        (record[1], record[2]) = (IsTentative ? (byte)1 : (byte)0, IsDamage ? (byte)1 : (byte)0);
         BinaryPrimitives.WriteInt64LittleEndian(record[8..], From);
         BinaryPrimitives.WriteInt64LittleEndian(record[16..], To);
         log.Append();

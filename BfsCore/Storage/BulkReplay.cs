@@ -16,6 +16,7 @@ internal sealed class BulkReplay
     private BulkFiles _files = null!;
     private SeqNum _base;
     private SeqNum _checkpoint;
+    private bool _isImageUnreadable;
 
     /// <summary>Only reads the log.</summary>
     public BulkReplay(VoteLogFile log)
@@ -41,11 +42,16 @@ internal sealed class BulkReplay
     /// <summary>Hands the payloads in the image to the store, and copies those in the spool into the log.</summary>
     public void Restore(StateFile state, Spool spool, BulkStore store)
     {
-        _files = new BulkFiles(_log.ReadAt, spool.Read, state.Shared.Read);
+        _files = new BulkFiles(_log.ReadAt, spool.Read, (offset, bytes) => ReadImage(state, offset, bytes));
         (_checkpoint, store.LastSerial) = (state.SavedCheckpoint, _index.LastSerial);
         bool isOwnImage = state.IsShared && state.State.IsTrusted && _checkpoint >= _base;
         // A sync has failed, so the page cache may have what the disk lacks.
         bool isReliable = !_log.WasTailMarkedAsLost;
+        bool explainsLoss = isOwnImage && _log.MayHaveLostItsEnd;
+        if (_index.HasUnhandledDamage)
+        {
+            _log.DistrustTail(isDamaged: true);
+        }
         var placements = new Dictionary<long, Placement>();
         foreach ((long offset, BulkStub stub) in _index.Above(_checkpoint).ToList())
         {
@@ -59,7 +65,7 @@ internal sealed class BulkReplay
             }
             else if (_index.Load(stub, _files) is not { } payload)
             {
-                CutAt(offset, isOwnImage);
+                CutAt(offset, isOwnImage, isDamage: !explainsLoss || _isImageUnreadable);
             }
             else
             {
@@ -90,6 +96,19 @@ internal sealed class BulkReplay
         }
     });
 
+    private void ReadImage(StateFile state, long offset, Span<byte> bytes)
+    {
+        try
+        {
+            state.Shared.Read(offset, bytes);
+        }
+        catch (IOException)
+        {
+            _isImageUnreadable = true;
+            throw;
+        }
+    }
+
     private Placement Keep(in BulkStub stub, Payload payload)
     {
         var placement = new Placement(stub with { Slot = Spool.NoSlot }, payload.Blocks);
@@ -106,15 +125,20 @@ internal sealed class BulkReplay
     }
 
     /// <summary>Within a tentative cut, what later processes have appended still counts.</summary>
-    private void CutAt(long offset, bool isOwnImage)
+    private void CutAt(long offset, bool isOwnImage, bool isDamage)
     {
         BulkCut earlier = _index.Cuts.FirstOrDefault(cut => cut.Contains(offset));
-        var cut = new BulkCut(offset, earlier.IsTentative ? earlier.To : _log.End, IsTentative: !isOwnImage);
+        var cut = new BulkCut(offset, earlier.IsTentative ? earlier.To : _log.End, IsTentative: !isOwnImage,
+            IsDamage: isDamage && !earlier.IsTentative);
         _cuts.Add(cut);
         LacksImage |= cut.IsTentative;
-        // First, so that no later start takes the log for whole before it says that the replica is non-voting.
-        _log.DistrustTail();
-        if (!(cut.IsTentative && earlier.IsTentative))
+        // If this start is killed, the next must take the log neither for whole, nor damage for a lost tail.
+        if (cut.IsDamage)
+        {
+            cut.Append(_log);
+        }
+        _log.DistrustTail(cut.IsDamage);
+        if (!cut.IsDamage && !(cut.IsTentative && earlier.IsTentative))
         {
             cut.Append(_log);
         }

@@ -298,10 +298,14 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     }
 
     /// <summary>At a start: durably makes <see cref="MayHaveLostItsEnd"/> true, until <see cref="Adopt"/>.</summary>
-    internal void DistrustTail()
+    /// <param name="isDamaged">Also sets <see cref="HasLostRecords"/>, for this process.</param>
+    internal void DistrustTail(bool isDamaged)
     {
+        HasLostRecords |= isDamaged;
         if (!MayHaveLostItsEnd)
         {
+            // The header must not reach the disk before the record that says why.
+            _parts[_current].Sync();
             _parts[_current].Adopt(Guid.Empty);
             _parts[_current].Sync();
             MayHaveLostItsEnd = true;

@@ -158,6 +158,41 @@ public sealed class BulkLogTests
         _replica.Live(() => Assert.Equal(1, _replica.CountRecords()), checks: false);
     }
 
+    /// <summary>A crash-only replica must then be blank, or it would deny what it has synced.</summary>
+    [Theory]
+    [InlineData("flipped", false)]
+    [InlineData("unreadable", true)]
+    [InlineData("lost", true)]
+    public void Data_whose_loss_no_power_failure_explains_counts_as_a_damaged_log(string damage, bool failsPower)
+    {
+        bool wasKilled = true;
+        for (int changes = 0; wasKilled; changes++)
+        {
+            var machine = new SimulatedMachine(1);
+            var replica = new BulkReplica(machine);
+            replica.Live(() => WriteAndSync(replica));
+            if (failsPower)
+            {
+                replica.FailPower(PowerLoss.All);
+            }
+            SimFile image = machine.Files.Find("state.image")!;
+            image.Flip(5 * PageBytes, 1);
+            if (damage == "unreadable")
+            {
+                image.MakeUnreadable(5);
+            }
+            machine.Files.Remove(name => damage == "lost" && name.StartsWith("state.", StringComparison.Ordinal));
+
+            wasKilled = replica.Live(() => { }, changes, checks: false);
+            replica.Live(() =>
+            {
+                Assert.True(replica.HasLostRecords);
+                replica.StopVoting();
+            }, checks: false);
+            replica.Live(() => Assert.False(replica.HasLostRecords), checks: false);
+        }
+    }
+
     [Fact]
     public void Starts_without_the_image_lose_nothing_if_it_is_put_back()
     {
@@ -217,15 +252,17 @@ public sealed class BulkLogTests
         }
     }
 
-    private void WriteAndSync()
+    private void WriteAndSync() => WriteAndSync(_replica);
+
+    private static void WriteAndSync(BulkReplica replica)
     {
         foreach (int page in (int[])[0, 4])
         {
-            _replica.Vote(page, 4);
-            _replica.Execute();
+            replica.Vote(page, 4);
+            replica.Execute();
         }
-        _replica.Mark();
-        _replica.Sync();
+        replica.Mark();
+        replica.Sync();
     }
 
     private sealed class FailingFile : ISparseFile

@@ -48,6 +48,8 @@ internal sealed class BulkReplica(SimulatedMachine machine)
 
     public bool MayHaveLostItsEnd => _votes!.MayHaveLostItsEnd;
 
+    public bool HasLostRecords => _votes!.HasLostRecords;
+
     /// <summary>How often a start has found less than was appended.</summary>
     public int LostTails { get; private set; }
 
@@ -150,6 +152,8 @@ internal sealed class BulkReplica(SimulatedMachine machine)
 
     public void Mark() => Append(NextSeq, []);
 
+    public void StopVoting() => new VoteWriter(Log).Mark(VoteRecordKind.NonVoting, default, default, default);
+
     public void RequestSync() => _syncs.Enqueue((Log.RequestSync(), _lastId));
 
     public void Sync()
@@ -173,7 +177,7 @@ internal sealed class BulkReplica(SimulatedMachine machine)
     public int CountRecords()
     {
         int count = 0;
-        Log.Read(_ => count++);
+        Log.Read(record => count += record[0] == (byte)VoteRecordKind.NonVoting ? 0 : 1);
         _votes!.Adopt();
         Log.Sync();
         return count;
@@ -312,6 +316,7 @@ internal sealed class BulkReplica(SimulatedMachine machine)
     private void Replay()
     {
         CheckImage();
+        Assert.False(HasLostRecords);
         List<Entry> expected = [.. _history.Where(entry => entry.Seq > _stable)];
         int count = 0;
         Log.Read(bytes =>
