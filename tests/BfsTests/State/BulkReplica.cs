@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using BfsCore;
 using BfsCore.Hosting.Storage;
@@ -14,6 +15,7 @@ namespace BfsTests.State;
 /// Uses log and image as a replica does, over the simulator's disk, and checks each start against what it has appended,
 /// synced and saved. A request copies its blocks to some pages, and clears others.
 /// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "Live disposes of what it opens.")]
 internal sealed class BulkReplica(SimulatedMachine machine)
 {
     public const int Pages = 200;
