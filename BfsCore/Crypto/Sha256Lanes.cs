@@ -35,8 +35,11 @@ internal static class Sha256Lanes
     private const int Rounds = 64;
     private const int StateWords = 8;
 
-    /// <summary>Whether the processor can do it, and is not slowed down by it.</summary>
-    public static bool IsSupported => Vector512.IsHardwareAccelerated && Avx512F.IsSupported && Avx512BW.IsSupported;
+    /// <summary>
+    /// Also where .NET avoids 512-bit vectors because they lower the clock rate. Those processors lack the SHA
+    /// extensions, and gain the most.
+    /// </summary>
+    public static bool IsSupported => Avx512F.IsSupported && Avx512BW.IsSupported;
 
     /// <summary>K, the constants of the rounds (§4.2.2).</summary>
     private static ReadOnlySpan<uint> RoundConstants =>
