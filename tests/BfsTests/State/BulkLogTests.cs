@@ -205,6 +205,7 @@ public sealed class BulkLogTests
             _replica.Live(() =>
             {
                 Assert.True(_replica.MayHaveLostItsEnd && _replica.Log.LacksImage);
+                _replica.StopVoting();
                 Assert.Equal(0, _replica.CountRecords());
             }, checks: false);
         }

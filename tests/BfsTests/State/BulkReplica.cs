@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using BfsCore;
+using BfsCore.Hosting;
 using BfsCore.Hosting.Storage;
 using BfsCore.Messages;
 using BfsCore.Replication;
@@ -238,7 +239,7 @@ internal sealed class BulkReplica(SimulatedMachine machine)
                 _ => File.TryEndSave(200) ? EndSave() : 3,
             };
         }
-        catch (IOException) when (machine.Files.FreeBytes is not null && !File.IsSaving)
+        catch (IOException e) when (DurableFile.IsDiskFull((IOException)e.GetBaseException()) && !File.IsSaving)
         {
             Log.Abandon();
             _saveStep = 0;
