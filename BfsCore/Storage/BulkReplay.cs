@@ -36,8 +36,15 @@ internal sealed class BulkReplay
     /// <summary>Payloads are missing that another image, the log's own, may have.</summary>
     public bool LacksImage { get; private set; }
 
-    /// <inheritdoc cref="BulkIndex.PagesAbove"/>
-    public IEnumerable<long> PagesAbove(SeqNum checkpoint) => _index.PagesAbove(checkpoint);
+    /// <summary>
+    /// The pages of the image that a replay from a checkpoint reads. The start may remove all others, so this syncs the
+    /// log: after a process crash, the one on the disk may still refer to more.
+    /// </summary>
+    public IEnumerable<long> PagesAbove(SeqNum checkpoint)
+    {
+        _log.SyncAsFound();
+        return _index.PagesAbove(checkpoint);
+    }
 
     /// <summary>Hands the payloads in the image to the store, and copies those in the spool into the log.</summary>
     public void Restore(StateFile state, Spool spool, BulkStore store)

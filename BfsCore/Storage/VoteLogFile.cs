@@ -287,6 +287,13 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         }
     }
 
+    /// <summary>At a start. <see cref="Begin"/> still syncs, for what the start writes afterwards.</summary>
+    internal void SyncAsFound()
+    {
+        Sync();
+        _syncedGeneration = 0;
+    }
+
     /// <summary>
     /// A sync failed. The kernel marks the pages clean anyway and reports the error only once, so the next start must
     /// treat the log as after a power failure.

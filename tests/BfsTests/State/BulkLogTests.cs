@@ -129,6 +129,29 @@ public sealed class BulkLogTests
         _replica.Live(() => Assert.Equal(0, _replica.LostTails));
     }
 
+    /// <summary>A save has copied them into the log, and was killed before it synced that.</summary>
+    [Fact]
+    public void A_start_removes_no_pages_that_the_log_on_the_disk_refers_to()
+    {
+        bool wasKilled = true;
+        for (int changes = 0; wasKilled; changes++)
+        {
+            var replica = new BulkReplica(new SimulatedMachine(1));
+            replica.Live(() =>
+            {
+                replica.Vote(0, 4);
+                replica.Execute();
+                replica.Repeat(1);
+                replica.Sync();
+                replica.KillAfter(changes: 1);
+                replica.Save();
+            });
+            wasKilled = replica.Live(() => { }, changes, recovers: true);
+            replica.FailPower(PowerLoss.All);
+            replica.Live(() => Assert.Equal(0, replica.LostTails));
+        }
+    }
+
     [Fact]
     public void Lost_digests_are_recomputed_without_the_placed_pages()
     {

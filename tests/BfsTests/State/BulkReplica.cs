@@ -89,6 +89,8 @@ internal sealed class BulkReplica(SimulatedMachine machine)
         }
     }
 
+    public void KillAfter(int changes) => _process.ChangesLeft = changes;
+
     public void FailPower(PowerLoss loss)
     {
         machine.FailPower(loss);
@@ -153,6 +155,15 @@ internal sealed class BulkReplica(SimulatedMachine machine)
         State.TakeCheckpoint(new SeqNum(++_executed));
     }
 
+    /// <summary>The request of a batch is ordered once more, long after its execution perhaps.</summary>
+    public void Repeat(long seq)
+    {
+        if (_batches.GetValueOrDefault(seq) is { } request)
+        {
+            Append(NextSeq, request);
+        }
+    }
+
     public void Mark() => Append(NextSeq, []);
 
     public void StopVoting() => new VoteWriter(Log).Mark(VoteRecordKind.NonVoting, default, default, default);
@@ -212,14 +223,7 @@ internal sealed class BulkReplica(SimulatedMachine machine)
         }
     }
 
-    /// <summary>A request is ordered once more, long after its execution perhaps.</summary>
-    private void Repeat()
-    {
-        if (_batches.GetValueOrDefault(NextSeq - 1 - _random.Below(6)) is { } request)
-        {
-            Append(NextSeq, request);
-        }
-    }
+    private void Repeat() => Repeat(NextSeq - 1 - _random.Below(6));
 
     private void MakeStable()
     {
