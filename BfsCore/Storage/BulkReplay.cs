@@ -46,7 +46,7 @@ internal sealed class BulkReplay
         return _index.PagesAbove(checkpoint);
     }
 
-    /// <summary>Hands the payloads in the image to the store, and copies those in the spool into the log.</summary>
+    /// <summary>Hands the payloads in the image to the store, and copies volatile ones into the log.</summary>
     public void Restore(StateFile state, Spool spool, BulkStore store)
     {
         _files = new BulkFiles(_log.ReadAt, spool.Read, (offset, bytes) => ReadImage(state, offset, bytes));
@@ -76,7 +76,7 @@ internal sealed class BulkReplay
             }
             else
             {
-                placements[stub.Serial] = Keep(stub, payload);
+                placements[stub.Serial] = Keep(stub, payload, payload.IsFromSpool || (isOwnImage && !isReliable));
             }
         }
         foreach (Placement placement in placements.Values.OrderBy(p => p.Stub.Serial).Where(p => p.Pages.Any()))
@@ -116,10 +116,11 @@ internal sealed class BulkReplay
         }
     }
 
-    private Placement Keep(in BulkStub stub, Payload payload)
+    /// <param name="isVolatile">No sync makes it durable where it is.</param>
+    private Placement Keep(in BulkStub stub, Payload payload, bool isVolatile)
     {
         var placement = new Placement(stub with { Slot = Spool.NoSlot }, payload.Blocks);
-        if (payload.IsFromSpool)
+        if (isVolatile)
         {
             BulkMove.Append(_log, stub.Serial, [new BlockRun(0, stub.Blocks, BlockRun.InLog)],
                 (_, into) => payload.Bytes.CopyTo(into));

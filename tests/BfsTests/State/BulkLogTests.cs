@@ -152,6 +152,22 @@ public sealed class BulkLogTests
         }
     }
 
+    /// <summary>The page cache then has pages that the disk lacks, and that no later sync writes.</summary>
+    [Fact]
+    public void A_start_after_a_failed_sync_relies_on_no_placed_page()
+    {
+        _replica.Live(() =>
+        {
+            WriteAndSync();
+            _replica.FailSync();
+        });
+        _replica.Live(() => { });
+        _replica.Live(() => { });
+        _replica.FailPower(PowerLoss.All);
+        _machine.Files.Find("state.image")!.Flip(5 * PageBytes, 1);
+        _replica.Live(() => Assert.Equal(0, _replica.LostTails));
+    }
+
     [Fact]
     public void Lost_digests_are_recomputed_without_the_placed_pages()
     {

@@ -164,6 +164,9 @@ internal sealed class BulkReplica(SimulatedMachine machine)
         }
     }
 
+    /// <summary>What a replica does before it exits for a failed sync.</summary>
+    public void FailSync() => _votes!.MarkTailAsLost();
+
     public void Mark() => Append(NextSeq, []);
 
     public void StopVoting() => new VoteWriter(Log).Mark(VoteRecordKind.NonVoting, default, default, default);
