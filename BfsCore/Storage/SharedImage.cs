@@ -41,7 +41,15 @@ internal sealed class SharedImage(ISparseFile file, IStorageSystem system, strin
     public void ReplaceRegions(PageRange[] regions) =>
         DurableFile.Replace(system, RegionsPath, ImageRegions.Encode(regions));
 
-    public void Read(long offset, Span<byte> bytes) => file.Read(offset, bytes);
+    /// <summary>The log may name any page, also of a larger image that is lost.</summary>
+    public void Read(long offset, Span<byte> bytes)
+    {
+        if (offset > file.Length - bytes.Length)
+        {
+            throw new EndOfStreamException($"state.image has no {bytes.Length} bytes at {offset}");
+        }
+        file.Read(offset, bytes);
+    }
 
     /// <summary>Writes pages, and starts their writeback so that a sync has little left to do. One at a time.</summary>
     public void Place(long page, ReadOnlySpan<byte> content)

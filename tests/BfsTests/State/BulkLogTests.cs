@@ -1,6 +1,7 @@
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
 using BfsSim.Storage;
+using BfsTests.Hosting.Files;
 
 namespace BfsTests.State;
 
@@ -166,6 +167,16 @@ public sealed class BulkLogTests
         _replica.FailPower(PowerLoss.All);
         _machine.Files.Find("state.image")!.Flip(5 * PageBytes, 1);
         _replica.Live(() => Assert.Equal(0, _replica.LostTails));
+    }
+
+    /// <summary>A drive has grown, and its image is lost.</summary>
+    [Fact]
+    public void A_placed_page_beyond_the_last_file_of_the_image_is_only_unreadable()
+    {
+        using var directory = new TempDirectory();
+        using var file = new LongFile(directory.File("state.image"), pieceBytes: 16 * PageBytes);
+        var image = new SharedImage(file, SystemStorage.Instance, directory.Path);
+        Assert.ThrowsAny<IOException>(() => image.Read(20 * PageBytes, new byte[PageBytes]));
     }
 
     [Fact]
