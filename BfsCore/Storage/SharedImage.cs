@@ -72,9 +72,18 @@ internal sealed class SharedImage(ISparseFile file, IStorageSystem system, strin
     /// <summary>Syncs if a page was placed since the last sync. Otherwise it waits for no save.</summary>
     public void SyncPlaced()
     {
-        if (Volatile.Read(ref _ended) != Volatile.Read(ref _synced) || Volatile.Read(ref _failure) is not null)
+        long placed = Volatile.Read(ref _ended);
+        if (IsDurable(placed))
         {
-            Sync();
+            return;
+        }
+        lock (_syncing)
+        {
+            // If a save has covered them meanwhile, another sync could take an error that only the save must get.
+            if (!IsDurable(placed))
+            {
+                Sync();
+            }
         }
     }
 
@@ -109,4 +118,6 @@ internal sealed class SharedImage(ISparseFile file, IStorageSystem system, strin
             file.Resize(bytes);
         }
     }
+
+    private bool IsDurable(long placed) => Volatile.Read(ref _synced) >= placed && Volatile.Read(ref _failure) is null;
 }

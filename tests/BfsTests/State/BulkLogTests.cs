@@ -295,6 +295,27 @@ public sealed class BulkLogTests
         Assert.Throws<IOException>(image.Sync);
     }
 
+    [Fact]
+    public void The_log_does_not_sync_the_image_again_after_it_has_waited_for_a_save()
+    {
+        using var file = new FailingFile();
+        var image = new SharedImage(file, _machine.Start(), SimulatedMachine.Directory);
+        var log = new Thread(image.SyncPlaced);
+        int syncs = 0;
+        file.Syncing = () =>
+        {
+            if (++syncs == 1)
+            {
+                log.Start();
+                _ = SpinWait.SpinUntil(() => log.ThreadState.HasFlag(ThreadState.WaitSleepJoin), 500);
+            }
+        };
+        image.Place(0, new byte[PageBytes]);
+        image.Sync();
+        log.Join();
+        Assert.Equal(1, syncs);
+    }
+
     private static void Repeat(Action step, int times)
     {
         for (int i = 0; i < times; i++)
@@ -320,10 +341,13 @@ public sealed class BulkLogTests
     {
         public bool FailsOnce { get; set; }
 
+        public Action? Syncing { get; set; }
+
         public long Length => 0;
 
         public void Sync()
         {
+            Syncing?.Invoke();
             if (FailsOnce)
             {
                 FailsOnce = false;
