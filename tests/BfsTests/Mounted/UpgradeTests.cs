@@ -4,6 +4,7 @@ using System.Text.Json;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Replicas;
+using BfsCore.Hosting.Storage;
 
 namespace BfsTests.Mounted;
 
@@ -38,6 +39,7 @@ public sealed class UpgradeTests : IDisposable
         string drive = _cluster.NewMountPoint("drive"), elsewhere = _cluster.NewMountPoint("elsewhere");
         Earlier("mount", drive);
         using Process writer = _cluster.Launch("bash", "-c", Scripts.WriteUntilEnough(drive));
+        WriteLarge(drive, atMegabytes: 0);
         for (int replica = 0; replica < 4; replica++)
         {
             Assert.NotEqual(ProtocolVersion.Latest, Version());
@@ -50,6 +52,7 @@ public sealed class UpgradeTests : IDisposable
                 _cluster.Bfs("mount", elsewhere, "-o", Environment.IsPrivilegedProcess ? "allow_other" : "rw")
                     .Succeeded();
                 Assert.False(GenerationsFollowClock(elsewhere));
+                WriteLarge(elsewhere, atMegabytes: 3);
                 _cluster.PassCheckpoint(elsewhere);
             }
         }
@@ -58,6 +61,8 @@ public sealed class UpgradeTests : IDisposable
             r => Assert.Equal(ProtocolVersion.Latest, r.GetProperty("speaksVersion").GetInt32()));
         // Inodes that were reserved before keep their generations.
         ClusterFixture.WaitFor(() => GenerationsFollowClock(elsewhere));
+        WriteLarge(elsewhere, atMegabytes: 1);
+        Assert.True(File.Exists(Path.Combine(_cluster.Files.Replica(new ReplicaId(0)), ImageRegions.Name)));
         _cluster.PassCheckpoint(elsewhere);
 
         _cluster.Work(drive, "touch enough");
@@ -66,6 +71,7 @@ public sealed class UpgradeTests : IDisposable
         Assert.Equal(0, writer.ExitCode);
         _cluster.Work(elsewhere, $"for i in $(seq {Math.Max(1, last - 49)} {last}); do "
             + "[ \"$(cat file$((i % 50)))\" = $i ]; done");
+        _cluster.Work(drive, $"cmp large {_cluster.PathOf("large")}");
     }
 
     [Fact]
@@ -117,6 +123,14 @@ public sealed class UpgradeTests : IDisposable
         print(handle[4])
         END
         """), CultureInfo.InvariantCulture) > 1 << 20;
+
+    /// <summary>Writes 6 MB into the file "large" on the drive, and into a local copy.</summary>
+    private void WriteLarge(string drive, int atMegabytes) => _cluster.Work(drive, $"""
+        head -c 6000000 /dev/urandom > {_cluster.PathOf("data")}
+        for file in large {_cluster.PathOf("large")}; do
+          dd if={_cluster.PathOf("data")} of=$file bs=1M seek={atMegabytes} conv=notrunc,fsync
+        done
+        """);
 
     /// <summary>The version in force; null while too few replicas report it.</summary>
     private int? Version() =>
