@@ -224,8 +224,15 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         }
     }
 
-    private BulkPolicy? PolicyFor(OpenInode inode) => inode.Writes.IsEmpty || !carriesBulk() ? null
-        : new BulkPolicy(_bulkInFlight < BulkLimits.MaxInFlight, leases.Holds(inode.Handle));
+    private BulkPolicy? PolicyFor(OpenInode inode)
+    {
+        bool mayStart = _bulkInFlight < BulkLimits.MaxInFlight;
+        // A return of the delegation flushes locked files, and the bulk writes of other files may wait for a mount
+        // that is dead, or waits for that return.
+        bool mustPass = !mayStart && inode is { Locked: not null, Writes: { IsAwaited: true, HasBulkInFlight: false } };
+        return inode.Writes.IsEmpty || mustPass || !carriesBulk() ? null
+            : new BulkPolicy(mayStart, leases.Holds(inode.Handle));
+    }
 
     private void SendWaitingForBulk()
     {

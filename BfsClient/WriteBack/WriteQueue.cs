@@ -33,11 +33,17 @@ internal sealed class WriteQueue
     private long _nextNumber = 1;
     private long _dueNumber;
 
-    // Pieces in flight, which come first, and the operations that carry them.
+    // Pieces in flight, which come first, the operations that carry them, and the bulk Writes among those.
     private int _inFlight;
     private int _operations;
+    private int _bulkOperations;
 
     public bool IsEmpty => _pieces.Count == 0;
+
+    /// <summary>A flush waits.</summary>
+    public bool IsAwaited => _waiting.Count > 0;
+
+    public bool HasBulkInFlight => _bulkOperations > 0;
 
     /// <summary>The last <see cref="TryNext"/> found a run to send, but no bulk request could start.</summary>
     public bool WaitsForBulk { get; private set; }
@@ -182,7 +188,7 @@ internal sealed class WriteQueue
                 bundle.AddToRun(piece);
                 piece.InFlight = true;
             }
-            (_inFlight, _operations) = (end, _operations + 1);
+            (_inFlight, _operations, _bulkOperations) = (end, _operations + 1, _bulkOperations + 1);
         }
         return true;
     }
@@ -214,6 +220,7 @@ internal sealed class WriteQueue
         }
         _inFlight -= bundle.Pieces.Count;
         _operations--;
+        _bulkOperations -= bundle.IsBulk ? 1 : 0;
         if (error != Errno.Ok)
         {
             Fail(error);

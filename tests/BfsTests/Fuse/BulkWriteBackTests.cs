@@ -122,6 +122,72 @@ public sealed class BulkWriteBackTests : IDisposable
     }
 
     [Fact]
+    public void Bulk_writes_that_wait_for_a_dead_holder_delay_no_return_of_a_locked_file()
+    {
+        using PartialHolders holders = new();
+        (VolatileDrive drive, VolatileMount writer) = (holders.Drive, holders.Mounts[0]);
+        drive.CarriesBulk = true;
+        OpenFile foreign = writer.Open(writer.Find("warm0", holders.Homes[1]).Value.Handle);
+        drive.Idle(3);
+        for (int i = 0; i < 8; i++)
+        {
+            holders.Fill(1, "warm", 8);
+            drive.Idle(0.1);
+        }
+        holders.Fill(0, "more", 8);
+        OpenFile locked = writer.Create("locked", holders.Homes[0]);
+        Assert.Equal(Errno.Ok, writer.Lock(locked));
+        drive.CutOff(1);
+
+        foreach ((OpenFile file, int bytes) in new[] { (foreign, 5 * MiB), (locked, MiB) })
+        {
+            Assert.Equal(Errno.Ok, drive.Wait(writer.Files.WriteAsync(file, 0, Data(bytes), keepSetId: false)));
+        }
+        drive.Idle(0.05);
+        Assert.False(foreign.Inode.Writes.IsEmpty, "it is not held");
+        long start = drive.ClockNanos;
+
+        Assert.Equal((ulong)MiB, holders.Mounts[2].Stat(locked.Handle).SizeBytes);
+        Assert.InRange(drive.ClockNanos - start, 0, 200_000_000);
+        Assert.Equal((Errno.Ok, Errno.Ok), (writer.Flush(foreign), writer.Flush(locked)));
+    }
+
+    [Theory]
+    [InlineData(4096)]
+    [InlineData(3 * MiB)]
+    public void Writes_under_a_lock_that_another_mount_has_taken_are_refused(int bytes)
+    {
+        OpenFile file = Start(delegates: false);
+        Assert.Equal((Errno.Ok, Errno.Ok), (_mount.Lock(file), _mount.Fsync(file)));
+        _drive.CutOff(0);
+        Write(file, 0, Data(bytes));
+        ValueTask<Errno> synced = _mount.Files.FsyncAsync(file);
+        VolatileMount other = new(_drive, delegates: false);
+        OpenFile taken = other.Open(file.Handle);
+        for (int i = 0; other.Lock(taken) != Errno.Ok; i++)
+        {
+            Assert.InRange(i, 0, 200);
+            _drive.Idle(1);
+        }
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.EIO, 0ul), (_drive.Wait(synced), other.Stat(file.Handle).SizeBytes));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Bulk_writes_that_a_power_failure_undoes_are_reported(bool delegates)
+    {
+        OpenFile file = Start(delegates);
+        Assert.Equal(Errno.Ok, _mount.Fsync(file));
+        Write(file, 0, Data(2 * MiB));
+        _drive.Idle(0.05);
+        _drive.LosePower();
+        Write(file, 2 * MiB, Data(4096));
+        Assert.Equal((Errno.EIO, Errno.Ok), (_mount.Fsync(file), _mount.Fsync(file)));
+    }
+
+    [Fact]
     public void Bulk_writes_fill_the_drive()
     {
         OpenFile file = Start(delegates: false);
