@@ -83,7 +83,13 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
         {
             Connection?.OnNewKey();
         }
+        StreamSecret? former = keys.Sealing;
         keys.Use(chosenHere, counter, secret, nowMicros);
+        if (Connection is { WasOpen: false } unanswered && keys.Sealing != former)
+        {
+            // The peer may have forgotten the key of its hello, as after an idle minute.
+            FallBack(unanswered, isTooSlow: false, nowMicros);
+        }
         if (keys.Peer < Limits.FirstClientId && keys.Sealing is not null)
         {
             // New keys often mean that the peer has just started.

@@ -177,6 +177,26 @@ public sealed class StreamTests : IDisposable
     }
 
     [Fact]
+    public void A_hello_under_an_expired_key_does_not_hold_up_the_next_key()
+    {
+        StreamEnd host = End(ClientId, null);
+        _ = End(0, host.Remote = At(0));
+        var peer = new StreamPeer(new StreamKeys(ClientId, 0), host,
+            new StreamSettings(RecordProtection.Encrypted, ToleranceMicros: 0, Changed: () => { }));
+        peer.UseSecret(chosenHere: true, 1, Secret(1), nowMicros: 0);
+        peer.Maintain(mayAccept: true, nowMicros: 0);
+        StreamConnection? unanswered = peer.Connection;
+
+        peer.UseSecret(chosenHere: true, 2, Secret(2), nowMicros: 1);
+        peer.Maintain(mayAccept: true, nowMicros: 1);
+        StreamConnection? next = peer.Connection;
+        peer.Close();
+
+        Assert.NotNull(next);
+        Assert.NotSame(unanswered, next);
+    }
+
+    [Fact]
     public void A_former_key_expires()
     {
         var keys = new StreamKeys(0, 1);
