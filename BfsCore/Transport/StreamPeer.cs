@@ -55,6 +55,7 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
     private long _dialDelayMicros;
     private long _restEndMicros;
     private long _restMicros = FirstRestMicros;
+    private bool _hasSentSinceDial;
 
     public StreamKeys Keys => keys;
 
@@ -73,6 +74,9 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
         _forecast.Update(host.LinkTo(keys.Peer));
         return connection.IsProven || _forecast.SuitsTcp;
     }
+
+    /// <summary>A message goes to the peer, by whichever way.</summary>
+    public void OnTraffic() => _hasSentSinceDial = true;
 
     public void Send(PooledMessage message) => Connection!.Send(message, _forecast.RoundTripMicros);
 
@@ -182,9 +186,12 @@ internal sealed class StreamPeer(StreamKeys keys, IStreamHost host, StreamSettin
 
     private void Dial(long nowMicros)
     {
+        // The replicas forget an idle client's keys, and would never answer.
+        bool isIdle = keys.Self >= Limits.FirstClientId && _dialDelayMicros == MaxDialMicros && !_hasSentSinceDial;
+        _hasSentSinceDial = false;
         _dialDelayMicros = Math.Clamp(2 * _dialDelayMicros, FirstDialMicros, MaxDialMicros);
         _dialMicros = NextDial(nowMicros);
-        if (host.AddressOf(keys.Peer) is not { } address || host.IsCut(keys.Peer))
+        if (isIdle || host.AddressOf(keys.Peer) is not { } address || host.IsCut(keys.Peer))
         {
             return;
         }

@@ -129,7 +129,12 @@ internal sealed class Streams : IDisposable
     public bool TrySend(int principal, ReadOnlySpan<byte> message, ref PooledMessage? copy)
     {
         bool isLarge = message.Length >= (_onOneMachine ? UdpSocket.MaxDatagramBytes + 1 : MinMessageBytes);
-        if ((!isLarge && !_isClient) || Find(principal) is not { Connection: { } connection } peer
+        if ((!isLarge && !_isClient) || Find(principal) is not { } peer)
+        {
+            return false;
+        }
+        peer.OnTraffic();
+        if (peer.Connection is not { } connection
             || !(isLarge ? IsData(message) : connection.HasUnhandled && IsOrderedRequest(message))
             || !peer.IsUsable(WaitSet.ClockMicros))
         {

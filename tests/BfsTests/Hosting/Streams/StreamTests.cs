@@ -197,6 +197,33 @@ public sealed class StreamTests : IDisposable
     }
 
     [Fact]
+    public void An_idle_client_stops_connecting_until_it_sends_again()
+    {
+        StreamEnd host = End(ClientId, null);
+        _ = End(0, host.Remote = At(0));
+        var peer = new StreamPeer(new StreamKeys(ClientId, 0), host,
+            new StreamSettings(RecordProtection.Encrypted, ToleranceMicros: 0, Changed: () => { }));
+        peer.UseSecret(chosenHere: true, 1, Secret(1), nowMicros: 0);
+        int second = 0;
+
+        Assert.InRange(AttemptsWithin(seconds: 60), 2, 10);
+        Assert.Equal(0, AttemptsWithin(seconds: 60));
+        peer.OnTraffic();
+        Assert.Equal(1, AttemptsWithin(seconds: 60));
+
+        int AttemptsWithin(int seconds)
+        {
+            HashSet<StreamConnection?> attempts = [null];
+            for (int end = second + seconds; second < end; second++)
+            {
+                peer.Maintain(mayAccept: true, second * 1_000_000L);
+                attempts.Add(peer.Connection);
+            }
+            return attempts.Count - 1;
+        }
+    }
+
+    [Fact]
     public void A_former_key_expires()
     {
         var keys = new StreamKeys(0, 1);
