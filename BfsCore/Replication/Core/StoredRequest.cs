@@ -153,10 +153,23 @@ public sealed class RequestPool(MessageFormat format)
             BfsAssert.That(!request.Queued);
             int bytes = request.Buffer.Length;
             InUseBytes -= bytes;
+            MakeRoom(bytes);
             if (_freeBytes + bytes <= MaxFreeBytes)
             {
                 _freeBytes += bytes;
                 _free[ClassOf(bytes)].Push(request);
+            }
+        }
+    }
+
+    /// <summary>Evicts buffers of other sizes, or those of an earlier workload would fill the pool for good.</summary>
+    private void MakeRoom(int bytes)
+    {
+        for (int other = 0; other < _free.Length && _freeBytes + bytes > MaxFreeBytes; other++)
+        {
+            while (BytesOf(other) != bytes && _freeBytes + bytes > MaxFreeBytes && _free[other].TryPop(out _))
+            {
+                _freeBytes -= BytesOf(other);
             }
         }
     }

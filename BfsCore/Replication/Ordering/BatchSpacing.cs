@@ -11,6 +11,8 @@ internal sealed class BatchSpacing
     /// <summary>When the hosts' disks are nearly full: one ordinary request.</summary>
     private const int FewBytes = 64 * 1024;
 
+    private const int HeaderBytes = 8 * 1024;
+
     private SeqNum _bulkFrom;
     private SeqNum _suspectsFrom;
 
@@ -26,7 +28,9 @@ internal sealed class BatchSpacing
     /// <summary>Numbers may be used again in a new view.</summary>
     public void Reset() => _bulkFrom = _suspectsFrom = default;
 
-    public void NoteBulk(SeqNum seq, int separateBytes) => _bulkFrom = seq + (separateBytes / SeparateBytes);
+    /// <summary>Rounds up, except for the headers of a request with 1 MiB of data.</summary>
+    public void NoteBulk(SeqNum seq, int separateBytes) =>
+        _bulkFrom = seq + ((separateBytes - HeaderBytes + SeparateBytes - 1) / SeparateBytes);
 
     /// <summary>A bulk request cannot be shared out, so the others go first for the next turns.</summary>
     public void NoteSuspectsWentFirst(SeqNum seq, int turns) =>

@@ -156,9 +156,10 @@ public sealed class BulkRequestTests
     }
 
     [Theory]
-    [InlineData(false, 2)]
-    [InlineData(true, 16)]
-    public void Each_counts_for_several_sequence_numbers(bool isShortOfSpace, int numbers)
+    [InlineData(false, MiB + 40, 2)]
+    [InlineData(false, 1020 * 1024, 2)] // What a mount sends: 17 pieces.
+    [InlineData(true, MiB + 40, 16)]
+    public void Each_counts_for_several_sequence_numbers(bool isShortOfSpace, int bytes, int numbers)
     {
         using InMemoryCluster cluster = NewCluster();
         for (int i = 0; i < 2 && isShortOfSpace; i++)
@@ -166,9 +167,10 @@ public sealed class BulkRequestTests
             cluster.Replicas.ForEach(r => r.TellSpace(100_000));
             cluster.Pass(500_000);
         }
-        Assert.Equal(1, Write(cluster));
+        byte[] operation = s_bulk[..bytes];
+        Assert.Equal(1, Write(cluster, operation));
         SeqNum first = cluster.Replicas[0].LastExecuted;
-        Assert.Equal(2, Write(cluster));
+        Assert.Equal(2, Write(cluster, operation));
         Assert.Equal(first + numbers, cluster.Replicas[0].LastExecuted);
     }
 

@@ -32,9 +32,9 @@ public sealed class RequestPoolTests
         Assert.Equal(0, pool.InUseBytes);
     }
 
-    /// <summary>Buffers released beyond that are left to the garbage collector.</summary>
+    /// <summary>The others are left to the garbage collector.</summary>
     [Fact]
-    public void No_more_than_128_MiB_are_kept_for_later()
+    public void No_more_than_128_MiB_are_kept_for_later_and_a_new_size_displaces_the_old()
     {
         var pool = new RequestPool(MessageFormat.Macs(4));
         byte[] buffer = new byte[Request.SizeFor(Limits.MaxOperationBytes, MessageFormat.Macs(4))];
@@ -51,11 +51,20 @@ public sealed class RequestPoolTests
         {
             pool.Release(stored);
         }
-        int again = 0;
+        List<StoredRequest> again = [];
         for (int i = 0; i < 2100; i++)
         {
-            again += first.Contains(pool.Keep(request, 0, authentic: true)) ? 1 : 0;
+            again.Add(pool.Keep(request, 0, authentic: true));
         }
-        Assert.Equal((128 << 20) / each, again);
+        Assert.Equal((128 << 20) / each, again.Count(first.Contains));
+
+        again.ForEach(pool.Release);
+        buffer = new byte[Request.SizeFor(1 << 20, MessageFormat.Macs(4))];
+        _ = Request.Write(buffer, MessageFormat.Macs(4), new ClientId(1024), 0, false, 5, 6, 0, RequestFlags.None,
+            new byte[1 << 20]);
+        Assert.True(Request.TryParse(buffer, MessageFormat.Macs(4), out request));
+        StoredRequest bulk = pool.Keep(request, 0, authentic: true);
+        pool.Release(bulk);
+        Assert.Same(bulk, pool.Keep(request, 0, authentic: true));
     }
 }
