@@ -23,7 +23,7 @@ internal sealed record SoakOptions
           --faults LIST   only these, as in kill,power; or all but these, as in no-clock,no-full:
                           primary kill stop pause cut power full relay recover watchdog
                           replace add revoke config names restore wipe clock intruder lie
-                          slow mtu address nat rotate set move invite join resize
+                          slow mtu address tcp nat rotate set move invite join resize
                           snapshot delete schedule revert fsck rescue
                           typo invalid second keys used mismatch timeout dry force
           --concurrency   no nemesis: only random programs that share files and locks, four on each of three mounts;
