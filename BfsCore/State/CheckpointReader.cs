@@ -80,6 +80,7 @@ internal sealed unsafe class CheckpointReader(PageMemory memory, PartitionTree t
     {
         for (int i = 0; i < pages.Length; i++)
         {
+            memory.Image?.BeforeReading(pages[i]);
             verifier?.Verify(pages[i]);
             if (memory.HasDamageIn(pages[i], 1))
             {

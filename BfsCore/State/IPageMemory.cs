@@ -20,6 +20,9 @@ internal unsafe interface IPageMemory : IDisposable
     /// <returns>Whether all of them could be read.</returns>
     bool TryRead(long firstPage, Span<byte> content);
 
+    /// <summary>A page is about to be read, perhaps as one of a sequence. Only a hint.</summary>
+    void BeforeReading(long page) { }
+
     /// <summary>Replaces an unreadable page by zeros, in memory only.</summary>
     void ReplaceUnreadable(long page);
 

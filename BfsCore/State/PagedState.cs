@@ -116,6 +116,9 @@ public sealed unsafe class PagedState : IDisposable
         return new Span<byte>(_start + offset, length);
     }
 
+    /// <inheritdoc cref="IPageMemory.BeforeReading"/>
+    internal void BeforeReading(long page) => _memory.Image?.BeforeReading(page);
+
     /// <summary>Overwrites the page at a page-aligned offset.</summary>
     internal void SetPage(long offset, ReadOnlySpan<byte> content)
     {

@@ -120,6 +120,7 @@ public sealed class ResultPages
         }
         else
         {
+            _pages.BeforeReading(reference.Page);
             _pages.Read(reference.Page * PagedState.PageBytes, place.Length).CopyTo(place);
         }
     }

@@ -34,12 +34,16 @@ internal sealed unsafe class MappedImage : IImageMemory
     /// <summary>This many page faults cost as much as copying a chunk.</summary>
     private const int MaxFaults = 16;
 
+    /// <summary>The kernel reads at most a device's readahead size in one call, by default this much.</summary>
+    private const int PrefetchBytes = 128 << 10;
+
     private readonly LongFile _file;
     private readonly long _bytes;
     private readonly int _chunkPages;
     private readonly long _chunks;
     private readonly byte* _reserved;
     private readonly SpareChunks _spares;
+    private readonly ImageReadahead _readahead;
 
     // The chunks that have been modified, and those that are anonymous memory.
     private readonly PageSet _modified;
@@ -82,6 +86,7 @@ internal sealed unsafe class MappedImage : IImageMemory
         Memory = start;
         (_modified, _anonymous) = (new PageSet(_chunks), new PageSet(_chunks));
         _spares = new SpareChunks(ChunkBytes);
+        _readahead = new ImageReadahead(Prefetch);
     }
 
     private int ChunkBytes => _chunkPages * PageBytes;
@@ -89,12 +94,14 @@ internal sealed unsafe class MappedImage : IImageMemory
     public byte* Memory { get; private set; }
 
     /// <summary>
-    /// Turns readahead off: the first write to a hole would also read its neighbours' zeros, which doubles the time to
-    /// fill new pages. Used pages have been cached since startup.
+    /// Turns the kernel's readahead off: the first write to a hole would also read its neighbours' zeros, which doubles
+    /// the time to fill new pages. <see cref="BeforeReading"/> takes its place.
     /// </summary>
     public void ExpectRandomAccess() => _ = LibC.Advise(Memory, (nuint)_bytes, LibC.MadvRandom);
 
     public void ExpectHoleFrom(long page) => _firstHole = (page + _chunkPages - 1) / _chunkPages;
+
+    public void BeforeReading(long page) => _readahead.OnRead(page);
 
     public void BeforeModifying(long page, PageSet modified, PageSet saving)
     {
@@ -216,6 +223,15 @@ internal sealed unsafe class MappedImage : IImageMemory
             Memory = null;
             _modified.Dispose();
             _anonymous.Dispose();
+        }
+    }
+
+    private void Prefetch(long firstPage)
+    {
+        long end = Math.Min(_bytes, (firstPage + ImageReadahead.WindowPages) * PageBytes);
+        for (long at = firstPage * PageBytes; at < end; at += PrefetchBytes)
+        {
+            _ = LibC.Advise(Memory + at, (nuint)Math.Min(PrefetchBytes, end - at), LibC.MadvWillNeed);
         }
     }
 

@@ -135,6 +135,7 @@ internal sealed class FetchAnswers(ReplicaCore core, PagedState pages, StateMach
                 if (page < pages.PageCount)
                 {
                     mask |= rest & (~rest + 1);
+                    pages.BeforeReading(page);
                     pages.PageAt(fetch.Checkpoint, page)
                         .CopyTo(core.Outbox.Buffer.AsSpan(Data.HeaderBytes + (count++ * PagedState.PageBytes)));
                 }
