@@ -55,7 +55,7 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
         // must have cleared the bit when it returns.
         return options.Strict || file.SeenErrors != errorsBefore || (!keepSetId && inode.SetId != 0)
             ? WriteThroughAsync(file, errorsBefore)
-            : AcknowledgeAsync();
+            : AcknowledgeAsync(inode);
     }
 
     /// <inheritdoc cref="IVfsOperations.TryGetDirtySize"/>
@@ -73,9 +73,9 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<Errno> AcknowledgeAsync()
+    private async ValueTask<Errno> AcknowledgeAsync(OpenInode inode)
     {
-        await writes.ThrottleAsync();
+        await writes.ThrottleAsync(inode);
         return Errno.Ok;
     }
 

@@ -45,6 +45,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
 
     // Files take turns at the bulk requests. One more than the client takes would block all operations behind it.
     private readonly List<OpenInode> _waitingForBulk = [];
+    private readonly List<(OpenInode Inode, Signal Signal)> _stalled = [];
     private int _bulkInFlight;
 
     /// <summary>Posted when a write operation has its result, before flushes that wait for it end.</summary>
@@ -54,7 +55,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     public long DirtyBytes { get; private set; }
 
     /// <summary>Writers wait for dirty data to drain.</summary>
-    public bool IsThrottled => _throttled.Count > 0;
+    public bool IsThrottled => _throttled.Count > 0 || _stalled.Count > 0;
 
     private bool HasCapacity => DirtyBytes <= (_recentSyncs > 0 ? MaxDirtyBytesDuringSyncs : MaxDirtyBytes);
 
@@ -126,8 +127,23 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         }
     }
 
-    /// <summary>Backpressure: waits until dirty data is within its bound.</summary>
-    public ValueTask ThrottleAsync()
+    /// <summary>
+    /// Backpressure: waits while the file has a backlog, which every sync would have to wait for, and then until dirty
+    /// data is within its bound.
+    /// </summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public async ValueTask ThrottleAsync(OpenInode inode)
+    {
+        if (inode.Writes.IsBacklogged)
+        {
+            var signal = Signal.Rent();
+            _stalled.Add((inode, signal));
+            await signal.Task;
+        }
+        await WaitForCapacityAsync();
+    }
+
+    private ValueTask WaitForCapacityAsync()
     {
         if (HasCapacity && _throttled.Count == 0)
         {
@@ -270,6 +286,13 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         while (HasCapacity && _throttled.TryDequeue(out Signal? room))
         {
             room.Set();
+        }
+        // One at a time, since a writer that resumes may write again.
+        while (_stalled.FindIndex(writer => !writer.Inode.Writes.IsBacklogged) is var at and >= 0)
+        {
+            Signal writer = _stalled[at].Signal;
+            _stalled.RemoveAt(at);
+            writer.Set();
         }
     }
 

@@ -48,6 +48,10 @@ internal sealed class WriteQueue
     /// <summary>The last <see cref="TryNext"/> found a run to send, but no bulk request could start.</summary>
     public bool WaitsForBulk { get; private set; }
 
+    /// <summary>Two whole bulk Writes are ready. More data would not be sent any sooner.</summary>
+    public bool IsBacklogged => WaitsForBulk
+        && _pieces.Skip(_inFlight).Sum(piece => piece.DataBytes) >= 2 * FileLimits.MaxBulkWriteBytes;
+
     /// <summary>The file was synced, so a sync is likely to follow its next write too, and can carry it.</summary>
     public bool ExpectsSync { get; set; }
 

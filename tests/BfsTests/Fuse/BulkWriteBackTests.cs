@@ -100,10 +100,34 @@ public sealed class BulkWriteBackTests : IDisposable
     {
         OpenFile file = Start(delegates: false);
         byte[] data = Data(10 * MiB);
-        Write(file, 0, data);
+        ValueTask<Errno> written = _mount.Files.WriteAsync(file, 0, data, keepSetId: false);
         _drive.CarriesBulk = false;
+        Assert.Equal(Errno.Ok, _drive.Wait(written));
         Assert.Equal((Errno.Ok, BulkLimits.MaxInFlight), (_mount.Flush(file), BulkData.Length));
         AssertStored(file, data);
+    }
+
+    [Fact]
+    public void A_file_with_a_backlog_blocks_its_own_writer_only()
+    {
+        OpenFile[] files = [Start(delegates: false), _mount.Create("second")];
+        byte[] data = Data(12 * MiB);
+        _drive.CutOff(0);
+        int end = 0;
+        Task<Errno> last;
+        do
+        {
+            last = _mount.Files.WriteAsync(files[0], (ulong)end, data.AsSpan(end, MiB), keepSetId: false).AsTask();
+            end += MiB;
+        }
+        while (last.IsCompleted && end < data.Length);
+        // What another file's fsync would wait for.
+        Assert.InRange(end / MiB, BulkLimits.MaxInFlight + 2, BulkLimits.MaxInFlight + 3);
+        Assert.True(_mount.Files.WriteAsync(files[1], 0, data.AsSpan(0, MiB), keepSetId: false).AsTask().IsCompleted);
+
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.Ok, Errno.Ok), (_drive.Wait(new ValueTask<Errno>(last)), _mount.Flush(files[0])));
+        AssertStored(files[0], data.AsSpan(0, end));
     }
 
     [Fact]
