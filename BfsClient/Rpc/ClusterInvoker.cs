@@ -8,6 +8,7 @@ using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
 using BfsCore.Misbehavior;
+using BfsCore.State;
 
 namespace BfsClient.FileSystem;
 
@@ -172,7 +173,30 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
     }
 
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
-        !_isReportingRollback && Failure is null && _client.TryInvoke(operation, kind, tag);
+        TrySubmit(operation, kind, tag, blocks: []);
+
+    private protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
+        ReadOnlySpan<Digest> blocks) =>
+        !_isReportingRollback && Failure is null && _client.TryInvoke(operation, kind, tag, blocks);
+
+    /// <summary>Bulk operations are hashed in parallel, while the loop serves other calls.</summary>
+    private protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation)
+    {
+        if (!BulkLimits.IsBulk(operation.Length) || _config.Mode == ClusterMode.NoRep)
+        {
+            return null;
+        }
+        Task<Digest[]> hashing = Task.Run(() =>
+        {
+            var blocks = new Digest[ContentDigest.BlocksIn(operation.Length)];
+            ContentDigest.DigestBlocks(operation.Span, blocks);
+            return blocks;
+        });
+        // The wake-up ends with Flush.
+        _ = hashing.ContinueWith(_ => _loop.Post(() => { }), CancellationToken.None,
+            TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        return hashing;
+    }
 
     /// <summary>
     /// The client stops sending: new keys would take the session back from the other machine, endlessly.

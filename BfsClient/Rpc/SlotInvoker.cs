@@ -57,6 +57,16 @@ public abstract class SlotInvoker : IInvoker
     protected virtual bool TrySubmit(ReadOnlySpan<byte> operation, bool readOnly, long tag) =>
         throw new NotSupportedException("a subclass must override one TrySubmit");
 
+    /// <summary>
+    /// May start to hash an operation's blocks on another thread. The operation keeps its place in the queue meanwhile;
+    /// <see cref="SendQueued"/> must follow the task's end.
+    /// </summary>
+    private protected virtual Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) => null;
+
+    /// <param name="blocks">The result of <see cref="BeginHashing"/>; empty if it started nothing.</param>
+    private protected virtual bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
+        ReadOnlySpan<Digest> blocks) => TrySubmit(operation, kind, tag);
+
     public ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
         CallToken? call = null)
     {
@@ -69,6 +79,7 @@ public abstract class SlotInvoker : IInvoker
             invocation = new Invocation(this);
         }
         ValueTask<InvokeResult> task = invocation.Begin(operation, readOnly, body, call);
+        invocation.Hashing = BeginHashing(operation);
         Outstanding++;
         _notUrgent += IsUrgent(call) ? 0 : 1;
         if (_timeoutMicros > 0)
@@ -148,6 +159,10 @@ public abstract class SlotInvoker : IInvoker
 
     private bool TrySend(Invocation invocation)
     {
+        if (invocation.Hashing is { IsCompleted: false })
+        {
+            return false;
+        }
         if (!_freeSlots.TryPop(out int index))
         {
             index = _slots.Count;
@@ -156,7 +171,7 @@ public abstract class SlotInvoker : IInvoker
         // Before the submission, because an unreplicated service may complete it inside the call.
         _slots[index] = new Slot(invocation);
         invocation.SlotIndex = index;
-        if (TrySubmit(invocation.Operation.Span, invocation.Kind, index))
+        if (TrySubmit(invocation.Operation.Span, invocation.Kind, index, invocation.Hashing?.Result))
         {
             return true;
         }
@@ -240,6 +255,7 @@ public abstract class SlotInvoker : IInvoker
         public Memory<byte> Body { get; private set; }
         public RequestKind Kind { get; private set; }
         public CallToken? Call { get; private set; }
+        public Task<Digest[]>? Hashing { get; set; }
         public int SlotIndex { get; set; }
         public long Generation { get; private set; }
         public bool Ended { get; private set; }
@@ -258,7 +274,7 @@ public abstract class SlotInvoker : IInvoker
         public void End(InvokeResult result)
         {
             Ended = true;
-            (Operation, Body, Call) = (default, default, null);
+            (Operation, Body, Call, Hashing) = (default, default, null, null);
             _source.SetResult(result);
         }
 

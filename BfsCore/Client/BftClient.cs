@@ -161,7 +161,11 @@ public sealed class BftClient
         TryInvoke(operation, readOnly ? RequestKind.ReadOnly : RequestKind.Ordered, tag);
 
     /// <summary>As above.</summary>
-    public bool TryInvoke(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
+    public bool TryInvoke(ReadOnlySpan<byte> operation, RequestKind kind, long tag) =>
+        TryInvoke(operation, kind, tag, blocks: []);
+
+    /// <param name="blocks">The digests of the operation's blocks; empty if they are yet to be computed.</param>
+    internal bool TryInvoke(ReadOnlySpan<byte> operation, RequestKind kind, long tag, ReadOnlySpan<Digest> blocks)
     {
         RefreshKeysIfDue();
         if (_slotPool.TryTake(BulkLimits.IsBulk(operation.Length)) is not { } slot)
@@ -171,7 +175,7 @@ public sealed class BftClient
         BfsAssert.That(operation.Length <= (kind == RequestKind.ReadOnly ? Limits.MaxOperationBytes
             : MaxOperationBytes));
         slot.Begin(tag, kind == RequestKind.ReadOnly && !_config.ReadOnlyOptimization ? RequestKind.Ordered : kind);
-        _requests.Submit(slot, operation);
+        _requests.Submit(slot, operation, blocks);
         return true;
     }
 

@@ -72,9 +72,9 @@ internal sealed class RequestSender
     public bool HasDrained() => _gate?.HasDrained(_clock.Micros) == true;
 
     /// <summary>Sends a new operation, or holds it until the links can take it.</summary>
-    public void Submit(ClientSlot slot, ReadOnlySpan<byte> operation)
+    public void Submit(ClientSlot slot, ReadOnlySpan<byte> operation, ReadOnlySpan<Digest> blocks)
     {
-        Build(slot, operation);
+        Build(slot, operation, blocks);
         if (_gate?.Holds(slot, _schedule.IsDue, _clock.Micros) != true)
         {
             SendFirst(slot);
@@ -208,7 +208,7 @@ internal sealed class RequestSender
         }
     }
 
-    private void Build(ClientSlot slot, ReadOnlySpan<byte> operation)
+    private void Build(ClientSlot slot, ReadOnlySpan<byte> operation, ReadOnlySpan<Digest> blocks)
     {
         slot.Timestamp++;
         slot.Serial = slot.ReadOnly ? 0 : _client.Losses.Issue();
@@ -220,7 +220,11 @@ internal sealed class RequestSender
         slot.Signed = slot.CommittedOnly = slot.ForAll = false;
         Span<byte> buffer = slot.RequestBuffer(Request.SizeFor(operation.Length, _format) + Request.SignatureBytes);
         slot.RequestBytes = Request.Write(buffer, _format, _client.Id, slot.Index, slot.Kind, _keys.Session,
-            slot.Timestamp, replier, RequestFlags.None, operation, withDigest: !_unreplicated);
+            slot.Timestamp, replier, RequestFlags.None, operation, withDigest: !_unreplicated && blocks.IsEmpty);
+        if (!blocks.IsEmpty)
+        {
+            Request.WriteDigest(buffer, operation.Length, blocks);
+        }
         _keys.Authenticate(slot, sign: _schedule.MustSign && !slot.ReadOnly);
     }
 
@@ -229,7 +233,7 @@ internal sealed class RequestSender
     {
         BfsAssert.That(Request.TryParse(slot.Message, _format, out Request request));
         // The operation is copied onto itself, in the slot's own buffer.
-        Build(slot, request.Operation);
+        Build(slot, request.Operation, blocks: []);
     }
 
     private void SendFirst(ClientSlot slot)

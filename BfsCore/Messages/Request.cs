@@ -196,10 +196,8 @@ public readonly ref struct Request
     /// <summary>The same with block digests from <see cref="HashBlocks"/>, which are trusted.</summary>
     internal bool DigestIsRightGiven(ReadOnlySpan<Digest> blocks, out Request known)
     {
-        BfsAssert.That(blocks.Length == ContentDigest.BlocksIn(OperationBytes));
         known = new Request(Message) { Blocks = blocks };
-        return ContentDigest.Combine(Message[DigestedFrom..HeaderBytes], ContentDigest.HeadOf(Operation), blocks)
-            == Digest;
+        return CombineDigest(Message, OperationBytes, blocks) == Digest;
     }
 
     /// <summary>Hashes the blocks of a REQUEST, on any thread. Any bytes are allowed.</summary>
@@ -221,6 +219,17 @@ public readonly ref struct Request
     /// </summary>
     internal static void WriteDigest(Span<byte> message, int operationBytes) =>
         ComputeDigest(message, operationBytes).Write(message[DigestAt..]);
+
+    /// <summary>The same with the digests of the operation's blocks, which are trusted.</summary>
+    internal static void WriteDigest(Span<byte> message, int operationBytes, ReadOnlySpan<Digest> blocks) =>
+        CombineDigest(message, operationBytes, blocks).Write(message[DigestAt..]);
+
+    private static Digest CombineDigest(ReadOnlySpan<byte> message, int operationBytes, ReadOnlySpan<Digest> blocks)
+    {
+        BfsAssert.That(blocks.Length == ContentDigest.BlocksIn(operationBytes));
+        return ContentDigest.Combine(message[DigestedFrom..HeaderBytes],
+            ContentDigest.HeadOf(message.Slice(HeaderBytes, operationBytes)), blocks);
+    }
 
     private static Digest ComputeDigest(ReadOnlySpan<byte> message, int operationBytes)
     {

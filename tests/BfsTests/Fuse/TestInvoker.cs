@@ -1,4 +1,5 @@
 using BfsClient.Rpc;
+using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Messages;
@@ -16,7 +17,7 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
     : SlotInvoker(clock ?? (() => loop.Now.MonotonicMicros), loop.AddTimer, timeoutMicros)
 {
     private readonly EventLoop _loop = loop;
-    private readonly byte[] _result = new byte[BfsCore.Limits.MaxResultBytes];
+    private readonly byte[] _result = new byte[Limits.MaxResultBytes];
     private int _busy;
 
     public bool Held { get; set; }
@@ -33,6 +34,23 @@ internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 
 
     /// <summary>How many had been submitted with the last one that asked for the disks.</summary>
     public int Durable { get; private set; }
+
+    /// <summary>Stands for the hashing of the operations that follow.</summary>
+    public Task<Digest[]>? Hashing { get; set; }
+
+    /// <summary>How many block digests came with each submitted operation.</summary>
+    public List<int> BlockCounts { get; } = [];
+
+    public void Flush() => SendQueued();
+
+    private protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) => Hashing;
+
+    private protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
+        ReadOnlySpan<Digest> blocks)
+    {
+        BlockCounts.Add(blocks.Length);
+        return TrySubmit(operation, kind, tag);
+    }
 
     protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
     {

@@ -1,0 +1,69 @@
+using BfsClient.Rpc;
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsCore.Hosting;
+using BfsCore.Messages;
+using BfsCore.State;
+
+namespace BfsTests.Fuse;
+
+/// <summary>Operations whose blocks are hashed on other threads.</summary>
+public sealed class HashingQueueTests : IDisposable
+{
+    private readonly EventLoop _loop = new();
+
+    public void Dispose() => _loop.Dispose();
+
+    [Fact]
+    public void They_keep_their_order_and_only_priority_operations_pass_them()
+    {
+        TestInvoker invoker = new(_loop, (_, _) => 0) { Held = true };
+        TaskCompletionSource<Digest[]> first = new();
+        Invoke(invoker, first.Task);
+        Invoke(invoker, Task.FromResult(new Digest[2]));
+        Invoke(invoker, hashing: null);
+        invoker.Flush();
+        Assert.Empty(invoker.BlockCounts);
+
+        Invoke(invoker, hashing: null, CallToken.Priority);
+        first.SetResult(new Digest[1]);
+        invoker.Flush();
+        Assert.Equal([0, 1, 2, 0], invoker.BlockCounts);
+    }
+
+    [Fact]
+    public void One_that_is_cancelled_meanwhile_leaves_nothing_to_the_next()
+    {
+        TestInvoker invoker = new(_loop, (_, _) => 0) { Held = true };
+        CallToken call = new();
+        Task<InvokeResult> cancelled = Invoke(invoker, new TaskCompletionSource<Digest[]>().Task, call);
+        invoker.CancelQueued(call);
+        Assert.True(cancelled.IsCompletedSuccessfully);
+
+        Invoke(invoker, hashing: null);
+        invoker.Flush();
+        Assert.Equal([0], invoker.BlockCounts);
+    }
+
+    [Fact]
+    public void The_request_has_the_same_digest()
+    {
+        byte[] operation = new byte[(100 * ContentDigest.BlockBytes) + 29];
+        new Random(1).NextBytes(operation);
+        var format = MessageFormat.Macs(4);
+        byte[] message = new byte[Request.SizeFor(operation.Length, format)];
+        _ = Request.Write(message, format, new ClientId(1024), 0, false, 5, 6, 0, RequestFlags.None, operation,
+            withDigest: false);
+        var blocks = new Digest[100];
+        ContentDigest.DigestBlocks(operation, blocks);
+
+        Request.WriteDigest(message, operation.Length, blocks);
+        Assert.True(Request.TryParse(message, format, out Request request) && request.DigestIsRight());
+    }
+
+    private static Task<InvokeResult> Invoke(TestInvoker invoker, Task<Digest[]>? hashing, CallToken? call = null)
+    {
+        invoker.Hashing = hashing;
+        return invoker.InvokeAsync((byte[])[(byte)FileOp.Write], readOnly: false, default, call).AsTask();
+    }
+}
