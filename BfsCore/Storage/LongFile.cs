@@ -21,8 +21,11 @@ internal sealed unsafe class LongFile : ISparseFile
     private readonly List<SafeFileHandle> _segments = [];
 
     /// <summary>The ranges written since the last <see cref="Sync"/>; several threads write the image.</summary>
-    private readonly List<(long Offset, int Bytes)> _written = [];
+    private readonly List<WrittenRange> _written = [];
     private readonly Lock _writtenLock = new();
+
+    /// <param name="Bytes">How much of the range was written; it may have gaps.</param>
+    private readonly record struct WrittenRange(long Offset, long End, long Bytes);
 
     /// <param name="pieceBytes">A multiple of the unit of mapping.</param>
     /// <exception cref="IOException">The file cannot be opened, for example because another process has it.</exception>
@@ -129,12 +132,26 @@ internal sealed unsafe class LongFile : ISparseFile
             (SafeFileHandle segment, long at, long room) = Find(offset);
             int count = (int)Math.Min(room, bytes.Length);
             RandomAccess.Write(segment, bytes[..count], at);
-            lock (_writtenLock)
-            {
-                _written.Add((offset, count));
-            }
+            NoteWritten(new WrittenRange(offset, offset + count, count));
             offset += count;
             bytes = bytes[count..];
+        }
+    }
+
+    /// <summary>Ascending small writes share a range, so that the kernel submits them to the disk together.</summary>
+    private void NoteWritten(WrittenRange range)
+    {
+        lock (_writtenLock)
+        {
+            if (_written is [.., WrittenRange last] && last.End <= range.Offset && last.Bytes + range.Bytes <= StepBytes
+                && last.Offset / _segmentBytes == range.Offset / _segmentBytes)
+            {
+                _written[^1] = new WrittenRange(last.Offset, range.End, last.Bytes + range.Bytes);
+            }
+            else
+            {
+                _written.Add(range);
+            }
         }
     }
 
@@ -186,7 +203,7 @@ internal sealed unsafe class LongFile : ISparseFile
     /// </summary>
     public void Sync()
     {
-        (long Offset, int Bytes)[] written;
+        WrittenRange[] written;
         lock (_writtenLock)
         {
             written = [.. _written];
@@ -213,11 +230,10 @@ internal sealed unsafe class LongFile : ISparseFile
         }
     }
 
-    private void SyncRange((long Offset, int Bytes) written, uint what)
+    private void SyncRange(WrittenRange written, uint what)
     {
-        (long offset, int bytes) = written;
-        (SafeFileHandle segment, long at, _) = Find(offset);
-        if (LibC.SyncRange(segment, at, bytes, what) != 0
+        (SafeFileHandle segment, long at, _) = Find(written.Offset);
+        if (LibC.SyncRange(segment, at, written.End - written.Offset, what) != 0
             && Marshal.GetLastPInvokeError() is not (LibC.Enosys or LibC.Einval))
         {
             // The kernel reports a writeback error only once.
