@@ -29,6 +29,9 @@ internal sealed class BulkStore : IImageTenant, IDisposable
     private readonly List<Placement> _placed = [];
     private readonly HashSet<Placement> _released = [];
 
+    /// <summary>Reused, because it takes megabytes.</summary>
+    private readonly PlacedPages _pages = new();
+
     /// <summary>The regions of earlier processes, which have strays until a save has ended.</summary>
     private PageRange[] _inherited;
     private PageRange[] _regions = [];
@@ -189,7 +192,8 @@ internal sealed class BulkStore : IImageTenant, IDisposable
         Array.ForEach(leaving, Forget);
         Evacuate([.. leaving.Where(placement => placement.Stub.Seq > checkpoint && !placement.IsEvacuated)]);
         _released.UnionWith(leaving);
-        var pages = new PlacedPages();
+        _pages.Retained.Clear();
+        _pages.Released.Clear();
         foreach (Placement placement in _placed)
         {
             bool stays = !_released.Contains(placement);
@@ -197,16 +201,16 @@ internal sealed class BulkStore : IImageTenant, IDisposable
             {
                 if (stays)
                 {
-                    pages.Retained.Add(page);
+                    _pages.Retained.Add(page);
                 }
                 else
                 {
-                    pages.Released[page] = placement.IsReliable ? digest : default;
+                    _pages.Released[page] = placement.IsReliable ? digest : default;
                 }
             }
         }
         BytesSinceSave = 0;
-        return pages;
+        return _pages;
     }
 
     public void EndSave(bool saved)

@@ -38,6 +38,7 @@ internal sealed class PlacedPages
 /// <summary>The vote log's part in a save of the image that it shares.</summary>
 internal interface IImageTenant
 {
+    /// <returns>Valid until the next call.</returns>
     /// <exception cref="IOException">The save must not begin.</exception>
     PlacedPages BeginSave(SeqNum checkpoint);
 

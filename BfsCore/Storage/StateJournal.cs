@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using BfsCore.State;
@@ -150,7 +151,7 @@ internal sealed class StateJournal
         var digests = new DigestFile(disk, Target.Layout);
         bool hasDigests = digests.Exists && !skipsDigests;
         using PageSet? families = hasDigests ? digests.FamiliesIn(usedBefore, Target.Used) : null;
-        var chunk = NewChunk();
+        using IMemoryOwner<byte> chunk = RentChunk();
         long content = ContentStart;
         for (int first = 0; first < Count;)
         {
@@ -163,7 +164,7 @@ internal sealed class StateJournal
             }
             else if (HasContent(first))
             {
-                Span<byte> bytes = chunk.AsSpan(0, run * PageBytes);
+                Span<byte> bytes = chunk.Memory.Span[..(run * PageBytes)];
                 disk.Read(StatePart.Journal, content, bytes);
                 disk.Write(StatePart.Image, offset, bytes);
                 content += bytes.Length;
@@ -199,11 +200,12 @@ internal sealed class StateJournal
         }
     }
 
-    private byte[] NewChunk() => GC.AllocateUninitializedArray<byte>(Math.Min(Count, ChunkPages) * PageBytes);
+    private IMemoryOwner<byte> RentChunk() => MemoryPool<byte>.Shared.Rent(Math.Min(Count, ChunkPages) * PageBytes);
 
     private static byte[] TableOf(PagedState state, SeqNum n, long end, Dictionary<long, Digest> placed)
     {
-        var table = new byte[checked((int)(state.Saving.Count * EntryBytes))];
+        using IMemoryOwner<byte> room = MemoryPool<byte>.Shared.Rent(checked((int)(state.Saving.Count * EntryBytes)));
+        Span<byte> table = room.Memory.Span;
         int used = 0;
         for (long page = state.Saving.Next(0); page >= 0; page = state.Saving.Next(page + 1))
         {
@@ -212,31 +214,31 @@ internal sealed class StateJournal
                 continue;
             }
             Digest digest = state.IsCleared(page) ? default : state.NodeDigestAt(n, state.Levels - 1, page);
-            BinaryPrimitives.WriteInt64LittleEndian(table.AsSpan(used),
+            BinaryPrimitives.WriteInt64LittleEndian(table[used..],
                 digest == held && !held.IsZero ? page | PlacedBit : page);
-            digest.Write(table.AsSpan(used + 8));
+            digest.Write(table[(used + 8)..]);
             used += EntryBytes;
         }
-        return table[..used];
+        return table[..used].ToArray();
     }
 
     /// <returns>The number of pages written in each step.</returns>
     public IEnumerable<int> Write(IStateDisk disk, PagedState state)
     {
         disk.Write(StatePart.Journal, PageBytes, _table);
-        var chunk = NewChunk();
+        using IMemoryOwner<byte> chunk = RentChunk();
         long offset = ContentStart;
         int used = 0;
         for (int entry = 0; entry < Count; entry++)
         {
             if (HasContent(entry))
             {
-                state.PageAt(Target.Checkpoint, PageAt(entry)).CopyTo(chunk.AsSpan(used));
+                state.PageAt(Target.Checkpoint, PageAt(entry)).CopyTo(chunk.Memory.Span[used..]);
                 used += PageBytes;
             }
-            if (used > 0 && (used == chunk.Length || entry == Count - 1))
+            if (used > 0 && (used == ChunkPages * PageBytes || entry == Count - 1))
             {
-                disk.Write(StatePart.Journal, offset, chunk.AsSpan(0, used));
+                disk.Write(StatePart.Journal, offset, chunk.Memory.Span[..used]);
                 yield return used / PageBytes;
                 offset += used;
                 used = 0;

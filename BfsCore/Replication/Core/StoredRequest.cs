@@ -92,6 +92,7 @@ public sealed class StoredRequest
 public sealed class RequestPool(MessageFormat format)
 {
     private const int MinBits = 9;
+    private const int MinPinnedBytes = 128 << 10;
 
     /// <summary>The limit on free buffers; more than a busy replica's log releases at a checkpoint.</summary>
     private const long MaxFreeBytes = 128L << 20;
@@ -180,7 +181,8 @@ public sealed class RequestPool(MessageFormat format)
         InUseBytes += bytes;
         if (!_free[sizeClass].TryPop(out StoredRequest? stored))
         {
-            return new StoredRequest(GC.AllocateUninitializedArray<byte>(bytes));
+            // Among the large objects, these would raise the amount of garbage that the collector lets accumulate.
+            return new StoredRequest(GC.AllocateUninitializedArray<byte>(bytes, pinned: bytes >= MinPinnedBytes));
         }
         _freeBytes -= bytes;
         return stored;
