@@ -116,7 +116,7 @@ public sealed class NewViewDecisionTests
     [Trait("Category", "Slow")]
     public void Three_messages_with_null_batches_are_decided_on_as_in_the_figure()
     {
-        int stride = TestSize.Of(7, longRun: 1), seen = 0;
+        int stride = TestSize.Of(23, longRun: 1), seen = 0;
         Assert.Equal(1_161_280, ForEach(Messages(2, D1, D2, Null), 3, s =>
         {
             if (seen++ % stride == 0)

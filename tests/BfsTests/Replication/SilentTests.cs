@@ -174,7 +174,7 @@ public sealed class SilentTests
     public void When_the_power_failed_everywhere_and_all_files_end_elsewhere_they_go_on()
     {
         var random = new Random(7);
-        for (int round = 0; round < 60; round++)
+        for (int round = 0; round < TestSize.Of(15, longRun: 60); round++)
         {
             using InMemoryCluster cluster = NewCluster();
             SimDisk[] images = [.. Enumerable.Range(0, 4).Select(_ => new SimDisk())];

@@ -11,11 +11,11 @@ public sealed class ViewChangeSafetyTests
 {
     [Theory]
     [Trait("Category", "Slow")]
-    [InlineData(1, 4_000, 8)]
-    [InlineData(2, 1_500, 10)]
+    [InlineData(1, 1_000, 8)]
+    [InlineData(2, 375, 10)]
     public void What_committed_is_selected_in_every_later_view(int f, int histories, int views)
     {
-        histories *= TestSize.Of(1, longRun: 5);
+        histories *= TestSize.Of(1, longRun: 20);
         int chosen = 0, contested = 0, checkpoints = 0;
         for (int seed = 0; seed < histories; seed++)
         {

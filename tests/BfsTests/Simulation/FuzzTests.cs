@@ -10,12 +10,12 @@ public sealed class FuzzTests(ITestOutputHelper output)
 {
     [Fact]
     [Trait("Category", "Slow")]
-    public void Fixed_inputs_do_no_harm() => Run(seed: 1, inputs: TestSize.Of(300_000, longRun: 2_000_000));
+    public void Fixed_inputs_do_no_harm() => Run(seed: 1, inputs: TestSize.Of(100_000, longRun: 2_000_000));
 
     [Fact]
     [Trait("Category", "Slow")]
     public void Fresh_inputs_do_no_harm() =>
-        Run(Random.Shared.NextInt64(1L << 40), inputs: TestSize.Of(100_000, longRun: 1_000_000));
+        Run(Random.Shared.NextInt64(1L << 40), inputs: TestSize.Of(50_000, longRun: 1_000_000));
 
     /// <summary>Otherwise a failure could not be seen again.</summary>
     [Fact]

@@ -7,9 +7,9 @@ public sealed class SimulationTests(ITestOutputHelper output)
 {
     private const int FreshSeedsOfProfile = 1;
 
-    private static readonly int FixedSeeds = TestSize.Of(100, longRun: 500);
-    private static readonly int FreshSeeds = TestSize.Of(10, longRun: 100);
-    private static readonly int SoakSeeds = TestSize.Of(10, longRun: 100);
+    private static readonly int FixedSeeds = TestSize.Of(60, longRun: 500);
+    private static readonly int FreshSeeds = TestSize.Of(5, longRun: 100);
+    private static readonly int SoakSeeds = TestSize.Of(3, longRun: 100);
 
     [Fact]
     public void The_same_seed_gives_the_same_trace()

@@ -15,10 +15,11 @@ public sealed class SaidAfterRestartTests
 
     [Theory]
     [Trait("Category", "Slow")]
-    [InlineData(ClusterMode.Bft, 40)]
-    [InlineData(ClusterMode.BftPk, 8)]
+    [InlineData(ClusterMode.Bft, 20)]
+    [InlineData(ClusterMode.BftPk, 4)]
     public void What_prepared_is_said_by_the_next_process_too(ClusterMode mode, int seeds)
     {
+        seeds *= TestSize.Of(1, longRun: 2);
         int said = 0;
         for (int seed = 0; seed < seeds; seed++)
         {
