@@ -7,7 +7,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
 {
     private const int FreshSeedsOfProfile = 1;
 
-    private static readonly int FixedSeeds = TestSize.Of(60, longRun: 500);
+    private static readonly int FixedSeeds = TestSize.Of(100, longRun: 500);
     private static readonly int FreshSeeds = TestSize.Of(5, longRun: 100);
     private static readonly int SoakSeeds = TestSize.Of(3, longRun: 100);
 
