@@ -134,7 +134,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask ThrottleAsync(OpenInode inode)
     {
-        if (inode.Writes.IsBacklogged)
+        if (MustStall(inode))
         {
             var signal = Signal.Rent();
             _stalled.Add((inode, signal));
@@ -142,6 +142,13 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         }
         await WaitForCapacityAsync();
     }
+
+    /// <summary>
+    /// A locked file never waits for other files' bulk writes: a return of the delegation has the kernel write its
+    /// dirty pages (see <see cref="PolicyFor"/>).
+    /// </summary>
+    private static bool MustStall(OpenInode inode) =>
+        (inode.Locked is null || inode.Writes.HasBulkInFlight) && inode.Writes.IsBacklogged;
 
     private ValueTask WaitForCapacityAsync()
     {
@@ -288,7 +295,7 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
             room.Set();
         }
         // One at a time, since a writer that resumes may write again.
-        while (_stalled.FindIndex(writer => !writer.Inode.Writes.IsBacklogged) is var at and >= 0)
+        while (_stalled.FindIndex(writer => !MustStall(writer.Inode)) is var at and >= 0)
         {
             Signal writer = _stalled[at].Signal;
             _stalled.RemoveAt(at);

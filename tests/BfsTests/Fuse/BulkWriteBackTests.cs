@@ -1,3 +1,4 @@
+using BfsClient.Async;
 using BfsClient.Rpc;
 using BfsClient.WriteBack;
 using BfsCore;
@@ -145,8 +146,10 @@ public sealed class BulkWriteBackTests : IDisposable
         AssertStored(file, data);
     }
 
-    [Fact]
-    public void Bulk_writes_that_wait_for_a_dead_holder_delay_no_return_of_a_locked_file()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3 * MiB)]
+    public void Bulk_writes_that_wait_for_a_dead_holder_delay_no_return_of_a_locked_file(int mappedBytes)
     {
         using PartialHolders holders = new();
         (VolatileDrive drive, VolatileMount writer) = (holders.Drive, holders.Mounts[0]);
@@ -169,9 +172,13 @@ public sealed class BulkWriteBackTests : IDisposable
         }
         drive.Idle(0.05);
         Assert.False(foreign.Inode.Writes.IsEmpty, "it is not held");
+        // The return first has the kernel write the pages that were dirtied through a mapping.
+        locked.Inode.DeferWriteBack();
+        EventPump.Serve(writer.Files.Events.PageWriteBacks,
+            async _ => await writer.Files.WriteAsync(locked, MiB, Data(mappedBytes), keepSetId: false));
         long start = drive.ClockNanos;
 
-        Assert.Equal((ulong)MiB, holders.Mounts[2].Stat(locked.Handle).SizeBytes);
+        Assert.Equal((ulong)(MiB + mappedBytes), holders.Mounts[2].Stat(locked.Handle).SizeBytes);
         Assert.InRange(drive.ClockNanos - start, 0, 200_000_000);
         Assert.Equal((Errno.Ok, Errno.Ok), (writer.Flush(foreign), writer.Flush(locked)));
     }
