@@ -38,6 +38,9 @@ internal sealed class WriteQueue
     private int _operations;
     private int _bulkOperations;
 
+    // The last TryNext found a run of appends, which waits for the operation in flight.
+    private bool _waitsToAppend;
+
     public bool IsEmpty => _pieces.Count == 0;
 
     /// <summary>A flush waits.</summary>
@@ -49,7 +52,7 @@ internal sealed class WriteQueue
     public bool WaitsForBulk { get; private set; }
 
     /// <summary>Two whole bulk Writes are ready. More data would not be sent any sooner.</summary>
-    public bool IsBacklogged => WaitsForBulk
+    public bool IsBacklogged => (WaitsForBulk || _waitsToAppend)
         && _pieces.Skip(_inFlight).Sum(piece => piece.DataBytes) >= 2 * FileLimits.MaxBulkWriteBytes;
 
     /// <summary>The file was synced, so a sync is likely to follow its next write too, and can carry it.</summary>
@@ -115,7 +118,7 @@ internal sealed class WriteQueue
     /// <param name="bulk">Null if there are no bulk requests.</param>
     public bool TryNext(WriteBundle bundle, BulkPolicy? bulk)
     {
-        WaitsForBulk = false;
+        WaitsForBulk = _waitsToAppend = false;
         if (_operations == MaxOperations || _inFlight == _pieces.Count)
         {
             return false;
@@ -181,6 +184,7 @@ internal sealed class WriteQueue
         {
             if (ConflictsWithSent(piece))
             {
+                _waitsToAppend = piece.Appends;
                 return true;
             }
         }

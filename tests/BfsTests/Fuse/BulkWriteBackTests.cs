@@ -132,6 +132,30 @@ public sealed class BulkWriteBackTests : IDisposable
     }
 
     [Fact]
+    public void Appends_have_a_backlog_too()
+    {
+        OpenFile log = Start(delegates: false);
+        log = _mount.Open(log.Handle, OpenMode.Write | OpenMode.Append);
+        byte[] data = Data(12 * MiB);
+        _drive.CutOff(0);
+        int end = 0;
+        Task<Errno> last;
+        do
+        {
+            last = _mount.Files.WriteAsync(log, (ulong)end, data.AsSpan(end, MiB), keepSetId: false, appends: true)
+                .AsTask();
+            end += MiB;
+        }
+        while (last.IsCompleted && end < data.Length);
+        // Only one is in flight.
+        Assert.InRange(end / MiB, 3, 4);
+
+        _drive.Reconnect(0);
+        Assert.Equal((Errno.Ok, Errno.Ok), (_drive.Wait(new ValueTask<Errno>(last)), _mount.Flush(log)));
+        AssertStored(log, data.AsSpan(0, end));
+    }
+
+    [Fact]
     public void Appends_go_in_bulk_too()
     {
         OpenFile file = Start(delegates: false);
