@@ -8,7 +8,6 @@ using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
 using BfsCore.Misbehavior;
-using BfsCore.State;
 
 namespace BfsClient.FileSystem;
 
@@ -180,23 +179,9 @@ public sealed class ClusterInvoker : SlotInvoker, IClientHandler, IMessageHandle
         !_isReportingRollback && Failure is null && _client.TryInvoke(operation, kind, tag, blocks);
 
     /// <summary>Bulk operations are hashed in parallel, while the loop serves other calls.</summary>
-    private protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation)
-    {
-        if (!BulkLimits.IsBulk(operation.Length) || _config.Mode == ClusterMode.NoRep)
-        {
-            return null;
-        }
-        Task<Digest[]> hashing = Task.Run(() =>
-        {
-            var blocks = new Digest[ContentDigest.BlocksIn(operation.Length)];
-            ContentDigest.DigestBlocks(operation.Span, blocks);
-            return blocks;
-        });
-        // The wake-up ends with Flush.
-        _ = hashing.ContinueWith(_ => _loop.Post(() => { }), CancellationToken.None,
-            TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
-        return hashing;
-    }
+    private protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) =>
+        BulkLimits.IsBulk(operation.Length) && _config.Mode != ClusterMode.NoRep
+            ? BlockHashing.Start(_loop, operation, TaskScheduler.Default) : null;
 
     /// <summary>
     /// The client stops sending: new keys would take the session back from the other machine, endlessly.

@@ -46,6 +46,24 @@ public sealed class HashingQueueTests : IDisposable
     }
 
     [Fact]
+    public async Task The_loop_hashes_when_no_thread_is_free()
+    {
+        byte[] operation = new byte[100 * ContentDigest.BlockBytes];
+        new Random(1).NextBytes(operation);
+        var expected = new Digest[ContentDigest.BlocksIn(operation.Length)];
+        ContentDigest.DigestBlocks(operation, expected);
+
+        Task<Digest[]> hashing = BlockHashing.Start(_loop, operation, new BlockedPool());
+        for (int i = 0; !hashing.IsCompleted; i++)
+        {
+            Assert.InRange(i, 0, 10);
+            _loop.RunOnce();
+        }
+        Assert.Equal(expected, await hashing);
+        Assert.Equal(expected, await BlockHashing.Start(_loop, operation, TaskScheduler.Default));
+    }
+
+    [Fact]
     public void The_request_has_the_same_digest()
     {
         byte[] operation = new byte[(100 * ContentDigest.BlockBytes) + 29];
@@ -65,5 +83,16 @@ public sealed class HashingQueueTests : IDisposable
     {
         invoker.Hashing = hashing;
         return invoker.InvokeAsync((byte[])[(byte)FileOp.Write], readOnly: false, default, call).AsTask();
+    }
+
+    private sealed class BlockedPool : TaskScheduler
+    {
+        protected override void QueueTask(Task task)
+        {
+        }
+
+        protected override bool TryExecuteTaskInline(Task task, bool taskWasPreviouslyQueued) => false;
+
+        protected override IEnumerable<Task> GetScheduledTasks() => [];
     }
 }
