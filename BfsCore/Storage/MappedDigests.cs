@@ -8,8 +8,8 @@ namespace BfsCore.Hosting.Storage;
 /// </summary>
 internal sealed unsafe class MappedDigests : StoredDigests
 {
-    /// <summary>The most private copies of digest pages, at 128 digests each: 32 MB.</summary>
-    private const int MaxCopiedPages = 8192;
+    /// <summary>The most private copies of digest pages, at 128 digests each: 4 MB.</summary>
+    private const int MaxCopiedPages = 1024;
 
     private const int PageBytes = PagedState.PageBytes;
     private const int DigestsPerPage = PageBytes / Digest.SizeBytes;

@@ -10,7 +10,7 @@ public sealed class MappedDigestsTests
     [Fact]
     public unsafe void Releasing_the_saved_digests_keeps_the_interior_nodes_that_have_changed_since()
     {
-        var layout = new TreeLayout((8_192 * 128) + 64);
+        var layout = new TreeLayout((1_024 * 128) + 64);
         using var directory = new TempDirectory();
         using var file = new LongFile(Path.Combine(directory.Path, "state.digests"));
         file.Resize(layout.SizeBytes);
