@@ -45,17 +45,24 @@ internal static class SustainedWrite
         var file = new LargeFile(Path.Combine(root, "large"), megabytes);
         var meter = new ProcessMeter(drive.Processes);
         (long views, int transfers) = (ViewChanges(drive), StateTransfers(drive));
-        (long earlyMemory, long memory, double longest, double seconds) = (0, 0, 0, 0);
+        (long earlyMemory, long memory, int done, double seconds) = (0, 0, 0, 0);
+        List<(int AtMegabytes, double Millis)> waits = [];
         SaveSynced(root);
         // Memory is the peak so far, because it rises and falls with each checkpoint.
-        SeveralMounts.Beside(s_interval, _ => longest = Math.Max(longest, TreeWorkloads.Time(() => SaveSynced(root))),
+        SeveralMounts.Beside(s_interval,
+            _ => waits.Add((Volatile.Read(ref done), 1000 * TreeWorkloads.Time(() => SaveSynced(root)))),
             () => seconds = file.Write(written =>
             {
+                Volatile.Write(ref done, written);
                 memory = written % 16 == 0 || written == early ? Math.Max(memory, meter.ReplicaMemoryBytes) : memory;
                 earlyMemory = written == early ? memory : earlyMemory;
             }));
         Add("write", "MB/s", file.Bytes / 1e6 / seconds);
-        Add("longest-small-write", "ms", 1000 * longest);
+        Add("median-small-write", "ms", Statistics.Median(waits.Select(wait => wait.Millis)));
+        Add("p99-small-write", "ms", Statistics.Quantile(waits.Select(wait => wait.Millis), 0.99));
+        Add("longest-small-write", "ms", Statistics.Quantile(waits.Select(wait => wait.Millis), 1));
+        results.Note($"{Name}: the longest of {waits.Count} small writes took " + string.Join(", ", waits
+            .OrderByDescending(wait => wait.Millis).Take(5).Select(w => $"{w.Millis:0} ms at {w.AtMegabytes} MiB")));
         Add("memory-early", "MB", earlyMemory / 1e6);
         Add("memory-end", "MB", memory / 1e6);
         Add("written", "x", meter.ReadWhenSettled().Values.Max(usage => usage.WrittenBytes) / (double)file.Bytes);
