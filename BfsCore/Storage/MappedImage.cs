@@ -34,6 +34,9 @@ internal sealed unsafe class MappedImage : IImageMemory
     /// <summary>This many page faults cost as much as copying a chunk.</summary>
     private const int MaxFaults = 16;
 
+    /// <summary>In fresh memory, a chunk costs as much as faults on 1/n of its pages.</summary>
+    private const int FreshChunkPart = 8;
+
     /// <summary>The kernel reads at most a device's readahead size in one call, by default this much.</summary>
     private const int PrefetchBytes = 128 << 10;
 
@@ -238,7 +241,7 @@ internal sealed unsafe class MappedImage : IImageMemory
     private bool CountFault(long chunk)
     {
         ref int faults = ref CollectionsMarshal.GetValueRefOrAddDefault(_faults, chunk, out _);
-        return ++faults >= MaxFaults;
+        return ++faults >= Math.Max(MaxFaults, _spares.IsEmpty ? _chunkPages / FreshChunkPart : 0);
     }
 
     private bool IsAnonymous(long page) => page / _chunkPages < _chunks && _anonymous.Contains(page / _chunkPages);

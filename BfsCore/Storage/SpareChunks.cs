@@ -29,6 +29,8 @@ internal sealed unsafe class SpareChunks : IDisposable
         }
     }
 
+    public bool IsEmpty => _count == 0;
+
     /// <summary>Moves a chunk's memory into the pool. The caller must replace the mapping that is left.</summary>
     /// <returns>Whether it was moved; if not, it is unchanged.</returns>
     public bool TryKeep(byte* chunk)

@@ -55,6 +55,23 @@ public sealed class MappedImageTests : IDisposable
         byte At(long page) => image.Memory[page * PagedState.PageBytes];
     }
 
+    [Fact]
+    public void Scattered_writes_take_fresh_memory_only_when_an_eighth_of_the_chunk_has_changed()
+    {
+        const int Pages = MappedImage.UsualChunkPages;
+        using var disk = new StateDisk(SystemStorage.Instance, _directory);
+        disk.Resize(StatePart.Image, Pages * PagedState.PageBytes);
+        using IImageMemory image = disk.MapImage();
+        using PageSet modified = new(Pages), saving = new(Pages);
+        for (int page = 0; page < Pages; page += 8)
+        {
+            Assert.True(image.ShowsFile(1));
+            image.BeforeModifying(page, modified, saving);
+            modified.Add(page);
+        }
+        Assert.False(image.ShowsFile(1));
+    }
+
     /// <summary>The memory of chunks that were saved serves for others, in which nothing of them may be seen.</summary>
     [Fact]
     public unsafe void Memory_that_was_saved_holds_nothing_where_it_is_used_again()
