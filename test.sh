@@ -38,6 +38,7 @@ install_tools() {
   need setpriv util-linux
   need setfacl acl
   need setfattr attr
+  need bsdtar libarchive-tools
   need setcap libcap2-bin
   [ "$(id -u)" != 0 ] || need mkfs.btrfs btrfs-progs # Only root can mount disks.
   need python3 python3

@@ -20,12 +20,6 @@ internal sealed class HostSpace(ClusterDirectory directory, ClusterConfig config
         }
     }
 
-    private int Sharing
-    {
-        get
-        {
-            ulong own = LibC.DeviceOf(directory.Replica(id));
-            return Math.Max(1, config.Replicas.Count(r => LibC.DeviceOf(directory.Replica(r.Id)) == own));
-        }
-    }
+    private int Sharing =>
+        Math.Max(1, config.Replicas.Count(r => HostDisks.ShareSpace(directory.Replica(id), directory.Replica(r.Id))));
 }

@@ -31,7 +31,9 @@ internal static unsafe partial class LibC
     public const int SeekHole = 4;
     /// <summary>O_RDONLY with O_CLOEXEC: a child that inherited a directory would keep its disk busy.</summary>
     public const int OpenReadOnly = 0x80000;
+    public const int Enoent = 2;
     public const int Enxio = 6;
+    public const int Eacces = 13;
     public const int Einval = 22;
     public const int Enosys = 38;
     public const int Eopnotsupp = 95;
@@ -82,6 +84,10 @@ internal static unsafe partial class LibC
     /// <summary>Like fsync, but skips metadata that reading does not need, such as timestamps.</summary>
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     public static partial int SyncData(SafeFileHandle file);
+
+    /// <summary>Syncs the whole file system that a file is on.</summary>
+    [LibraryImport("libc", EntryPoint = "syncfs", SetLastError = true)]
+    public static partial int SyncFileSystem(SafeFileHandle file);
 
     /// <summary>Starts or awaits writeback of a range, without its metadata.</summary>
     [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
@@ -148,12 +154,25 @@ internal static unsafe partial class LibC
         return Status(currentDirectory, path, 0, 0, status) == 0 ? *(ulong*)(status + deviceAt) : 0;
     }
 
-    public static bool IsOnBtrfs(string path)
+    /// <summary>The id of the mount that a path is on, as in mountinfo; zero if it is unknown.</summary>
+    public static ulong MountOf(string path)
     {
-        const uint btrfsMagic = 0x9123_683E;
+        const int currentDirectory = -100, mountAt = 144, statusBytes = 256;
+        const uint wantsMount = 0x1000;
+        byte* status = stackalloc byte[statusBytes];
+        return Status(currentDirectory, path, 0, wantsMount, status) == 0 ? *(ulong*)(status + mountAt) : 0;
+    }
+
+    public static bool IsOnBtrfs(string path) => MagicOf(path) == 0x9123_683E;
+
+    public static bool IsOnZfs(string path) => MagicOf(path) == 0x2FC1_2FC1;
+
+    /// <summary>The type of a path's file system; zero if there is no such path.</summary>
+    private static uint MagicOf(string path)
+    {
         const int statusBytes = 120;
         byte* status = stackalloc byte[statusBytes];
-        return FileSystemStatus(path, status) == 0 && *(uint*)status == btrfsMagic;
+        return FileSystemStatus(path, status) == 0 ? *(uint*)status : 0;
     }
 
     /// <summary>The inode flags, as lsattr shows them; zero where they are unsupported.</summary>

@@ -15,12 +15,14 @@ internal sealed class ArchiveFile(string path, string replica) : IArchiveOutput,
     /// <summary>The margin of a disk that is not the replica's.</summary>
     private const long OtherMarginBytes = 16 << 20;
 
+    private const string StandardOutputLink = "/proc/self/fd/1";
     private const int BufferBytes = 1 << 20;
     private const string Remedy = "write it to another disk, or pipe \"--output -\" to another machine";
 
     private SafeFileHandle? _handle;
     private FileStream? _stream;
     private DiskMargin? _margin;
+    private bool _isFile;
 
     /// <summary>A part of the archive has been written, and is still there.</summary>
     public bool IsBegun => _stream is not null;
@@ -29,9 +31,10 @@ internal sealed class ArchiveFile(string path, string replica) : IArchiveOutput,
     {
         // The console's own stream would ignore a closed pipe.
         SafeFileHandle? given = path == StandardOutput ? new SafeFileHandle(1, ownsHandle: false) : null;
-        if (given is null || IsRegularFile(given))
+        _isFile = given is null || IsRegularFile(given);
+        if (_isFile)
         {
-            RequireSpace(given is null ? Path.GetDirectoryName(path)! : "/proc/self/fd/1", sizeBytes);
+            RequireSpace(given is null ? Path.GetDirectoryName(path)! : StandardOutputLink, sizeBytes);
         }
         _stream = given is not null ? new FileStream(given, FileAccess.Write, BufferBytes)
             : new FileStream(path, new FileStreamOptions
@@ -65,7 +68,8 @@ internal sealed class ArchiveFile(string path, string replica) : IArchiveOutput,
     {
         try
         {
-            _stream!.Flush(flushToDisk: true);
+            _stream!.Flush();
+            Sync();
         }
         catch (Exception e) when (IsOfWriting(e))
         {
@@ -93,9 +97,42 @@ internal sealed class ArchiveFile(string path, string replica) : IArchiveOutput,
         }
     }
 
+    /// <summary>Makes the content durable, and a file's name. A pipe or a terminal has neither.</summary>
+    private void Sync()
+    {
+        try
+        {
+            DurableFile.FlushContent(_handle!, "the archive");
+        }
+        catch (IOException e) when (!_isFile && e.HResult == LibC.Einval)
+        {
+            return;
+        }
+        if (_isFile)
+        {
+            SyncName(path == StandardOutput ? new FileInfo(StandardOutputLink).LinkTarget! : path);
+        }
+    }
+
+    private void SyncName(string file)
+    {
+        try
+        {
+            DurableFile.SyncDirectory(Path.GetDirectoryName(file)!);
+        }
+        catch (IOException e) when (e.HResult is LibC.Enoent or LibC.Eacces or LibC.Einval)
+        {
+            // The directory cannot be opened here, or cannot be synced by itself.
+            if (LibC.SyncFileSystem(_handle!) != 0)
+            {
+                throw LibC.Error("the archive's name does not reach the disk");
+            }
+        }
+    }
+
     private void RequireSpace(string disk, long sizeBytes)
     {
-        bool isShared = LibC.DeviceOf(disk) == LibC.DeviceOf(replica);
+        bool isShared = HostDisks.ShareSpace(disk, replica);
         _margin = new DiskMargin(disk, isShared ? DiskMargin.ReplicaBytes : OtherMarginBytes);
         if (!_margin.HasRoomFor(sizeBytes))
         {
@@ -113,7 +150,14 @@ internal sealed class ArchiveFile(string path, string replica) : IArchiveOutput,
             return new OfflineException($"cannot write the archive: {reason}");
         }
         Dispose();
-        File.Delete(path);
+        try
+        {
+            File.Delete(path);
+        }
+        catch (IOException)
+        {
+            return new OfflineException($"cannot write {path}, which is incomplete and cannot be removed: {reason}");
+        }
         _stream = null;
         return new OfflineException($"cannot write {path}, which was removed: {reason}");
     }

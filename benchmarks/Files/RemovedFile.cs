@@ -36,7 +36,7 @@ internal sealed class RemovedFile(int bytes) : IFileWorkload
             {
                 RandomAccess.Write(file, [1], i * ApartBytes);
             }
-            RandomAccess.FlushToDisk(file);
+            Posix.Sync((int)file.DangerousGetHandle());
         }
         Thread.Sleep(s_savingTime);
         Watch("-before", () => { });

@@ -110,6 +110,27 @@ internal readonly ref struct Acl(ReadOnlySpan<byte> value)
         return false;
     }
 
+    /// <summary>The short text form of acl(5), with numeric ids. The ACL must be valid.</summary>
+    public string ToText()
+    {
+        List<string> entries = [];
+        for (int at = HeadBytes; at < _value.Length; at += EntryBytes)
+        {
+            string subject = TagAt(_value, at) switch
+            {
+                Owner => "user:",
+                User => $"user:{IdAt(at)}",
+                OwningGroup => "group:",
+                Group => $"group:{IdAt(at)}",
+                Mask => "mask:",
+                _ => "other:",
+            };
+            uint permissions = PermissionsAt(_value, at);
+            entries.Add($"{subject}:" + string.Concat("rwx".Select((c, i) => (permissions & (4 >> i)) != 0 ? c : '-')));
+        }
+        return string.Join(',', entries);
+    }
+
     private int FindUser(uint user)
     {
         for (int at = HeadBytes; at < _value.Length; at += EntryBytes)

@@ -225,7 +225,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
         using FileStream file = new(replica.Machine.PathOf("cluster.json"), FileMode.Open, FileAccess.Write,
             FileShare.ReadWrite);
         file.Write(System.Text.Encoding.UTF8.GetBytes(text));
-        file.Flush(flushToDisk: true);
+        BfsCore.Hosting.DurableFile.Flush(file);
     }
 
     private ActiveFault LoseName(Replica target)

@@ -1,10 +1,14 @@
+using BfsCore;
+using BfsCore.Hosting;
+using BfsCore.Hosting.Storage;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
+using BfsTests.Chain;
 using BfsTests.Mounted;
 
 namespace BfsTests.Rescue;
 
-/// <summary>An archive does not fill the disk that it is written to.</summary>
+/// <summary>An archive reaches the disk that it is written to, and does not fill it.</summary>
 public sealed class OutputSpaceTests : IDisposable
 {
     private readonly StoredDrive _drive = new();
@@ -60,6 +64,50 @@ public sealed class OutputSpaceTests : IDisposable
             archive.End();
         }).Message);
         Assert.Equal((false, false), (File.Exists(path), archive.IsBegun));
+    }
+
+    [LoopDisksFact]
+    public void A_failed_sync_fails_the_rescue()
+    {
+        using LoopDisks disk = NewDisk();
+        using var archive = new ArchiveFile(Path.Combine(Disk, "drive.tar"), _drive.Root);
+        // Larger than the stream's buffer, so that only the sync is left.
+        var content = new byte[2 << 20];
+        archive.Begin(content.Length);
+        archive.Write(content);
+        disk.LosePower();
+
+        Assert.Contains("does not reach the disk", Assert.Throws<OfflineException>(archive.End).Message);
+    }
+
+    [BtrfsFact]
+    public void Another_subvolume_is_the_replicas_disk_but_another_btrfs_is_not()
+    {
+        string other = Path.Combine(_drive.Root, "other");
+        using LoopDisks disks = new(Path.Combine(_drive.Root, "images"), [Disk, other], megabytes: 128, "btrfs");
+        Shell.Run(Disk, "for name in replica-0 replica-1 home; do btrfs subvolume create $name; done");
+        string replica = Path.Combine(Disk, "replica-0");
+        using var beside = new ArchiveFile(Path.Combine(Disk, "home", "drive.tar"), replica);
+        using var apart = new ArchiveFile(Path.Combine(other, "drive.tar"), replica);
+
+        Assert.Contains("512 MB must remain", Assert.Throws<OfflineException>(() => beside.Begin(1)).Message);
+        apart.Begin(1);
+        var space = new HostSpace(new ClusterDirectory(Disk), TestChain.Found(Administrators.None), new ReplicaId(0));
+        Assert.InRange(space.FreeBytes, 1, new DriveInfo(Disk).TotalSize / 2);
+    }
+
+    [Fact]
+    public void Datasets_of_one_ZFS_pool_share_their_space()
+    {
+        string[] mounts =
+        [
+            "4 1 0:41 / /var rw shared:2 - zfs tank/var rw,xattr",
+            "40 1 0:42 / /home rw - zfs tank/users/home rw,xattr",
+            "41 1 0:43 / /backup rw - zfs spare rw,xattr",
+            "42 1 0:44 /@home /mnt rw shared:3 - btrfs /dev/sda rw,subvol=/@home",
+        ];
+        Assert.Equal(["tank", "tank", "spare", "0:44", null],
+            new ulong[] { 4, 40, 41, 42, 43 }.Select(mount => HostDisks.PoolOf(mounts, mount)));
     }
 
     private LoopDisks NewDisk() => new(Path.Combine(_drive.Root, "images"), [Disk], megabytes: 40, "ext4");
