@@ -67,6 +67,10 @@ internal static class DoctorCommand
             yield return Finding.Attention("keys", "unused client keys may act as root", advice);
         }
         yield return DirectoryChecks.Disk(directory);
+        if (DirectoryChecks.Reserve(directory, config, LibC.IsOnZfs) is { } reserve)
+        {
+            yield return reserve;
+        }
         var network = new NetworkChecks(directory, config);
         yield return MachineChecks.Clock(network.Alone, config.MaxClockSkewMillis);
         yield return MachineChecks.SocketBuffers(network.Alone);

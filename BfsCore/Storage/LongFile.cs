@@ -73,6 +73,9 @@ internal sealed unsafe class LongFile : ISparseFile
         }
     }
 
+    /// <summary>In a file with recent writes, ZFS answers SEEK_DATA only after it has synced the pool.</summary>
+    public bool? SeekMayBlock { get => field ??= LibC.IsOnZfs(_path); init; }
+
     public long Length => ((_segments.Count - 1) * _segmentBytes) + RandomAccess.GetLength(_segments[^1]);
 
     public void Resize(long bytes)
@@ -241,9 +244,13 @@ internal sealed unsafe class LongFile : ISparseFile
         }
     }
 
-    /// <summary>Whether a range is known to be a hole within the file.</summary>
+    /// <summary>Whether a range is known to be a hole within the file. It never waits for a sync.</summary>
     public bool IsHole(long offset, long length)
     {
+        if (SeekMayBlock == true)
+        {
+            return false;
+        }
         (SafeFileHandle segment, long at, _) = Find(offset);
         long data = LibC.Seek(segment, at, LibC.SeekData);
         long end = data >= 0 ? data : Marshal.GetLastPInvokeError() == LibC.Enxio ? RandomAccess.GetLength(segment) : 0;

@@ -1,6 +1,4 @@
 using System.Buffers.Binary;
-using System.Net;
-using System.Net.Sockets;
 using System.Security.Cryptography;
 
 namespace BfsCore.Hosting.Net;
@@ -41,23 +39,4 @@ internal static class StreamHandshake
 
     public static int Sender(ReadOnlySpan<byte> handshake) =>
         BinaryPrimitives.ReadInt32LittleEndian(handshake[GreetingBytes..]);
-
-    /// <summary>Whether that replica greets at this address, so that TCP passes. Needs no key.</summary>
-    public static async Task<bool> ProbeAsync(IPEndPoint address, ReplicaId replica, TimeSpan timeout)
-    {
-        using var limit = new CancellationTokenSource(timeout);
-        byte[] greeting = new byte[GreetingBytes];
-        try
-        {
-            using var socket = new Socket(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
-            await socket.ConnectAsync(address, limit.Token).ConfigureAwait(false);
-            using var stream = new NetworkStream(socket);
-            await stream.ReadExactlyAsync(greeting, limit.Token).ConfigureAwait(false);
-            return IsGreeting(greeting, replica.Value);
-        }
-        catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
-        {
-            return false;
-        }
-    }
 }

@@ -24,6 +24,7 @@ internal sealed class StreamListener : IDisposable
     private readonly Func<int, StreamKeys?> _keysOf;
     private readonly Action<RecordSocket> _accepted;
     private readonly List<Stranger> _strangers = [];
+    private readonly byte[] _discarded = new byte[StreamProbe.PayloadBytes];
     private readonly Lock _lock = new();
     private volatile bool _isDisposed;
 
@@ -35,7 +36,13 @@ internal sealed class StreamListener : IDisposable
         public readonly byte[] Handshake = new byte[StreamHandshake.SizeBytes];
         public int Filled = StreamHandshake.GreetingBytes;
 
-        public bool IsComplete => Filled == Handshake.Length;
+        /// <summary>Of a probe's payload.</summary>
+        public int Discarded;
+
+        public bool IsProbe => Filled == Handshake.Length && StreamHandshake.Sender(Handshake) == StreamProbe.Sender;
+
+        /// <summary>It has sent a hello, which waits for its key.</summary>
+        public bool IsComplete => Filled == Handshake.Length && !IsProbe;
     }
 
     /// <summary>An address that cannot be bound is tried again every second.</summary>
@@ -184,11 +191,36 @@ internal sealed class StreamListener : IDisposable
         return false;
     }
 
-    private static bool TryRead(Stranger stranger)
+    private bool TryRead(Stranger stranger)
     {
+        if (stranger.IsProbe)
+        {
+            return TryAnswerProbe(stranger);
+        }
         int count = stranger.Socket.Receive(stranger.Handshake.AsSpan(stranger.Filled), SocketFlags.None,
             out SocketError error);
         stranger.Filled += count;
         return error == SocketError.Success && count > 0;
+    }
+
+    /// <summary>Answers once. The probe keeps its place until it closes, or until its deadline.</summary>
+    private bool TryAnswerProbe(Stranger probe)
+    {
+        Socket socket = probe.Socket;
+        int count = socket.Receive(_discarded, SocketFlags.None, out SocketError error);
+        probe.Discarded += count;
+        if (error != SocketError.Success || count == 0 || probe.Discarded > StreamProbe.PayloadBytes)
+        {
+            return false;
+        }
+        if (probe.Discarded == StreamProbe.PayloadBytes)
+        {
+            // A peer that does not read neither blocks this thread, nor keeps the kernel's memory after the close.
+            socket.Blocking = false;
+            socket.LingerState = new LingerOption(enable: true, seconds: 0);
+            socket.SendBufferSize = 2 * StreamProbe.PayloadBytes;
+            socket.Send(StreamProbe.Payload.Span, SocketFlags.None, out error);
+        }
+        return error == SocketError.Success;
     }
 }

@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using BfsClient.Admin.Machine;
 using BfsClient.Fuse;
+using BfsCore;
 using BfsCore.Hosting;
 
 namespace BfsClient.Admin.Doctor;
@@ -53,6 +54,14 @@ internal static class DirectoryChecks
             : disk.AvailableFreeSpace < LowBytes ? Finding.Attention(check, found, "make room soon")
             : Finding.Well(check, found);
     }
+
+    /// <summary>Only a note, since no setting makes preallocation work, and scripts that passed still do.</summary>
+    /// <returns>Null unless a replica of this machine is on ZFS.</returns>
+    public static Finding? Reserve(ClusterDirectory directory, ClusterConfig config, Func<string, bool> isOnZfs) =>
+        config.Replicas.Select(replica => directory.Replica(replica.Id)).FirstOrDefault(isOnZfs) is { } path
+            ? Finding.Well("disk reserve", $"{path} is on ZFS, where fallocate reserves nothing: a replica may be "
+                + "unable to save on a full pool. Give it a dataset with a reservation (docs/operating.md)")
+            : null;
 
     /// <summary>The first file that matches a test of find(1), at most two levels deep.</summary>
     private static string Files(string directory, params string[] test) =>

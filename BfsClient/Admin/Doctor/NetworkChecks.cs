@@ -21,6 +21,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     private const int OptionMtu = 14, OptionMtu6 = 24, LevelIp = 0, LevelIp6 = 41;
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan StreamTimeout = TimeSpan.FromMicroseconds(StreamListener.HandshakeMicros);
 
     /// <summary>Whether all replicas are on this machine.</summary>
     public bool Alone { get; } = config.Replicas.All(LocalHosts.IsLocal);
@@ -28,6 +29,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     public IEnumerable<Finding> All()
     {
         Task<LinkReport[]?[]> links = MonitorClient.AskLinksAsync(config, Timeout);
+        Task<BuildReport?[]> builds = MonitorClient.AskBuildsAsync(config, Timeout);
         Probe[][] probes = Task.WhenAll(config.Replicas.Select(ProbeAsync)).GetAwaiter().GetResult();
         int reachable = probes.Count(all => Array.Exists(all, probe => probe.Answers));
         foreach (ReplicaInfo replica in config.Replicas)
@@ -36,7 +38,7 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
         }
         if (reachable > 0 && config.Mode != ClusterMode.NoRep)
         {
-            yield return StreamsAsync(probes).GetAwaiter().GetResult();
+            yield return StreamsAsync(probes, builds).GetAwaiter().GetResult();
         }
         if (!Alone)
         {
@@ -96,17 +98,31 @@ internal sealed class NetworkChecks(ClusterDirectory directory, ClusterConfig co
     }
 
     /// <summary>Whether TCP passes to the replicas that answer over UDP.</summary>
-    private async Task<Finding> StreamsAsync(Probe[][] probes)
+    private async Task<Finding> StreamsAsync(Probe[][] probes, Task<BuildReport?[]> asked)
     {
-        bool[] passes = await Task.WhenAll(config.Replicas.Select(async replica =>
-            Array.Find(probes[replica.Id.Value], probe => probe.Answers) is not { Address: var address }
-            || await StreamHandshake.ProbeAsync(address, replica.Id, 2 * Timeout).ConfigureAwait(false)))
-            .ConfigureAwait(false);
-        string closed = string.Join(", ", config.Replicas.Where(replica => !passes[replica.Id.Value])
-            .Select(replica => $"{replica.Host}:{replica.Port}"));
+        BuildReport?[] builds = await asked.ConfigureAwait(false);
+        return Streams(config, await Task.WhenAll(config.Replicas.Select(replica =>
+            Array.Find(probes[replica.Id.Value], probe => probe.Answers) is { Address: var address }
+                ? StreamProbe.RunAsync(address, replica.Id,
+                    answers: builds[replica.Id.Value]?.Speaks >= StreamProbe.FirstVersion, StreamTimeout)
+                : Task.FromResult(StreamPath.Open))).ConfigureAwait(false));
+    }
+
+    /// <param name="paths">By replica.</param>
+    public static Finding Streams(ClusterConfig config, StreamPath[] paths)
+    {
+        string Where(StreamPath path) => string.Join(", ", config.Replicas
+            .Where(replica => paths[replica.Id.Value] == path).Select(replica => $"{replica.Host}:{replica.Port}"));
+        if (paths.Contains(StreamPath.Stalled))
+        {
+            return Finding.Attention("TCP", $"connects to {Where(StreamPath.Stalled)}, but "
+                + $"{StreamProbe.PayloadBytes >> 10} KB do not pass both ways, so large files stall",
+                "let ICMP \"packet too big\" through, or clamp the MSS to the tunnel's MTU; check the firewalls");
+        }
         // Nothing fails without TCP, so scripts that passed with earlier releases still do.
-        return Finding.Well("TCP", closed.Length == 0 ? "passes to the replicas that answer"
-            : $"does not pass to {closed}, so large files are slower; allow it, or upgrade those replicas");
+        return Finding.Well("TCP", !paths.Contains(StreamPath.Closed) ? "passes to the replicas that answer"
+            : $"does not pass to {Where(StreamPath.Closed)}, so large files are slower; allow it, or upgrade those "
+                + "replicas");
     }
 
     /// <summary>Leaves out the best reports: liars could dilute the others' losses with invented packets.</summary>

@@ -6,6 +6,8 @@ using BfsClient.Admin.Doctor;
 using BfsClient.Admin.Machine;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Net;
+using BfsTests.Chain;
 using BfsTests.Hosting.Files;
 
 namespace BfsTests.Commands;
@@ -50,6 +52,28 @@ public sealed class DoctorTests : IDisposable
         Finding finding = Assert.Single(DirectoryChecks.Rights(new ClusterDirectory(link)));
         Assert.Equal((Condition.Well, $"{link} belongs to {Programs.OwnerOf(_directory.Path)}"),
             (finding.Condition, finding.Found));
+    }
+
+    [Fact]
+    public void A_replica_on_ZFS_is_told_that_it_has_no_reserve()
+    {
+        ClusterConfig config = TestChain.Found(Administrators.None);
+        string onZfs = _directory.Replica(new ReplicaId(2));
+        Assert.Null(DirectoryChecks.Reserve(_directory, config, _ => false));
+        Assert.StartsWith($"{onZfs} is on ZFS, where fallocate reserves nothing",
+            DirectoryChecks.Reserve(_directory, config, path => path == onZfs)!.Found, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void TCP_that_stalls_needs_attention_and_TCP_that_is_closed_does_not()
+    {
+        ClusterConfig config = TestChain.Found(Administrators.None);
+        StreamPath[] paths = [StreamPath.Open, StreamPath.Closed, StreamPath.Open, StreamPath.Open];
+        Assert.Equal(Condition.Well, NetworkChecks.Streams(config, paths).Condition);
+        paths[2] = StreamPath.Stalled;
+        Finding finding = NetworkChecks.Streams(config, paths);
+        Assert.Equal(Condition.Attention, finding.Condition);
+        Assert.Contains("host:7002", finding.Found, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -222,6 +222,14 @@ public sealed class StoredDigestsTests : IDisposable
     }
 
     [Fact]
+    public void Holes_are_not_looked_for_where_that_may_block()
+    {
+        using var file = new LongFile(Path.Combine(_directory, "long")) { SeekMayBlock = true };
+        file.Resize(1 << 20);
+        Assert.False(file.IsHole(0, 1 << 20));
+    }
+
+    [Fact]
     public void A_set_of_pages_finds_the_next_one()
     {
         var random = new Random(1);
