@@ -66,6 +66,10 @@ internal static class DoctorCommand
         {
             yield return Finding.Attention("keys", "unused client keys may act as root", advice);
         }
+        if (RevokedKeys.Problem(directory, config) is { } revoked)
+        {
+            yield return Finding.Attention("client", revoked, "to mount the drive here, ask for a new invitation");
+        }
         yield return DirectoryChecks.Disk(directory);
         if (DirectoryChecks.Reserve(directory, config, LibC.IsOnZfs) is { } reserve)
         {

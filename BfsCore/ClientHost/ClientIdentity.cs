@@ -43,6 +43,10 @@ internal sealed class ClientIdentity : IDisposable
                 return identity;
             }
         }
+        if (RevokedKeys.Problem(directory, config) is { } revoked)
+        {
+            throw new ClusterFileException($"{directory.Keys}: {revoked}; ask them to admit this machine again");
+        }
         throw new ClusterFileException(here.Length == 0
             ? $"{directory.Keys}: there is no client's key; copy one of keys/client-*.key from the machine where the "
                 + "cluster was made"

@@ -120,12 +120,16 @@ public sealed class FileSigner : ISigner, IDisposable
     }
 
     /// <summary>A client's signer. Creates the clients' directory if it is missing.</summary>
-    /// <exception cref="ClusterFileException">The client is unknown, or its key or counter cannot be used.</exception>
+    /// <exception cref="ClusterFileException">The client is unknown or revoked, or its files are unusable.</exception>
     public static FileSigner ForClient(ClusterDirectory directory, ClusterConfig config, ClientId id)
     {
         ClientInfo client = config.FindClient(id)
             ?? throw new ClusterFileException($"{directory.ClusterFile}: there is no {id}; clients are "
                 + $"{Limits.FirstClientId} to {Limits.FirstClientId + config.Clients.Count - 1}");
+        if (client.IsRevoked)
+        {
+            throw new ClusterFileException($"{RevokedKeys.Of(id)}: ask for a new invitation");
+        }
         Directory.CreateDirectory(directory.Clients);
         ECParameters key = KeyFiles.Read(directory.ClientKey(id), client.PublicKey.Span);
         var counter = new FileCounter(directory.SignerCounter(id));

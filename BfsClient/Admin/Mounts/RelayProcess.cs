@@ -179,6 +179,10 @@ internal static class RelayProcess
             }
         }
         const string Invite = "an administrator runs \"bfs client invite\", and you run \"bfs join\" here";
+        if (RevokedKeys.Problem(plan.Directory, config) is { } revoked)
+        {
+            throw new CommandException($"{revoked}. To make this machine a client again, {Invite}");
+        }
         throw new CommandException(keys == 0
             ? $"{plan.Directory.Keys}: there is no client's key. To make this machine a client, {Invite}"
             : $"all {keys} clients whose keys are here are in use on this machine: unmount a drive first (bfs status "

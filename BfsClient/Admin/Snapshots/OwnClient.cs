@@ -116,6 +116,10 @@ internal sealed class OwnClient : IDisposable
         ClientInfo[] here = [.. config.Clients.Where(c => !c.IsRevoked && File.Exists(directory.ClientKey(c.Id)))
             .OrderBy(c => c.RootSquash || c.IsLimited).ThenByDescending(c => c.Id.Value)];
         const string Invite = "an administrator runs \"bfs client invite\", and you run \"bfs join\" here";
+        if (RevokedKeys.Problem(directory, config) is { } revoked)
+        {
+            throw new CommandException($"{revoked}. To make this machine a client again, {Invite}");
+        }
         if (here.Length == 0)
         {
             throw new CommandException($"{directory.Keys}: there is no client's key that you may read. Run this as "

@@ -1,17 +1,20 @@
 using System.Net;
 using System.Net.Sockets;
 using BfsClient.Admin.Joining;
+using BfsClient.Admin.Mounts;
 using BfsClient.Admin.Replicas;
 using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Joining;
 using BfsCore.Hosting.KeyHolding;
 using BfsCore.Messages;
 using BfsTests.Chain;
 using BfsTests.Hosting.Files;
 using BfsTests.Replication;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Hosting;
 
@@ -294,6 +297,23 @@ public sealed class MembershipClientTests : IDisposable
         MemberChange settings = Next(_config, TestChain.Window(2)).Changes[^1];
         await MembershipClient.MakeAsync(_directory, _config, settings, TimeSpan.FromSeconds(60));
         AssertChain(Kept(), [settings]);
+    }
+
+    [Fact]
+    public void A_machine_whose_clients_are_revoked_is_told_so()
+    {
+        ClusterFounder.MakePrivate(_directory.Keys);
+        ClusterFile.Write(_directory.ClusterFile, _config);
+        MemberFiles.Keep(_directory, Revocation(null, 0));
+        ClientId id = _config.Clients[0].Id;
+        KeyFiles.Create(_directory.ClientKey(id));
+        ClusterConfig members = ClusterFile.Read(_directory.ClusterFile);
+        void Mount(ClientId? client) => RelayProcess.Run(
+            new RelayPlan(_directory, client, _temp.Path, new BfsClient.MountOptions(), ""), NullLogger.Instance,
+            _ => Assert.Fail("mounted"));
+
+        Assert.All<Action>([() => Mount(null), () => Mount(id), () => ClientIdentity.Take(_directory, members)],
+            use => Assert.Contains($"have revoked client {id.Value}", Assert.ThrowsAny<Exception>(use).Message));
     }
 
     private ClusterConfig Next(ClusterConfig members, MemberChange draft) =>
