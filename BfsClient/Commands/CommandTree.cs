@@ -11,6 +11,9 @@ namespace BfsClient.Commands;
 /// <summary>All commands of bfs; turns a command line into an action, an error message and an exit code.</summary>
 internal static class CommandTree
 {
+    /// <summary>By default, the parser replaces a word that begins with @ by the content of a file.</summary>
+    private static readonly ParserConfiguration s_literal = new() { ResponseFileTokenReplacer = null };
+
     public static RootCommand Create()
     {
         Command unmount = UnmountCommand.Create();
@@ -102,7 +105,7 @@ internal static class CommandTree
     /// <summary>The unit in "--size 500 MB" joins its number, unless the line makes sense as it is.</summary>
     public static ParseResult Parse(RootCommand root, string[] arguments)
     {
-        ParseResult parsed = root.Parse(arguments);
+        ParseResult parsed = root.Parse(arguments, s_literal);
         if (parsed.Errors.Count == 0)
         {
             return parsed;
@@ -122,7 +125,7 @@ internal static class CommandTree
                 joined.Add(word);
             }
         }
-        return joined.Count == arguments.Length ? parsed : root.Parse(joined);
+        return joined.Count == arguments.Length ? parsed : root.Parse(joined, s_literal);
     }
 
     /// <summary>

@@ -48,11 +48,7 @@ internal static class MountCommand
         };
         Option<bool> foreground =
             new("--foreground", "-f") { Description = "Stay until the drive is unmounted; Ctrl-C unmounts" };
-        Option<int> wait = new("--wait")
-        {
-            Description = "If too few replicas answer, wait so long for them",
-            HelpName = "SECONDS"
-        };
+        WaitOption wait = new("If too few replicas answer, wait so long for them");
         LogLevelOption logLevel = new();
         var command = new Command("mount", "Mount the cluster's drive, and return when it is usable.")
         {
@@ -76,7 +72,7 @@ internal static class MountCommand
             ClientId? id = parsed.GetValue(client) is { } name
                 ? ClientNames.Find(ClusterFile.Read(directory.ClusterFile), name) : null;
             RelayPlan plan = Plan(directory, id, parsed.GetValue(mountPoint)!, text);
-            RequireQuorum(plan, TimeSpan.FromSeconds(parsed.GetValue(wait)));
+            RequireQuorum(plan, parsed.GetValue(wait));
             return parsed.GetValue(foreground) ? Foreground(plan) : Background(plan, text);
         });
         return command;

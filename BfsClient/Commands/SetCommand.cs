@@ -18,7 +18,7 @@ internal static class SetCommand
         Option<string> cluster = Cli.ClusterOption();
         Argument<string[]> words = new("NAME VALUE")
         {
-            Description = "One or more settings. A time may have a unit: ms, s, min, h or d. Without a value, the "
+            Description = "One or more settings. A time may have a unit, as in 90s or 1h30m. Without a value, the "
                 + "setting is shown",
             Arity = ArgumentArity.ZeroOrMore,
         };

@@ -23,11 +23,8 @@ internal static class StatusCommand
         {
             Description = "Repeat every second until Ctrl-C; where the output is no terminal, as --json, a line each"
         };
-        Option<int> wait = new("--wait")
-        {
-            Description = "First wait until all replicas answer and have caught up; exit with 1 if that takes longer",
-            HelpName = "SECONDS"
-        };
+        WaitOption wait =
+            new("First wait until all replicas answer and have caught up; exit with 1 if that takes longer");
         Option<bool> check = new("--check")
         {
             Description = "For monitoring: one line, and the exit code 0 if all is well, 1 if the drive works but "
@@ -58,10 +55,10 @@ internal static class StatusCommand
                 Output.Say(UserText.Of(e.Message));
                 return ClusterStatus.DoesNotWork;
             }
-            if (parsed.GetValue(wait) is var seconds and > 0 && !CaughtUp(config, TimeSpan.FromSeconds(seconds)))
+            if (parsed.GetValue(wait) is var limit && limit > TimeSpan.Zero && !CaughtUp(config, limit))
             {
                 Show(directory, config, parsed.GetValue(json));
-                throw new CommandException($"not all replicas have caught up in {seconds} s");
+                throw new CommandException($"not all replicas have caught up in {limit.TotalSeconds} s");
             }
             if (parsed.GetValue(check))
             {

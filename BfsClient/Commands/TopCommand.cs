@@ -6,6 +6,7 @@ using BfsClient.Admin.Activity;
 using BfsClient.Admin.Mounts;
 using BfsClient.Admin.Terminal;
 using BfsClient.Statistics;
+using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
 
@@ -35,8 +36,8 @@ internal static class TopCommand
         };
         Option<string> interval = new("--interval", "-d")
         {
-            Description = $"From {MinSeconds} to {MaxSeconds}",
-            HelpName = "SECONDS",
+            Description = $"From {MinSeconds} to {MaxSeconds} seconds, or with a unit, as in 500ms or 1m",
+            HelpName = "TIME",
             DefaultValueFactory = _ => "1",
         };
         var command = new Command("top", "Show what a mount on this machine is doing: operations, bytes, latency, "
@@ -73,12 +74,15 @@ internal static class TopCommand
         return command;
     }
 
-    internal static TimeSpan ParseInterval(string text) =>
-        double.TryParse(text.Trim().TrimEnd('s', 'S').Replace(',', '.'), NumberStyles.Float,
-            CultureInfo.InvariantCulture, out double seconds) && seconds is >= MinSeconds and <= MaxSeconds
-            ? TimeSpan.FromSeconds(seconds)
+    internal static TimeSpan ParseInterval(string text)
+    {
+        string pointed = text.Trim().Replace(',', '.');
+        double? seconds = double.TryParse(pointed.TrimEnd('s', 'S'), NumberStyles.Float, CultureInfo.InvariantCulture,
+            out double number) ? number : (double?)Duration.SecondsIn(pointed);
+        return seconds is >= MinSeconds and <= MaxSeconds ? TimeSpan.FromSeconds(seconds.Value)
             : throw new CommandException($"--interval '{text}' must be {MinSeconds} to {MaxSeconds} seconds")
             { ExitCode = 2 };
+    }
 
     private static void Show(IEnumerable<TopSample> samples, bool json)
     {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Logging;
 using Microsoft.Extensions.Logging;
@@ -190,18 +191,20 @@ public sealed record MountOptions
 
     private static string SetSeconds(string? value, out long millis)
     {
-        bool ok = decimal.TryParse(value, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture,
-            out decimal seconds) &&
-            seconds <= 86_400;
-        millis = ok ? (long)(seconds * 1000) : 0;
-        return ok ? "" : "expected seconds from 0 to 86400";
+        decimal? seconds = decimal.TryParse(value, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture,
+            out decimal number) ? number : Duration.SecondsIn(value ?? "");
+        bool ok = seconds <= 86_400;
+        millis = ok ? (long)(seconds!.Value * 1000) : 0;
+        return ok ? "" : "expected seconds from 0 to 86400, or a duration such as 500ms";
     }
 
     private static string SetDeciseconds(string? value, out long millis)
     {
-        string error = SetInteger(value, 1, 864_000, "tenths of a second", out int deciseconds);
-        millis = deciseconds * 100L;
-        return error;
+        decimal? seconds = int.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out int deciseconds)
+            ? deciseconds / 10m : Duration.SecondsIn(value ?? "");
+        bool ok = seconds is >= 0.1m and <= 86_400;
+        millis = ok ? (long)(seconds!.Value * 1000) : 0;
+        return ok ? "" : "expected tenths of a second from 1 to 864000, or a duration such as 30s";
     }
 
     private static string SetInteger(string? value, int least, int most, string unit, out int number)

@@ -28,7 +28,8 @@ internal static class BenchProgram
         root.Subcommands.Add(AttackCommand());
         root.Subcommands.Add(WriteFloor.NodeCommand());
         root.Subcommands.Add(Protocols.ProtocolCluster.ServeCommand());
-        ParseResult parsed = root.Parse(args);
+        // A word that begins with @ is a name, not a file of arguments.
+        ParseResult parsed = root.Parse(args, new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (parsed.Errors.Count > 0)
         {
             Console.Error.WriteLine($"{CommandName}: "

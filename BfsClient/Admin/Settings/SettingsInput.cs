@@ -9,7 +9,7 @@ namespace BfsClient.Admin.Settings;
 /// <summary>Reads settings as people type them, or paste them from cluster.json.</summary>
 internal static partial class SettingsInput
 {
-    /// <summary>NAME VALUE or NAME=VALUE, any number of times. A unit may stand apart from its number.</summary>
+    /// <summary>NAME VALUE or NAME=VALUE, any number of times. A duration may have several words.</summary>
     /// <returns>The names as in cluster.json, each with its text; null for a last name without a value.</returns>
     public static List<(string Name, string? Text)> Split(ClusterConfig config, IEnumerable<string> words)
     {
@@ -20,7 +20,12 @@ internal static partial class SettingsInput
         {
             string name = FindName(config, word);
             string? text = tokens.TryDequeue(out string? value) ? value : null;
-            pairs.Add((name, tokens.TryPeek(out string? unit) && Millis(unit) > 0 ? text + tokens.Dequeue() : text));
+            while (tokens.TryPeek(out string? more)
+                && (Duration.SecondsPer(more) is not null || char.IsAsciiDigit(more[0])))
+            {
+                text += " " + tokens.Dequeue();
+            }
+            pairs.Add((name, text));
         }
         return pairs;
     }
@@ -35,7 +40,7 @@ internal static partial class SettingsInput
         return ValueOf(setting, text ?? throw Misuse($"{name} needs a value: {setting.Range}")) is { } value
             && setting.Allows(value) ? new Setting(name, value.ToString(CultureInfo.InvariantCulture))
             : throw Misuse($"\"{text}\" is no value for {name}; it takes {setting.Range}"
-                + (UnitMillis(name) > 0 ? ", or such a time with a unit: ms, s, min, h or d" : ""));
+                + (UnitMillis(name) > 0 ? $", or such a time with a unit, as in {Duration.Examples}" : ""));
     }
 
     private static string FindName(ClusterConfig config, string word)
@@ -53,35 +58,22 @@ internal static partial class SettingsInput
         {
             return 0;
         }
-        if (Number().Match(text) is not { Success: true } match)
+        string plain = ThousandsSeparator().Replace(text, "");
+        decimal? value = null;
+        if (Number().IsMatch(plain))
         {
-            return null;
+            value = decimal.Parse(plain, CultureInfo.InvariantCulture);
         }
-        decimal value = decimal.Parse(match.Groups[1].Value.Replace('_', ','), CultureInfo.InvariantCulture);
-        if (match.Groups[2].Value is { Length: > 0 } unit)
+        else if (UnitMillis(setting.Name) > 0)
         {
-            if (Millis(unit) == 0 || UnitMillis(setting.Name) == 0)
-            {
-                return null;
-            }
-            value = value * Millis(unit) / UnitMillis(setting.Name);
+            value = Duration.SecondsIn(plain) * 1000 / UnitMillis(setting.Name);
         }
-        return decimal.IsInteger(value) && value <= int.MaxValue ? (int)value : null;
+        return value is <= int.MaxValue && decimal.IsInteger(value.Value) ? (int)value : null;
     }
 
     /// <summary>Zero for a setting that is no time.</summary>
     private static int UnitMillis(string name) => name.EndsWith("Seconds", StringComparison.Ordinal) ? 1_000
         : name.EndsWith("Millis", StringComparison.Ordinal) ? 1 : 0;
-
-    private static int Millis(string unit) => unit.ToUpperInvariant() switch
-    {
-        "MS" => 1,
-        "S" or "SEC" or "SECOND" or "SECONDS" => 1_000,
-        "M" or "MIN" or "MINUTE" or "MINUTES" => 60_000,
-        "H" or "HOUR" or "HOURS" => 3_600_000,
-        "D" or "DAY" or "DAYS" => 86_400_000,
-        _ => 0,
-    };
 
     private static CommandException Misuse(string message) => new(message) { ExitCode = 2 };
 
@@ -89,6 +81,9 @@ internal static partial class SettingsInput
     private static partial Regex Token();
 
     // "1.500" is 1.5 to some and 1500 to others, so a fraction has at most two digits.
-    [GeneratedRegex(@"^((?:[0-9]{1,12}|[0-9]{1,3}(?:[,_][0-9]{3}){1,3})(?:\.[0-9]{1,2})?)([a-zA-Z]*)$")]
+    [GeneratedRegex(@"^[0-9]{1,12}(\.[0-9]{1,2})?\z")]
     private static partial Regex Number();
+
+    [GeneratedRegex("(?<=[0-9])(?<![0-9]{4})[,_](?=[0-9]{3}(?![0-9]))")]
+    private static partial Regex ThousandsSeparator();
 }

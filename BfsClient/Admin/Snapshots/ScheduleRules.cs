@@ -1,6 +1,6 @@
-using System.Globalization;
 using System.Text.RegularExpressions;
 using BfsClient.Admin.Replicas;
+using BfsCore;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Admin.Snapshots;
@@ -22,13 +22,11 @@ internal static partial class ScheduleRules
         {
             return 0;
         }
-        Match match = Duration().Match(word);
-        decimal seconds = !match.Success ? -1 : SecondsPer(match.Groups["unit"].Value[0])
-            * decimal.Parse(match.Groups["number"].Value, CultureInfo.InvariantCulture);
+        decimal? seconds = Ambiguous().IsMatch(text) ? null : Duration.SecondsIn(text);
         return seconds is >= 0 and <= SnapshotSchedule.MaxKeepNanos / NanosPerSecond
-            ? (long)Math.Ceiling(seconds) * NanosPerSecond
+            ? (long)Math.Ceiling(seconds.Value) * NanosPerSecond
             : throw new CommandException($"--keep-at-least '{text}' is no duration of at most ten years; write for "
-                + "example 30min, 12h, 7d, 4w or 0")
+                + "example 30m, 12h, 7d, 4w or 0")
             { ExitCode = 2 };
     }
 
@@ -53,16 +51,6 @@ internal static partial class ScheduleRules
         }
     }
 
-    private static long SecondsPer(char unit) => unit switch
-    {
-        's' => 1,
-        'm' => TimeSpan.SecondsPerMinute,
-        'h' => TimeSpan.SecondsPerHour,
-        'd' => TimeSpan.SecondsPerDay,
-        'w' => 7 * TimeSpan.SecondsPerDay,
-        _ => 365 * TimeSpan.SecondsPerDay,
-    };
-
     /// <summary>How many snapshots the shortest period takes within the minimum age.</summary>
     private static long Protected(SnapshotSchedule schedule) => schedule.KeepNanos / NanosPerSecond / schedule switch
     {
@@ -83,8 +71,7 @@ internal static partial class ScheduleRules
                 .TakeLast(schedule.KeptOf(period) is > 0 and var kept ? kept : scheduled.Length)));
     }
 
-    // No "m", which is minutes to some and months to others, and no "1.000", which is one or a thousand.
-    [GeneratedRegex(@"^(?<number>[0-9]{1,9}(\.[0-9]{1,2})?)\s*"
-        + @"(?<unit>s(ec(ond)?s?)?|min(ute)?s?|h(ours?)?|d(ays?)?|w(eeks?)?|y(ears?)?)\z")]
-    private static partial Regex Duration();
+    // "6M" may mean months, and "1.000 d" a thousand days. A misreading would leave snapshots unprotected.
+    [GeneratedRegex(@"[0-9]\s*M(?![a-zA-Z])|\.[0-9]{3}")]
+    private static partial Regex Ambiguous();
 }

@@ -50,6 +50,7 @@ public sealed partial class CommandLineTests : IDisposable
     [InlineData("--port 'x' is no whole number", "cluster init --port x")]
     [InlineData("--uid '-1' must not be negative", "client add --uid 5 --uid=-1")]
     [InlineData("--port '4294967296' is too large", "replica replace 3 --host h --port 4294967296")]
+    [InlineData("--wait '1h30' is not a valid duration", "status --wait 1h30")]
     [InlineData("--cluster needs a directory", "unmount /x --cluster ")]
     [InlineData("unknown command 'frob'", "help cluster frob")]
     [InlineData("--log-level 'loud' is no log level; use debug, info", "cluster start --log-level loud")]
@@ -60,6 +61,14 @@ public sealed partial class CommandLineTests : IDisposable
         (int exitCode, _, string error) = Run(line.Split(' '));
         Assert.Equal(2, exitCode);
         Assert.Contains(message, error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_word_that_begins_with_an_at_sign_is_not_read_as_a_file()
+    {
+        ParseResult parsed = CommandTree.Parse(_root, ["snapshot", "create", "@GMT-1", "--cluster", "@home"]);
+        Assert.Empty(parsed.Errors);
+        Assert.Equal(("@GMT-1", "@home"), (parsed.GetValue<string>("NAME"), parsed.GetValue<string>("--cluster")));
     }
 
     [Fact]

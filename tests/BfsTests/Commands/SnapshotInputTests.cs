@@ -67,7 +67,7 @@ public sealed class SnapshotInputTests
     [InlineData("or --cancel", "restore")]
     [InlineData("or --cancel", "restore monday --cancel")]
     [InlineData("'7' is no duration", "schedule --keep-at-least 7")]
-    [InlineData("'6m' is no duration", "schedule --keep-at-least 6m")]
+    [InlineData("'6M' is no duration", "schedule --keep-at-least 6M")]
     [InlineData("'1.000 d' is no duration", "schedule --keep-at-least 1.000 d")]
     [InlineData("at most ten years", "schedule --keep-at-least 11y")]
     [InlineData("keeps at most 1024", "schedule --hourly 1000 --daily 25")]

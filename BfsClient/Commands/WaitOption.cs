@@ -1,0 +1,30 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using System.Globalization;
+using BfsCore;
+
+namespace BfsClient.Commands;
+
+/// <summary>--wait: a duration, or a number of seconds.</summary>
+internal sealed class WaitOption : Option<TimeSpan>
+{
+    public WaitOption(string description) : base("--wait")
+    {
+        Description = $"{description}. In seconds, or with a unit, as in 10m";
+        HelpName = "TIME";
+        CustomParser = Parse;
+    }
+
+    private static TimeSpan Parse(ArgumentResult result)
+    {
+        string text = result.Tokens[^1].Value;
+        decimal? seconds = int.TryParse(text, CultureInfo.InvariantCulture, out int number) ? number
+            : Duration.SecondsIn(text);
+        if (seconds is <= int.MaxValue)
+        {
+            return TimeSpan.FromSeconds((double)seconds);
+        }
+        result.AddError($"--wait '{text}' is not a valid duration; write seconds, or for example {Duration.Examples}");
+        return default;
+    }
+}
