@@ -15,10 +15,18 @@ internal sealed class SettingsTable(ClusterConfig config, IReadOnlyList<Settings
 {
     private static readonly string[] s_members = ["replicas", "clients", "administrator", "administrators"];
 
-    private sealed record Row(string Name, string Value, FieldKind Kind, bool IsAgreed)
+    /// <param name="Value">In force.</param>
+    /// <param name="Reported">What a replica should report: for a fixed field, the founding value.</param>
+    /// <param name="Command">The command that overrides a fixed field, if there is one.</param>
+    private sealed record Row(string Name, string Value, string Reported, FieldKind Kind, bool IsAgreed,
+        string? Command = null)
     {
-        public string Changes =>
-            Kind switch { FieldKind.Tunable => "online", FieldKind.Offline => "offline", _ => "never" };
+        public string Changes => Kind switch
+        {
+            FieldKind.Tunable => "online",
+            FieldKind.Offline => "offline",
+            _ => Command is null ? "never" : "by command",
+        };
     }
 
     /// <summary>The tunable ones first. The members have commands of their own.</summary>
@@ -26,9 +34,7 @@ internal sealed class SettingsTable(ClusterConfig config, IReadOnlyList<Settings
         .Where(row => only is null ? !s_members.Contains(row.Name) : row.Name == only)
         .OrderByDescending(row => row.Kind);
 
-    private IEnumerable<Row> Fields => ClusterFields.Summary(config).Select(entry => new Row(entry.Key,
-        TunableSettings.Find(entry.Key)?.Get(config).ToString(CultureInfo.InvariantCulture) ?? entry.Value,
-        ClusterFields.KindOf(entry.Key), config.Changes.Any(change => change.Settings.Any(s => s.Name == entry.Key))));
+    private IEnumerable<Row> Fields => ClusterFields.Summary(config).Select(entry => RowOf(entry.Key, entry.Value));
 
     public void Show()
     {
@@ -36,14 +42,16 @@ internal sealed class SettingsTable(ClusterConfig config, IReadOnlyList<Settings
         foreach (Row row in Rows)
         {
             table.AddRow(row.Name, UserText.Markup(row.Value), row.IsAgreed ? "agreed" : "file",
-                row.Changes + (TunableSettings.Find(row.Name) is { } tunable ? $": {tunable.Range}" : ""));
+                (TunableSettings.Find(row.Name)?.Range ?? row.Command) is { } how
+                    ? $"{row.Changes}: {how}" : row.Changes);
         }
         Output.Rich.Write(table);
         Output.Say("online: bfs cluster set NAME VALUE; offline: edit every cluster.json while all is stopped");
         foreach ((int replica, Row row, string value) in Differences())
         {
-            Output.Say($"replica {replica} says that it runs with {row.Name} {value}, not {row.Value}: "
-                + (row.IsAgreed ? "it is behind, see bfs status" : "its cluster.json differs from this one"));
+            Output.Say($"replica {replica} says that it runs with {row.Name} {value}, not {row.Reported}: "
+                + (row is { IsAgreed: true, Kind: FieldKind.Tunable } ? "it is behind, see bfs status"
+                    : "its cluster.json differs from this one"));
         }
         if (reports.All(report => report is null))
         {
@@ -67,12 +75,28 @@ internal sealed class SettingsTable(ClusterConfig config, IReadOnlyList<Settings
             new JsonObject { ["replica"] = found.Replica, ["name"] = found.Row.Name, ["value"] = found.Value })]),
     }.ToJsonString(new JsonSerializerOptions { WriteIndented = true });
 
+    private Row RowOf(string name, string inFile)
+    {
+        Row Overridden(long value, ChangeKind kind, string command) =>
+            new(name, value.ToString(CultureInfo.InvariantCulture), inFile, FieldKind.Fixed,
+                config.Changes.Any(change => change.Kind == kind), command);
+        string value = TunableSettings.Find(name)?.Get(config).ToString(CultureInfo.InvariantCulture) ?? inFile;
+        return name switch
+        {
+            "signatures" =>
+                Overridden(config.Administrators.Threshold, ChangeKind.Administrators, "bfs administrator set"),
+            "serviceStateBytes" => Overridden(config.SizeBytes, ChangeKind.Size, "bfs cluster resize"),
+            _ => new Row(name, value, value, ClusterFields.KindOf(name),
+                config.Changes.Any(change => change.Settings.Any(s => s.Name == name))),
+        };
+    }
+
     private IEnumerable<(int Replica, Row Row, string Value)> Differences() =>
         from row in Fields
         where only is null || row.Name == only
         from report in reports.Index()
         let value = (row.Kind == FieldKind.Fixed ? report.Item?.Fixed : report.Item?.Tunable)
             ?.GetValueOrDefault(row.Name)
-        where value is not null && value != row.Value
+        where value is not null && value != row.Reported
         select (report.Index, row, value);
 }

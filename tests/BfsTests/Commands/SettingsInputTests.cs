@@ -1,8 +1,10 @@
+using System.Text.Json.Nodes;
 using BfsClient.Admin.Settings;
 using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
+using BfsTests.Chain;
 
 namespace BfsTests.Commands;
 
@@ -44,6 +46,19 @@ public sealed class SettingsInputTests
         Assert.Contains("800 ms apart", SettingRisks.OfClocks(tight, clocks), StringComparison.Ordinal);
         Assert.Contains("at least 360", SettingRisks.OfLinks(tight, links), StringComparison.Ordinal);
         Assert.Null(SettingRisks.OfClocks(s_config, clocks) ?? SettingRisks.OfLinks(s_config, links));
+    }
+
+    [Fact]
+    public void The_list_shows_the_signatures_and_the_size_in_force()
+    {
+        ClusterConfig founded = TestChain.Found(TestChain.Board(2, TestChain.Ann, TestChain.Bob));
+        ClusterConfig changed = founded
+            .Make(ChangeOf.Administrators(TestChain.Board(1, TestChain.Ann)), TestChain.Ann, TestChain.Bob)
+            .Make(ChangeOf.Size(2 * founded.SizeBytes), TestChain.Ann);
+        long Shown(string name) =>
+            (long)JsonNode.Parse(new SettingsTable(changed, [], name).ToJson())!["settings"]![0]!["value"]!;
+
+        Assert.Equal((1, 2 * founded.SizeBytes), (Shown("signatures"), Shown("serviceStateBytes")));
     }
 
     private static Setting[] Parse(string typed) =>
