@@ -64,8 +64,8 @@ package_linux() {
   cp "$BFS_ROOT/packaging/bfs" "$BFS_ROOT/LICENSE" "$folder/"
   mkdir "$folder/monitoring"
   cp "$BFS_ROOT"/packaging/monitoring/{alerts.yml,dashboard.json} "$folder/monitoring/"
-  add_docs "$folder" using operating administration health misbehavior service monitoring \
-    semantics privacy configuration glossary
+  add_docs "$folder" using snapshots operating administration crash-only health misbehavior service monitoring \
+    windows semantics privacy configuration glossary
   # By the project's own build, since the package's may be for another processor.
   build_if_needed
   run_bfs manual-page >"$folder/bfs.1"

@@ -29,7 +29,7 @@ internal sealed record ServiceUnit(string Name, string Text)
     /// </summary>
     public static ServiceUnit Replicas(ClusterDirectory directory, string owner, IReadOnlyList<string> program) =>
         Create(NameOfReplicas(directory), "BFS replicas of " + directory.Path, directory, owner,
-            [.. program, "cluster", "start", "--foreground", "--cluster", directory.Path], after: "", """
+            [.. program, "cluster", "start", "--foreground", "--cluster", directory.Path], order: "", """
             KillMode=mixed
             OOMPolicy=continue
             TimeoutStartSec=300
@@ -38,7 +38,8 @@ internal sealed record ServiceUnit(string Name, string Text)
 
     /// <summary>
     /// A mount. It is unmounted lazily, as the machine may be shutting down. The unmount may fail because the user has
-    /// already unmounted; that must not count as a failure, which would mount it again.
+    /// already unmounted; that must not count as a failure, which would mount it again. Units that come after
+    /// remote-fs.target start after the mount and stop before it, as with any network file system.
     /// </summary>
     public static ServiceUnit Mount(ClusterDirectory directory, string owner, IReadOnlyList<string> program,
         string mountPoint, string options) =>
@@ -47,7 +48,7 @@ internal sealed record ServiceUnit(string Name, string Text)
                 .. program, "mount", mountPoint, "--foreground", "--wait", "60", "--cluster", directory.Path,
                 .. options.Length > 0 ? (string[])["-o", options] : [],
             ],
-            after: " " + NameOfReplicas(directory), $"""
+            order: $" {NameOfReplicas(directory)}\nBefore=remote-fs.target", $"""
             ExecStop=-{Systemd.CommandLine([.. program, "unmount", mountPoint, "--lazy", "--cluster", directory.Path])}
             TimeoutStopSec=60
             """);
@@ -57,7 +58,7 @@ internal sealed record ServiceUnit(string Name, string Text)
         int port) =>
         Create(Systemd.UnitName(Prefix + "metrics-", directory.Path), "BFS status of " + directory.Path,
             directory, owner, [.. program, "metrics", "--port", $"{port}", "--cluster", directory.Path],
-            after: "", "NoNewPrivileges=yes");
+            order: "", "NoNewPrivileges=yes");
 
     /// <summary>This unit with a log level: the given one, or else that of the installed unit it replaces.</summary>
     public ServiceUnit WithLogLevel(LogLevel? level, IEnumerable<ServiceUnit> installed) =>
@@ -87,13 +88,14 @@ internal sealed record ServiceUnit(string Name, string Text)
     /// <summary>
     /// Units restart without limit: what they wait for, such as other machines, may be down for a long time.
     /// </summary>
+    /// <param name="order">Continues the line "After=".</param>
     private static ServiceUnit Create(string name, string description, ClusterDirectory directory, string owner,
-        IEnumerable<string> command, string after, string more) => new(name, $"""
+        IEnumerable<string> command, string order, string more) => new(name, $"""
             {ClusterHeader}{Systemd.Line(directory.Path)}
             [Unit]
             Description={Systemd.WithoutSpecifiers(Systemd.Line(description))}
             Wants=network-online.target
-            After=network-online.target nss-lookup.target time-sync.target{after}
+            After=network-online.target nss-lookup.target time-sync.target{order}
             RequiresMountsFor={Systemd.MountDependency(directory.Path)}
             StartLimitIntervalSec=0
 

@@ -22,8 +22,9 @@ internal static class MoveReport
             + (Busy.While($"waiting for replica {id} at its new address", () => Returns(replica))
                 ? ", and answers there"
                 : ", but does not answer there yet. If that is another machine, stop the replica, copy cluster.json "
-                    + $"and members/ there, and move replica-{id}/ and keys/replica-{id}.key there. Then run on that "
-                    + $"machine: bfs replica start {id}");
+                    + $"and members/ there, and move replica-{id}/, keys/replica-{id}.key and any keys/"
+                    + "administrator.key there (docs/configuration.md, Moving a replica). Then run on that machine: "
+                    + $"bfs replica start {id}");
     }
 
     /// <summary>A process that is older than this one may answer too, on all addresses; it is about to exit.</summary>

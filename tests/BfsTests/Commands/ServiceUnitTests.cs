@@ -94,6 +94,7 @@ public sealed class ServiceUnitTests
         Assert.Contains("User=alice", lines);
         Assert.Contains("ExecStart=/usr/bin/bfs mount /mnt/b --foreground --wait 60 --cluster /srv/b -o ro", lines);
         Assert.Contains("Restart=on-failure", lines);
+        Assert.Contains("Before=remote-fs.target", lines.TakeWhile(line => line != "[Service]"));
         Assert.Contains("WantedBy=multi-user.target", lines);
         string after = Assert.Single(lines, line => line.StartsWith("After=", StringComparison.Ordinal));
         Assert.Contains("network-online.target", after, StringComparison.Ordinal);

@@ -1,0 +1,56 @@
+using System.Text.RegularExpressions;
+using BfsTests.Hosting.Files;
+using BfsTests.Mounted;
+using BfsTests.Rescue;
+
+namespace BfsTests.Documents;
+
+/// <summary>The manual reaches its users, and its recipes work.</summary>
+public sealed partial class ManualTests
+{
+    /// <summary>For those who change BFS, or program against it.</summary>
+    private static readonly string[] s_internals =
+        ["protocol", "state", "file-protocol", "client-cache", "performance", "library"];
+
+    [Fact]
+    public void The_packages_have_the_pages_that_the_guides_link_to()
+    {
+        string[] packaged = [.. Packaged().Match(Read("scripts/package-linux.sh")).Groups["page"].Captures
+            .Select(page => page.Value)];
+        string[] guides = ["using", "operating", "administration", "snapshots"];
+
+        Assert.Empty(guides.SelectMany(guide => Link().Matches(Read($"docs/{guide}.md")))
+            .Select(link => link.Groups[1].Value).Except(s_internals).Except(packaged));
+    }
+
+    /// <summary>A copy that read the holes would not end.</summary>
+    [Fact]
+    public void The_recipe_for_a_move_skips_the_holes_and_keeps_the_reserve()
+    {
+        using var temp = new TempDirectory();
+        string recipe = Recipe().Match(Read("docs/configuration.md")).Value;
+
+        Assert.Equal("far\n1 1\nadministrator.key\nreplica-2.key\n", Shell.Run(temp.Path, $$"""
+            mkdir -p old/.bfs/{keys,members,replica-2} new; root=$PWD; cd old/.bfs; HOME=$root/old
+            touch cluster.json keys/{administrator,replica-2}.key replica-2/votes.0
+            printf far | dd of=replica-2/state.image bs=1 seek=2T status=none
+            fallocate -l 1M replica-2/state.journal
+            ssh() { (cd $root/new && sh -c "$2"); }
+            ulimit -t 60
+            {{recipe}}
+            cd $root/new/.bfs/replica-2; tail -c 3 state.image; echo
+            echo $(($(stat -c %b state.image) < 2048)) $(($(stat -c %b state.journal) >= 2048)); ls ../keys
+            """));
+    }
+
+    private static string Read(string file) => File.ReadAllText(Path.Combine(ClusterFixture.Project, file));
+
+    [GeneratedRegex("""add_docs "\$folder"(( \\\n)? +(?<page>[\w-]+))+""")]
+    private static partial Regex Packaged();
+
+    [GeneratedRegex(@"\]\(([\w-]+)\.md")]
+    private static partial Regex Link();
+
+    [GeneratedRegex(@"    cd ~/\.bfs\n(    .*\n)+")]
+    private static partial Regex Recipe();
+}
