@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using BfsCore;
 
 namespace BfsClient.Fuse;
 
@@ -30,9 +29,9 @@ internal sealed unsafe class FuseDevice : IFuseReplies, IDisposable
     {
         Descriptor = descriptor;
         int flags = Native.Fcntl(descriptor, Native.GetStatusFlags, 0);
-        BfsAssert.That(Native.Fcntl(descriptor, Native.SetStatusFlags, flags | Native.OpenNonBlocking) == 0);
+        Native.Check(Native.Fcntl(descriptor, Native.SetStatusFlags, flags | Native.OpenNonBlocking), "/dev/fuse");
         // Aligned, so that the kernel copies whole pages into whole pages.
-        _buffer = (byte*)NativeMemory.AlignedAlloc(FuseConstants.ReadBufferBytes, FuseConstants.PageBytes);
+        _buffer = (byte*)NativeMemory.AlignedAlloc(FuseConstants.ReadBufferBytes, (nuint)Environment.SystemPageSize);
     }
 
     public int Descriptor { get; }
@@ -66,22 +65,19 @@ internal sealed unsafe class FuseDevice : IFuseReplies, IDisposable
     }
 
     /// <summary>
-    /// Sends a reply. ENOENT (the caller is gone), ENODEV and ENOTCONN (the drive is gone) are harmless; EINVAL means
-    /// that the reply is malformed, which is a bug.
+    /// Sends a reply or a notification. Errors are ignored: the caller or the whole drive may be gone, which kernels
+    /// report as ENOENT, ENODEV, ENOTCONN or EINVAL. The next read says whether the connection has ended.
     /// </summary>
     public void Send(ReadOnlySpan<byte> message)
     {
         fixed (byte* start = message)
         {
-            while (Native.Write(Descriptor, start, message.Length) < 0)
+            nint written;
+            do
             {
-                int error = Marshal.GetLastPInvokeError();
-                BfsAssert.That(error != Native.EINVAL);
-                if (error is not (Native.EINTR or Native.EAGAIN))
-                {
-                    return;
-                }
+                written = Native.Write(Descriptor, start, message.Length);
             }
+            while (written < 0 && Marshal.GetLastPInvokeError() is Native.EINTR or Native.EAGAIN);
         }
     }
 

@@ -138,13 +138,11 @@ internal static class FuseConstants
     /// <summary>The most data in one READ or WRITE, bytes.</summary>
     public const int MaxTransferBytes = 1 << 20;
 
-    /// <summary>A page of the kernel, bytes; FUSE_MAX_PAGES counts them.</summary>
-    public const int PageBytes = 4096;
-
-    public const int MaxPages = MaxTransferBytes / PageBytes;
+    /// <summary>Room for the headers and arguments that precede the data of any message.</summary>
+    public const int HeadroomBytes = 4096;
 
     /// <summary>The buffer for a read of the device must fit the largest WRITE with its headers.</summary>
-    public const int ReadBufferBytes = MaxTransferBytes + PageBytes;
+    public const int ReadBufferBytes = MaxTransferBytes + HeadroomBytes;
 
     /// <summary>Records of a directory listing start at multiples of eight.</summary>
     public static int Align8(int length) => (length + 7) & ~7;

@@ -54,10 +54,14 @@ internal sealed partial class FuseSession
     private ValueTask ReadDir(FuseRequest request, bool plus, ref FuseReader reader)
     {
         FuseReadIn read = reader.Take<FuseReadIn>();
-        return !reader.Ok ? default
-            : _handles.Find(read.FileHandle) is { } directory && read.Size <= FuseConstants.MaxTransferBytes
-                ? ReadDirAsync(request, directory, read.Offset, (int)read.Size, plus)
-                : Refuse(request, Errno.EBADF);
+        if (!reader.Ok)
+        {
+            return default;
+        }
+        // A listing may always be shorter than the kernel's buffer.
+        int size = (int)Math.Min(read.Size, FuseConstants.MaxTransferBytes);
+        return _handles.Find(read.FileHandle) is { } directory
+            ? ReadDirAsync(request, directory, read.Offset, size, plus) : Refuse(request, Errno.EBADF);
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
@@ -105,7 +109,7 @@ internal sealed partial class FuseSession
         }
         FuseDirent dirent = new()
         {
-            Inode = _options.Root.InodeNumberOf(entry.Attributes.Handle),
+            Inode = _inodeNumbers.Of(entry.Attributes.Handle),
             Offset = entry.NextCookie,
             NameLength = (uint)entry.Name.Length,
             Type = (entry.Attributes.Mode >> 12) & 0xF,

@@ -276,8 +276,8 @@ internal sealed partial class FuseSession
             return Refuse(request, Errno.EBADF);
         }
         // The kernel ends a request after a partial page that it has not cached (fuse_fill_write_pages).
-        bool mayContinue = appends && !BypassesPages(file) && write.Size > 0 && write.Size < Environment.SystemPageSize
-            && (write.Offset + write.Size) % (uint)Environment.SystemPageSize == 0;
+        bool mayContinue = appends && !BypassesPages(file) && write.Size > 0 && write.Size < _options.PageBytes
+            && (write.Offset + write.Size) % (uint)_options.PageBytes == 0;
         ValueTask<Errno> written = _files.WriteAsync(file, write.Offset, data, keepSetId, appends, mayContinue);
         // The kernel follows an O_SYNC write with an fsync only if the write went through its pages.
         bool syncs = (write.Flags & OpenSync) != 0 && BypassesPages(file);

@@ -67,7 +67,7 @@ internal sealed partial class FuseSession
             MaxBackground = 64,
             CongestionThreshold = 48,
             MaxWrite = FuseConstants.MaxTransferBytes,
-            MaxPages = FuseConstants.MaxPages,
+            MaxPages = (ushort)(FuseConstants.MaxTransferBytes / _options.PageBytes),
             TimeGranularity = 1,
         };
         ReplyStruct(request, reply);
@@ -412,7 +412,7 @@ internal sealed partial class FuseSession
 
     private FuseAttr AttrOf(in FileAttributes attributes) => new()
     {
-        Inode = _options.Root.InodeNumberOf(attributes.Handle),
+        Inode = _inodeNumbers.Of(attributes.Handle),
         Size = attributes.SizeBytes,
         Blocks = attributes.Blocks512,
         Atime = Seconds(attributes.AtimeNanos),

@@ -29,7 +29,7 @@ internal sealed partial class FuseSession
             Uid = file.Uid,
             Gid = file.Gid,
             Mode = file.Mode,
-            Inode = _options.Root.InodeNumberOf(file.Handle),
+            Inode = _inodeNumbers.Of(file.Handle),
             Size = file.SizeBytes,
             Blocks = file.Blocks512,
             Atime = TimeOf(file.AtimeNanos),

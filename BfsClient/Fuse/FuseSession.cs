@@ -26,6 +26,9 @@ public sealed record FuseSessionOptions
     public required int ReadaheadBytes { get; init; }
 
     internal MountRoot Root { get; init; } = new(FileHandle.Root);
+
+    /// <summary>The size of the kernel's pages, in which it counts the limit of a request.</summary>
+    internal int PageBytes { get; init; } = Environment.SystemPageSize;
 }
 
 /// <summary>Where replies go: the device, or a test.</summary>
@@ -47,6 +50,7 @@ internal sealed partial class FuseSession
     private readonly FuseSessionOptions _options;
     private readonly Func<uint, bool> _isKilled;
     private readonly Action<Action> _later;
+    private readonly InodeNumbers _inodeNumbers;
     private readonly KernelView _kernel = new();
     private readonly KernelPages _pages;
     private readonly KernelDentries _dentries;
@@ -66,6 +70,7 @@ internal sealed partial class FuseSession
         Action<Action> later)
     {
         (_files, _replies, _options, _isKilled, _later) = (files, replies, options, isKilled, later);
+        _inodeNumbers = new InodeNumbers(options.Root.Handle);
         _pages = new KernelPages(_kernel, (file, minSize) => InvalidatePages(file, minSize));
         _dentries = new KernelDentries(files, options.EntryMicros);
         EventPump.Drain(files.Events.StaleAttributes, InvalidateAttributes);

@@ -12,7 +12,7 @@ internal sealed class ReadBuffers
     /// <summary>Up to this size the shared pool serves, bytes.</summary>
     private const int SmallBytes = 128 * 1024;
 
-    private const int LargeBytes = FuseConstants.MaxTransferBytes + FuseConstants.PageBytes;
+    private const int LargeBytes = FuseConstants.MaxTransferBytes + FuseConstants.HeadroomBytes;
     private const int MaxPooled = 8;
 
     private readonly Stack<byte[]> _large = new();

@@ -4,7 +4,7 @@ using System.Runtime.Versioning;
 namespace BfsClient.Fuse;
 
 /// <summary>
-/// The buffer of one request in a <see cref="RingQueue"/>, and then of its reply: a page that begins with a struct
+/// The buffer of one request in a <see cref="RingQueue"/>, and then of its reply: 4 KiB that begin with a struct
 /// fuse_uring_req_header, followed by space for the largest payload.
 /// </summary>
 [SupportedOSPlatform("linux")]
@@ -13,12 +13,10 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
     private const uint Register = 1, CommitAndFetch = 2;
 
     private const int ArgumentsAt = 128, UniqueAt = 264, PayloadLengthAt = 272, HeadersBytes = 288;
-    private const int PayloadAt = FuseConstants.PageBytes;
+    private const int PayloadAt = FuseConstants.HeadroomBytes;
+    private const int MaxPayloadBytes = FuseConstants.MaxTransferBytes;
 
-    /// <summary>The kernel counts in its own pages, which may be larger.</summary>
-    private static readonly int s_maxPayloadBytes = FuseConstants.MaxPages * Environment.SystemPageSize;
-
-    private readonly MappedMemory _memory = MappedMemory.Sparse(PayloadAt + s_maxPayloadBytes);
+    private readonly MappedMemory _memory = MappedMemory.Sparse(PayloadAt + MaxPayloadBytes);
 
     public RingQueue Queue => queue;
 
@@ -47,7 +45,7 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
     public void PutReply(ReadOnlySpan<byte> message)
     {
         *(FuseOutHeader*)_memory.Start = MemoryMarshal.Read<FuseOutHeader>(message);
-        message[sizeof(FuseOutHeader)..].CopyTo(new Span<byte>(_memory.Start + PayloadAt, s_maxPayloadBytes));
+        message[sizeof(FuseOutHeader)..].CopyTo(new Span<byte>(_memory.Start + PayloadAt, MaxPayloadBytes));
         PayloadBytes = message.Length - sizeof(FuseOutHeader);
     }
 
@@ -56,7 +54,7 @@ internal sealed unsafe class RingEntry(RingQueue queue, int number) : IDisposabl
     {
         var parts = (Native.IoVector*)(_memory.Start + HeadersBytes);
         parts[0] = new Native.IoVector { Base = _memory.Start, Length = HeadersBytes };
-        parts[1] = new Native.IoVector { Base = _memory.Start + PayloadAt, Length = s_maxPayloadBytes };
+        parts[1] = new Native.IoVector { Base = _memory.Start + PayloadAt, Length = MaxPayloadBytes };
         return Command(device, Register) with { Address = parts, Length = 2 };
     }
 

@@ -24,7 +24,8 @@ internal sealed partial class WindowsFileSystem
 {
     private readonly IVfsOperations _files;
     private readonly Caller _caller;
-    private readonly MountRoot _root;
+    private readonly FileHandle _root;
+    private readonly InodeNumbers _inodeNumbers;
     private readonly FoldedNames _folded;
     private readonly PathWalk _walk;
     private readonly Permissions _permissions;
@@ -36,9 +37,10 @@ internal sealed partial class WindowsFileSystem
     /// <param name="root">The directory to mount; null: the drive's root.</param>
     public WindowsFileSystem(IVfsOperations files, Caller caller, Func<long> nowMicros, FileHandle? root = null)
     {
-        (_files, _caller, _root) = (files, caller, new MountRoot(root ?? FileHandle.Root));
+        (_files, _caller, _root) = (files, caller, root ?? FileHandle.Root);
+        _inodeNumbers = new InodeNumbers(_root);
         _folded = new FoldedNames(files, caller, nowMicros);
-        _walk = new PathWalk(files, caller, _folded, _root.Handle);
+        _walk = new PathWalk(files, caller, _folded, _root);
         _permissions = new Permissions(files, caller);
         _times = new PinnedWriteTimes(files, caller);
     }
@@ -113,7 +115,7 @@ internal sealed partial class WindowsFileSystem
     /// <summary>Bytes available to this user, in total, and free.</summary>
     public async ValueTask<Answer<(long Available, long Total, long Free)>> SpaceAsync()
     {
-        Outcome<DriveStatistics> now = await _files.StatfsAsync(_caller, _root.Handle);
+        Outcome<DriveStatistics> now = await _files.StatfsAsync(_caller, _root);
         DriveStatistics drive = now.Value;
         return now.Failed ? NtStatuses.Of(now.Error)
             : (Bytes(drive.BlocksAvailable), Bytes(drive.Blocks), Bytes(drive.BlocksFree));
@@ -122,7 +124,7 @@ internal sealed partial class WindowsFileSystem
     }
 
     private FileDetails DetailsOf(in FileAttributes file, bool isLink) =>
-        FileDetails.Of(_times.Apply(file), isLink, _root.IndexOf(file.Handle));
+        FileDetails.Of(_times.Apply(file), isLink, _inodeNumbers.IndexOf(file.Handle));
 
     private async ValueTask<NtStatus> SetModeAsync(FileHandle file, uint mode)
     {

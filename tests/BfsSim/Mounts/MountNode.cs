@@ -53,6 +53,7 @@ internal sealed class MountNode : SimNode
             EntryMicros = options.EntryMillis * 1000,
             Strict = options.Strict,
             ReadaheadBytes = options.ReadaheadKib * 1024,
+            PageBytes = Page.Bytes,
         };
         _session = new FuseSession(_stack.Files, kernel, session, kernel.IsKilled,
             action => After(TimeSpan.FromSeconds(1), action))

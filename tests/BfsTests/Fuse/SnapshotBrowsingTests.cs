@@ -164,7 +164,7 @@ public sealed class SnapshotBrowsingTests : IDisposable
         ulong[] numbers = [.. directories.Select(path => Walk(kernel, $"{path}/f").Attr.Inode)];
         Assert.Distinct(
             (ulong[])[.. numbers, 1, Walk(kernel, Hidden).Attr.Inode, Walk(kernel, ".snapshots/a").Attr.Inode]);
-        Assert.True(new MountRoot(FileHandle.Root).InodeNumberOf(SnapshotWire.HandleOf(~0u, 2)) < long.MaxValue);
+        Assert.All(numbers, number => Assert.InRange(number, 1ul, (1ul << 53) - 1));
         Assert.Equal(_file.Inode, numbers[2]);
         Assert.Equal(numbers, directories.Select(path => Walk(kernel, $"{path}/link").Attr.Inode));
         Assert.Equal(numbers, directories.Select(path => ListNumbers(kernel, Walk(kernel, path).NodeId)["f"]));

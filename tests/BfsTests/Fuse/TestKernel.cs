@@ -22,7 +22,7 @@ internal sealed class TestKernel : IFuseReplies
 
     /// <param name="settle">Completes the operations that are in flight.</param>
     public TestKernel(FileOperations files, Action settle, bool strict = false, Func<uint, bool>? isKilled = null,
-        Action<Action>? later = null, FileHandle? root = null)
+        Action<Action>? later = null, FileHandle? root = null, int pageBytes = 4096)
     {
         _settle = settle;
         FuseSessionOptions options = new()
@@ -32,6 +32,7 @@ internal sealed class TestKernel : IFuseReplies
             Strict = strict,
             ReadaheadBytes = 1 << 20,
             Root = new MountRoot(root ?? FileHandle.Root),
+            PageBytes = pageBytes,
         };
         Session = new FuseSession(files, this, options, isKilled ?? (_ => false), later ?? (_ => { }))
         {

@@ -99,7 +99,7 @@ internal sealed class Dentry(Inode parent, string name, Inode inode)
 
 internal sealed class Page(long index, Scheduler scheduler)
 {
-    public const int Bytes = FuseConstants.PageBytes;
+    public const int Bytes = 4096;
 
     public long Index => index;
 
