@@ -33,7 +33,8 @@ internal static class UnmountCommand
             new("--lazy") { Description = "Even if it is in use: open files stay usable until they are closed" };
         Option<bool> stop = new("--stop-started") { Hidden = true };
         var command = new Command("unmount", "Unmount a drive, and return when everything that was written to it is "
-            + "at the replicas. If it is in use, says by which processes. A stale mount whose relay died is cleared.")
+            + "at the replicas. If it is in use, says by which processes. A stale mount whose relay died is cleared. "
+            + "Exits with 1 if the mount has lost changes that it had acknowledged.")
         {
             mountPoint, cluster, lazy, stop,
         }.WithExamples(OperatingSystem.IsWindows() ? """

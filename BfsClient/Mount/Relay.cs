@@ -139,6 +139,8 @@ public sealed class Relay : IDisposable
 
     private MountResult Drain()
     {
+        // No close or fsync can report the writes that fail from now on.
+        long failedWrites = _stack.FailedWrites;
         bool late = false;
         _loop.AddTimer(TimeSpan.FromMilliseconds(_options.DrainMillis), () => late = true);
         // Dirty data may still be delayed to coalesce.
@@ -156,7 +158,17 @@ public sealed class Relay : IDisposable
         {
             return new MountResult($"the replicas did not confirm the last {_stack.DirtyBytes} bytes written");
         }
-        return new MountResult(closing.IsCompleted ? _front!.Failure : "the replicas did not confirm the last changes");
+        if (!closing.IsCompleted)
+        {
+            return new MountResult("the replicas did not confirm the last changes");
+        }
+        if (_stack.LostMutations > 0)
+        {
+            return new MountResult($"{_stack.LostMutations} of the changes that it had acknowledged are lost; "
+                + "client/relay.log in the cluster's directory names the files");
+        }
+        return new MountResult(_stack.FailedWrites == failedWrites ? _front!.Failure
+            : "the replicas refused the last data of files that were still open");
     }
 
     /// <summary>

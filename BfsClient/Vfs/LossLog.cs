@@ -3,13 +3,14 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Vfs;
 
-/// <summary>Logs lost mutations and locks. It names each path once, up to a limit.</summary>
+/// <summary>Logs lost mutations and locks.</summary>
 /// <param name="log">Takes a line.</param>
 internal sealed class LossLog(Action<string> log)
 {
     private const int MaxPaths = 1000;
 
-    private readonly HashSet<string> _paths = [];
+    /// <summary>How many acknowledged mutations were refused or not sent.</summary>
+    public long LostMutations { get; private set; }
 
     /// <param name="paths">The files that were mutated since the last sync.</param>
     public void NoteRollback(IEnumerable<string> paths)
@@ -30,15 +31,13 @@ internal sealed class LossLog(Action<string> log)
         + "another machine, while this one was cut off or after a power failure of the replicas; writes to it "
         + "give EIO until the programs that held them unlock or close it");
 
+    public void NoteHold() => log($"for {LossGuard.HoldTime.Seconds} s, removals, renames and truncations on this "
+        + "mount give EIO: a program may be about to remove the original of a copy that is lost");
+
+    /// <summary>The queue's bounds limit how many one disconnection can lose.</summary>
     public void Note(LostMutation lost)
     {
-        if (_paths.Count < MaxPaths && _paths.Add(lost.Path))
-        {
-            log(lost.ToString());
-            if (_paths.Count == MaxPaths)
-            {
-                log("more changes were lost, which are not listed here");
-            }
-        }
+        LostMutations++;
+        log(lost.ToString());
     }
 }

@@ -17,6 +17,7 @@ internal sealed class MountStack
     private readonly WriteBuffer _writes;
     private readonly OpenInodeTable _open;
     private readonly MountSession _session;
+    private readonly LossLog _log;
 
     /// <param name="nowMicros">A monotonic clock.</param>
     /// <param name="after">Runs an action on the loop's thread after a delay.</param>
@@ -57,7 +58,7 @@ internal sealed class MountStack
         _session = new MountSession(ordered, cache, Syncer, InodeReader, DirectoryReader, self, options.Snapshot);
 
         FrontEndEvents events = new(Updater.Updates);
-        LossLog log = new(warn);
+        LossLog log = _log = new(warn);
         _open = new OpenInodeTable(cache.Inodes, mutator, _writes, events, self, _work);
         Losses = new LossTracker(cache.Inodes, mutator, _open, events, log);
         LockRenewer = new LockRenewer(leases, _writes, _open, events, _work, after);
@@ -89,6 +90,7 @@ internal sealed class MountStack
         {
             EventPump.Serve(delegation.Returns, _ => LockRenewer.PrepareDelegationReturnAsync());
             EventPump.Drain(delegation.Revocations, _ => log.NoteRevocation());
+            EventPump.Drain(queue.Guard.Holds, _ => log.NoteHold());
         }
         if (options.Rollbacks is { } rollbacks)
         {
@@ -121,6 +123,12 @@ internal sealed class MountStack
 
     /// <inheritdoc cref="WriteBuffer.DirtyBytes"/>
     public long DirtyBytes => _writes.DirtyBytes;
+
+    /// <inheritdoc cref="WriteBuffer.Failures"/>
+    public long FailedWrites => _writes.Failures;
+
+    /// <inheritdoc cref="LossLog.LostMutations"/>
+    public long LostMutations => _log.LostMutations;
 
     /// <summary>How many inodes are open or dirty.</summary>
     public int OpenInodes => _open.Count;

@@ -30,7 +30,9 @@ internal sealed class MutationBatch(byte[] head)
     private readonly int _start = head.Length + sizeof(ulong);
     private readonly byte[] _operation = [.. head, .. new byte[Limits.MaxOperationBytes - head.Length]];
     private readonly byte[] _body = new byte[Limits.MaxResultBytes];
-    private readonly List<(Mutation Change, FileHandle Made, AwaitedMutation? Awaited)> _mutations = [];
+
+    // Those without a result.
+    private readonly List<Entry> _mutations = [];
     private int _operationBytes = head.Length + sizeof(ulong);
 
     /// <summary>Grows each time the batch is reused.</summary>
@@ -45,9 +47,12 @@ internal sealed class MutationBatch(byte[] head)
     /// <summary>It waits for more fsyncs to join its group commit.</summary>
     public bool WaitsForGroup { get; set; }
 
-    public bool IsFull => _mutations.Count == FileLimits.MaxChanges;
+    public bool IsFull => Count == FileLimits.MaxChanges;
 
-    public int Count => _mutations.Count;
+    public int Count { get; private set; }
+
+    /// <summary>How many of its mutations have no result yet. A late batch is settled in parts.</summary>
+    public int Unsettled => _mutations.Count;
 
     /// <summary>The number of its first mutation.</summary>
     public long First { get; private set; }
@@ -67,7 +72,7 @@ internal sealed class MutationBatch(byte[] head)
     /// <summary>Null while it is queued or in flight.</summary>
     public InvokeResult? Result { get; set; }
 
-    /// <summary>How often it has overtaken an earlier batch, and was resent.</summary>
+    /// <summary>How often it was out of turn.</summary>
     public int Retries { get; set; }
 
     public bool IsInFlight { get; set; }
@@ -80,7 +85,8 @@ internal sealed class MutationBatch(byte[] head)
         set => new WireWriter(_operation.AsSpan(head.Length)).U64(value);
     }
 
-    public ReadOnlyMemory<byte> Operation => _operation.AsMemory(0, _operationBytes);
+    /// <summary>The operation with the first so many unsettled mutations.</summary>
+    public ReadOnlyMemory<byte> OperationOf(int count) => _operation.AsMemory(0, _start + BytesOf(count));
 
     /// <summary>Receives the result's body.</summary>
     public Memory<byte> Body => _body;
@@ -104,8 +110,9 @@ internal sealed class MutationBatch(byte[] head)
         int start = writer.Length;
         mutation.Write(ref writer);
         BinaryPrimitives.WriteInt32LittleEndian(length, writer.Length - start);
+        _mutations.Add(new Entry(mutation, created, awaited, writer.Length - _operationBytes));
         _operationBytes = writer.Length;
-        _mutations.Add((mutation, created, awaited));
+        Count++;
         return true;
     }
 
@@ -117,15 +124,34 @@ internal sealed class MutationBatch(byte[] head)
         (IsDurable, IsDue, HandOffs, before.IsDurable) = (true, true, before.HandOffs + 1, false);
     }
 
-    /// <summary>Compares the results with the predictions, and posts those that differ or are not leased.</summary>
-    /// <returns>The drive's free blocks; null if the result lacks them.</returns>
-    public ulong? Settle(EventQueue<Mismatch> mismatches)
+    public bool HasBlocked(LossGuard guard) => _mutations.Exists(entry => guard.Blocks(entry.Mutation));
+
+    /// <summary>Settles the leading mutations that must not be sent.</summary>
+    public void CancelBlocked(LossGuard guard, EventQueue<Mismatch> mismatches)
     {
-        InvokeResult result = Result!.Value;
+        while (_mutations is [Entry first, ..] && guard.Blocks(first.Mutation))
+        {
+            Settle(new InvokeResult(Errno.ECANCELED, 0), count: 1, guard, mismatches);
+        }
+    }
+
+    /// <summary>How many may be sent late together: a harmful mutation needs the results of all before it.</summary>
+    public int CountNextPart(LossGuard guard)
+    {
+        int end = _mutations.FindIndex(1, entry => entry.Mutation.Harm != Harm.None || guard.Blocks(entry.Mutation));
+        return end < 0 ? _mutations.Count : end;
+    }
+
+    /// <summary>Compares the results with the predictions, and posts those that differ or are not leased.</summary>
+    /// <param name="count">The result is that of the first so many unsettled mutations.</param>
+    /// <returns>The drive's free blocks; null if the result lacks them.</returns>
+    public ulong? Settle(InvokeResult result, int count, LossGuard guard, EventQueue<Mismatch> mismatches)
+    {
         WireReader reader = new(_body.AsSpan(0, result.BodyBytes));
         ulong available = reader.U64();
-        foreach ((Mutation mutation, FileHandle created, AwaitedMutation? awaited) in _mutations)
+        for (int i = 0; i < count; i++)
         {
+            (Mutation mutation, FileHandle created, AwaitedMutation? awaited, _) = _mutations[i];
             Errno status = result.Status != Errno.Ok ? result.Status : (Errno)reader.I32();
             WireReader body = new(reader.Name());
             MutationResult actual = status == Errno.Ok ? MutationResult.Read(mutation.Op, ref body) : default;
@@ -139,12 +165,17 @@ internal sealed class MutationBatch(byte[] head)
             bool isSame = status == Errno.Ok && actual.IsSameAs(mutation.Result);
             // A file found in the place of one created here is another file. Otherwise only times may differ.
             status = status == Errno.Ok && actual.Existed ? Errno.EIO : status;
+            if (LostMutation.IsLoss(mutation, status))
+            {
+                guard.NoteLoss(mutation);
+            }
             if (!isSame || !result.IsLeased)
             {
                 FileHandle orphan = actual.Orphan == mutation.Result.Orphan ? default : actual.Orphan;
                 mismatches.Post(new Mismatch(mutation, created, status, isSame, orphan));
             }
         }
+        RemoveFirst(count);
         return result.Status == Errno.Ok && reader.Ok ? available : null;
     }
 
@@ -152,9 +183,30 @@ internal sealed class MutationBatch(byte[] head)
     {
         Generation++;
         (IsDue, IsLate, IsDurable, IsInFlight, Retries, Result) = (false, false, false, false, 0, null);
-        (WaitsForGroup, HandOffs) = (false, 0);
+        (WaitsForGroup, HandOffs, Count) = (false, 0, 0);
         Waiters.Clear();
         _mutations.Clear();
         _operationBytes = _start;
     }
+
+    private int BytesOf(int count)
+    {
+        int bytes = 0;
+        for (int i = 0; i < count; i++)
+        {
+            bytes += _mutations[i].Bytes;
+        }
+        return bytes;
+    }
+
+    private void RemoveFirst(int count)
+    {
+        int bytes = BytesOf(count);
+        _operation.AsSpan((_start + bytes).._operationBytes).CopyTo(_operation.AsSpan(_start));
+        _operationBytes -= bytes;
+        _mutations.RemoveRange(0, count);
+    }
+
+    /// <param name="Bytes">Its share of the operation.</param>
+    private readonly record struct Entry(Mutation Mutation, FileHandle Created, AwaitedMutation? Awaited, int Bytes);
 }

@@ -57,6 +57,8 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
     // When that was granted or last extended, on the agreed clock.
     private long _grantedNanos;
 
+    public LossGuard Guard { get; } = new(after);
+
     public EventQueue<Mismatch> Mismatches { get; } = new();
 
     /// <summary>Posted when a batch is resent as late: it may follow other mounts' mutations.</summary>
@@ -146,7 +148,11 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
     /// The grant may be undone, so its time says nothing about what others changed since: late mutations are refused
     /// for every file that another mount changed last.
     /// </summary>
-    public void NoteRollback() => _grantedNanos = 0;
+    public void NoteRollback()
+    {
+        _grantedNanos = 0;
+        Guard.NoteRollback();
+    }
 
     /// <summary>A result has reported the free blocks.</summary>
     public void NoteAvailable(ulong blocks) => (BlocksAvailable, KnowsBlocksAvailable) = (blocks, true);
@@ -282,30 +288,81 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         }
     }
 
+    private static CallToken? CallFor(MutationBatch batch)
+    {
+        if (batch.IsDurable)
+        {
+            return CallToken.Durable;
+        }
+        return batch.Waiters.Count > 0 ? null : CallToken.Background;
+    }
+
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask SendAsync(MutationBatch batch)
     {
-        CallToken? call = batch.IsDurable ? CallToken.Durable : batch.Waiters.Count > 0 ? null : CallToken.Background;
-        InvokeResult reply = await inner.InvokeAsync(batch.Operation, readOnly: false, batch.Body, call);
-        if (reply.Status == Errno.EAGAIN && batch != _batches.Peek() && batch.Retries++ < MaxRetries)
+        // Without some of its mutations a batch is out of turn.
+        InvokeResult reply = batch.HasBlocked(Guard) ? new InvokeResult(Errno.EAGAIN, 0)
+            : await inner.InvokeAsync(batch.OperationOf(batch.Count), readOnly: false, batch.Body, CallFor(batch));
+        if (reply.Status == Errno.EAGAIN && ++batch.Retries <= MaxRetries && batch != _batches.Peek())
         {
             // The batch that it overtook arrives meanwhile.
             _work.Start(SendAsync(batch));
             return;
         }
         batch.Result = reply;
+        SettleInOrder();
+    }
+
+    private void SettleInOrder()
+    {
         while (_batches.TryPeek(out MutationBatch? first) && first.Result is { } result)
         {
-            if (result.Status == Errno.EAGAIN)
+            if (result.Status != Errno.EAGAIN)
             {
-                // It arrived out of order, or after the delegation had ended. It is resent as late: executed whatever
-                // the replicas' count, but not over what others have changed since the grant.
-                LateBatches.Post(default);
-                (first.Result, first.Before) = (null, FileLimits.Late + (ulong)_grantedNanos);
-                _work.Start(SendAsync(first));
-                return;
+                Settle(first);
+                continue;
             }
-            Settle(first);
+            // A batch in flight would be in turn after the late one, and execute whatever that has lost.
+            if (!_batches.Any(batch => batch is { IsInFlight: true, Result: null }))
+            {
+                first.Result = null;
+                LateBatches.Post(default);
+                _work.Start(SendLateAsync(first));
+            }
+            return;
+        }
+    }
+
+    /// <summary>
+    /// Resends a batch that arrived out of order, or after the delegation had ended. It is executed whatever the
+    /// replicas' count, but not over what others have changed since the grant.
+    /// </summary>
+    private async ValueTask SendLateAsync(MutationBatch batch)
+    {
+        batch.Result = await SendPartsAsync(batch);
+        SettleInOrder();
+    }
+
+    /// <returns>The result of the last part, which is not settled yet.</returns>
+    private async ValueTask<InvokeResult> SendPartsAsync(MutationBatch batch)
+    {
+        while (true)
+        {
+            batch.CancelBlocked(Guard, Mismatches);
+            if (batch.Unsettled == 0)
+            {
+                return new InvokeResult(Errno.ECANCELED, 0);
+            }
+            int count = batch.CountNextPart(Guard);
+            bool isLast = count == batch.Unsettled;
+            batch.Before = FileLimits.Late + (ulong)_grantedNanos;
+            InvokeResult reply = await inner.InvokeAsync(batch.OperationOf(count), readOnly: false, batch.Body,
+                isLast ? CallFor(batch) : null);
+            if (isLast || reply.Status == Errno.EAGAIN)
+            {
+                return reply;
+            }
+            batch.Settle(reply, count, Guard, Mismatches);
         }
     }
 
@@ -316,7 +373,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
         _inFlight--;
         Count -= batch.Count;
         _lastDurable = batch is { IsDurable: true, Result.Status: Errno.Ok } ? batch.Last : _lastDurable;
-        if (batch.Settle(Mismatches) is { } available)
+        if (batch.Settle(batch.Result!.Value, batch.Unsettled, Guard, Mismatches) is { } available)
         {
             NoteAvailable(available);
         }

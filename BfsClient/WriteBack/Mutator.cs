@@ -92,7 +92,8 @@ internal sealed class Mutator
             bool linksOut = mutation.Op == FileOp.Link && !mutation.SecondDirectory.IsOfSnapshot();
             return new(linksOut ? Errno.EXDEV : Errno.EROFS);
         }
-        if (mutation.IsBulk)
+        _queue.Guard.Begin(mutation, _cache.Inodes.Find(mutation.File)?.Last ?? default);
+        if (mutation.IsBulk || _queue.Guard.Blocks(mutation))
         {
             return SendDirectAsync(mutation, call);
         }
@@ -172,7 +173,7 @@ internal sealed class Mutator
         // Each part of a WriteParts takes a later time.
         _delegation.Clock.Note(time + FileLimits.MaxParts);
         (Errno status, bool isLeased) = await _queue.AddAndWaitAsync(number, time, mutation);
-        if (status == Errno.EOUTDATED)
+        if (status is Errno.EOUTDATED or Errno.ECANCELED)
         {
             // It arrived after the delegation had ended. It was not acknowledged, so it can be sent again.
             (status, isLeased) = await SendAsync(mutation, call);
@@ -223,6 +224,15 @@ internal sealed class Mutator
 
     private async ValueTask<(Errno Status, bool IsLeased)> SendAsync(Mutation mutation, CallToken? call)
     {
+        if (_queue.Guard.Blocks(mutation))
+        {
+            if (mutation is WriteMutation)
+            {
+                // The write buffer has acknowledged it.
+                PostLoss(mutation, created: default, Errno.ECANCELED);
+            }
+            return (Errno.EIO, false);
+        }
         OpBuffer buffer = _rpc.Rent();
         InvokeResult result = await _rpc.InvokeAsync(mutation.Encode(buffer), readOnly: false, buffer.Body, call);
         Errno status = mutation.ReadResult(result.Status, buffer.Result(result));
@@ -284,11 +294,14 @@ internal sealed class Mutator
         _updater.InvalidateLocalEffects();
         // Whether the time was wrong or another mount has interfered, a new delegation starts clean.
         _delegation!.Return();
-        Mispredictions.Post(mismatch.Status == Errno.Ok ? null : LostMutation.Of(mismatch.Mutation, mismatch.Created,
-            mismatch.Status, _paths ??= _cache.Inodes.SnapshotPaths()));
+        PostLoss(mismatch.Mutation, mismatch.Created, mismatch.Status);
         if (mismatch.Orphan != default)
         {
             UnpredictedOrphans.Post(mismatch.Orphan);
         }
     }
+
+    private void PostLoss(Mutation mutation, FileHandle created, Errno status) =>
+        Mispredictions.Post(status == Errno.Ok ? null
+            : LostMutation.Of(mutation, created, status, _paths ??= _cache.Inodes.SnapshotPaths()));
 }

@@ -54,6 +54,9 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
     /// <summary>Bytes that were acknowledged to writers and have no result yet.</summary>
     public long DirtyBytes { get; private set; }
 
+    /// <summary>How many write operations have failed.</summary>
+    public long Failures { get; private set; }
+
     /// <summary>Writers wait for dirty data to drain.</summary>
     public bool IsThrottled => _throttled.Count > 0 || _stalled.Count > 0;
 
@@ -274,6 +277,10 @@ internal sealed class WriteBuffer(CacheUpdater updater, LockLeases leases, Backg
         (WriteBundle bundle, uint setId) = (write.Bundle, inode.SetId);
         Errno error = await (write.IsBulk ? SendBulkAsync(inode, write) : leases.MutateAsync(inode, write, call));
         inode.Writes.Remove(bundle, error);
+        if (error != Errno.Ok)
+        {
+            Failures++;
+        }
         _ = inode.Writes.IsEmpty && _dirty.Remove(inode);
         DirtyBytes -= bundle.DataBytes;
         bundle.Recycle(_pool);

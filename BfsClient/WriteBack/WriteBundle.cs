@@ -53,6 +53,9 @@ internal sealed class WriteBundle
         DataBytes += piece.DataBytes;
     }
 
+    /// <summary>Whether it replaces data of a file of this size.</summary>
+    public bool Overwrites(ulong sizeBytes) => Pieces.Exists(piece => !piece.Appends && piece.Offset < sizeBytes);
+
     /// <summary>An upper bound on the arguments after the handle.</summary>
     public int ArgumentBytes => 2 + (Pieces.Count * PartBytes) + DataBytes;
 

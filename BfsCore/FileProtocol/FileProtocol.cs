@@ -378,6 +378,9 @@ public enum Errno
     ESTALE = 116,
     EDQUOT = 122,
 
+    /// <summary>Internal: the mount did not send a change, because an earlier one was lost.</summary>
+    ECANCELED = 125,
+
     /// <summary>
     /// Internal, never shown to a program: another client holds the delegation, which must be recalled first.
     /// </summary>

@@ -93,6 +93,11 @@ internal sealed class MountNode : SimNode
 
     public long Mispredicted => _stack.Mutator.Mispredicted;
 
+    public long LostMutations => _stack.LostMutations;
+
+    /// <summary>When it last logged that a change is lost, by the simulation's clock.</summary>
+    public long LastLossMicros { get; private set; } = long.MinValue / 2;
+
     public void TraceTo(Action<string> trace)
     {
         _trace = line => trace($"{Name} {line}");
@@ -207,6 +212,10 @@ internal sealed class MountNode : SimNode
     private void Log(string line)
     {
         _trace?.Invoke($"relay logs: {line}");
+        if (line.Contains("an acknowledged change is lost", StringComparison.Ordinal))
+        {
+            LastLossMicros = _events.NowMicros;
+        }
         if (line.StartsWith("internal error", StringComparison.Ordinal))
         {
             // Not thrown here, where the relay might catch it.

@@ -96,6 +96,10 @@ internal sealed class MountSimulation : ISimulation
         {
             SimulationException.Require(mount.Mispredicted == 0, $"{mount.Name} has mispredicted without any fault");
         }
+        if (_mounts is [MountNode first, MountNode second, ..])
+        {
+            await new CutOffMove(first, second, _tree, _cluster.Network, _random.Fork()).RunAsync();
+        }
     }
 
     private async Task RunProgramsAsync(MountNode mount, Phases phases)

@@ -11,6 +11,9 @@ internal sealed class KilledException() : Exception("the process was killed");
 /// <summary>A process on a mount: it makes system calls, and checks what those on paths return.</summary>
 internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom random)
 {
+    /// <summary>For so long after a mount has lost a change, it may refuse calls that destroy anything.</summary>
+    private const long HoldMicros = 10_000_000;
+
     private long _longestCallMicros;
 
     public MountNode Mount => mount;
@@ -48,6 +51,12 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
         (long began, Call) = (tree.NowMicros, $"{name} {arguments}");
         tree.Trace?.Invoke($"{this} calls {Call}");
         Outcome<T> outcome = await call(began);
+        while (outcome.Error == Errno.EIO && MayDestroy(name, arguments) && began < mount.LastLossMicros + HoldMicros)
+        {
+            tree.Tally.Add("calls repeated after a loss");
+            await mount.Kernel.Scheduler.SleepAsync(HoldMicros);
+            outcome = await call(began = tree.NowMicros);
+        }
         tree.Trace?.Invoke($"{this} ends {Call}: {outcome.Error}");
         tree.Tally.Add($"call {name}");
         tree.Tally.Add(SimResult.OperationsName);
@@ -117,6 +126,9 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
     }
 
     public override string ToString() => $"{mount.Name} process {Thread.Pid}";
+
+    private static bool MayDestroy(string call, string arguments) => call is "rename" or "remove" or "ftruncate"
+        || (call == "open" && arguments.Contains(nameof(OpenFlags.Truncate), StringComparison.Ordinal));
 
     private async Task SignalAsync(long afterMicros)
     {

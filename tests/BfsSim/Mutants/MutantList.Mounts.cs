@@ -117,5 +117,11 @@ public static partial class MutantList
         {
             Survives = "a short search found no seed; PartialHolderTests sees it",
         },
+        new("late-batch-goes-whole", "a late change that destroys waits for the results of those before it",
+            "semantics.md, Errors", $"{WriteBackFiles}MutationBatch.cs", "return end < 0 ? _mutations.Count : end;",
+            "return Math.Max(end, _mutations.Count);"),
+        new("removal-follows-a-loss", "a mount refuses removals for a while after it has lost a change",
+            "semantics.md, Errors", $"{WriteBackFiles}LossGuard.cs", "return _recentLosses > 0",
+            "return _recentLosses < 0"),
     ];
 }

@@ -14,6 +14,7 @@ internal sealed class Checker
     private readonly Dictionary<string, CopyModel> _copies = [];
     private readonly Dictionary<string, string> _owners = [];
     private readonly HashSet<string> _doomed = [];
+    private readonly Dictionary<string, Func<bool>> _holds = [];
     private readonly Dictionary<string, int> _revokedAt = [];
     private readonly Dictionary<string, int[]> _acknowledgedAtOpen = [];
     private readonly Dictionary<string, (string Mount, string Detail)> _finalReads = [];
@@ -35,6 +36,9 @@ internal sealed class Checker
     public bool WasDisturbed(string actor) => _doomed.Contains(actor.Split('/')[0])
         || Held(Step.Rollback, _exposedSince.GetValueOrDefault(actor))
         || Held(Step.Full, _exposedSince.GetValueOrDefault(actor));
+
+    /// <param name="isHolding">Whether the mount has just lost a change, and so refuses to destroy anything.</param>
+    public void WatchHolds(string mount, Func<bool> isHolding) => _holds[mount] = isHolding;
 
     /// <returns>The violation that this line shows, or null.</returns>
     public string? Check(Entry entry)
@@ -122,6 +126,7 @@ internal sealed class Checker
         {
             // ENOENT: the file or directory itself was not synced yet.
             "EIO" or "ESTALE" or "ENOENT" when Held(Step.Rollback, since) => true,
+            "EIO" or "FAILED" when _holds.TryGetValue(entry.Mount, out Func<bool>? isHolding) && isHolding() => true,
             "ESTALE" when CopyModel.Split(entry.Subject).Copy is { } copy => !_copies.ContainsKey(copy),
             "ESTALE" => _files.GetValueOrDefault(entry.Subject) is { Removed: true },
             "ENOSPC" => Held(Step.Full, since),

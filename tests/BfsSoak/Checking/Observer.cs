@@ -60,6 +60,15 @@ internal sealed class Observer(History history) : IDisposable
 
     public bool WasDisturbed(string actor) => Current(() => _checker.WasDisturbed(actor));
 
+    /// <inheritdoc cref="Checker.WatchHolds"/>
+    public void WatchHolds(string mount, Func<bool> isHolding)
+    {
+        lock (_lock)
+        {
+            _checker.WatchHolds(mount, isHolding);
+        }
+    }
+
     /// <summary>Makes the suspicion, if there is one, a violation; or drops it.</summary>
     public void Decide(bool excused)
     {

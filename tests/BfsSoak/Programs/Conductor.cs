@@ -25,6 +25,9 @@ internal sealed class Conductor(Run run, Cluster cluster)
     /// <summary>Plays a round, and fails the run if its history is wrong.</summary>
     public void Play(Round round, Mount[] mounts)
     {
+        // A fault excuses the programs' errors only in its own round.
+        run.Await("the mounts to allow removals again",
+            () => mounts.FirstOrDefault(m => m.Losses.IsHolding()) is { } held ? $"mount {held.Name} does not" : null);
         int Losses() => mounts.Sum(m => m.Client.Machine.LostDelegations);
         int before = Losses();
         bool excused = false;

@@ -18,6 +18,8 @@ internal sealed class Mount
     public Mount(Run run, Client client, string name)
     {
         (_run, Client, Name) = (run, client, name);
+        Losses = new LossWatch(client.Machine);
+        run.Observer.WatchHolds(name, Losses.IsHolding);
         client.Machine.Insist("mount", client.MountArguments);
         run.History.Add("soak", Step.Mounted, name, $"{(client.IsSquashed ? Client.Nobody : Posix.User)}");
         if (client.IsGuest)
@@ -32,6 +34,8 @@ internal sealed class Mount
     }
 
     public Client Client { get; }
+
+    public LossWatch Losses { get; }
 
     /// <summary>Also the name of the directory that it writes in.</summary>
     public string Name { get; }
@@ -110,6 +114,13 @@ internal sealed class Mount
         _worker.Kill();
         _worker.WaitForExit();
         Array.ForEach(Programs, p => p.End());
-        Client.Machine.Insist("unmount", Client.MountPoint);
+        _run.Retry($"bfs unmount on {Client.Machine.Name}", () =>
+        {
+            Outcome outcome = Client.Machine.Bfs("unmount", Client.MountPoint);
+            // The checker has judged whether a fault explains the losses that the command reports.
+            bool reportsLosses = Losses.HasAny
+                && outcome.Output.Contains("had acknowledged are lost", StringComparison.Ordinal);
+            return outcome.Failed && !reportsLosses ? outcome.Output : null;
+        });
     }
 }

@@ -36,7 +36,7 @@ public sealed class MountSimulationTests
             "records read and checked", "names found in the kernel's cache", "pages found in the kernel's cache",
             "attribute replies that the kernel discarded", "calls repeated after ESTALE", "invalidations of pages",
             "call load", "call lock", "FUSE Interrupt", "operation Changes", "operation Recall", "operation KeepOpen",
-            "returns of some inodes", "batches of partial holders", "waivers",
+            "returns of some inodes", "batches of partial holders", "waivers", "moves whose copy was lost",
         ], name => Assert.True(total[name] > 0, $"no seed had {name}"));
     }
 

@@ -1,0 +1,160 @@
+using BfsClient.Rpc;
+using BfsClient.Vfs;
+using BfsClient.WriteBack;
+using BfsCore.FileProtocol;
+using static BfsTests.Fuse.PartialHolders;
+using static BfsTests.Fuse.VolatileMount;
+
+namespace BfsTests.Fuse;
+
+/// <summary>A holder is cut off and copies warm7 to a name that another mount takes, so the copy is lost.</summary>
+public sealed class LatePrefixTests : IDisposable
+{
+    private static readonly Caller s_root = FileSystemFixture.Root;
+
+    private readonly PartialHolders _holders = new();
+
+    private VolatileDrive Drive => _holders.Drive;
+
+    private VolatileMount Holder => _holders.Mounts[0];
+
+    private VolatileMount Other => _holders.Mounts[1];
+
+    private FileHandle Home => _holders.Homes[0];
+
+    public void Dispose() => _holders.Dispose();
+
+    [Theory]
+    [InlineData("remove", 0)]
+    [InlineData("remove", 0.02)]
+    [InlineData("replace", 0)]
+    [InlineData("truncate", 0)]
+    [InlineData("overwrite", 0)]
+    [InlineData("overwrite", 0.02)]
+    public void A_queued_change_does_not_destroy_the_original_of_a_lost_copy(string how, double pauseSeconds)
+    {
+        CutOffAndCopy();
+        // A pause puts it into a batch of its own.
+        Drive.Idle(pauseSeconds);
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy(how)));
+        LoseTheCopy();
+        Assert.Equal("x", Load(Other, Home, "warm7"));
+        Assert.Equal(1, Holder.Log.Count("warm7: an acknowledged change is lost: it was not sent"));
+    }
+
+    [Fact]
+    public void A_removal_that_waited_for_the_queue_fails()
+    {
+        CutOffAndCopy();
+        _holders.Save(Other, Home, "copy", "theirs");
+        ValueTask<Errno> removing = Destroy("remove");
+        Assert.False(removing.IsCompleted);
+        Drive.Reconnect(0);
+        Assert.Equal((Errno.EIO, "x"), (Drive.Wait(removing), Load(Other, Home, "warm7")));
+    }
+
+    [Theory]
+    [InlineData("remove")]
+    [InlineData("replace")]
+    [InlineData("truncate")]
+    public void Removals_fail_for_a_while_after_the_loss(string how)
+    {
+        CutOffAndCopy();
+        LoseTheCopy();
+        Assert.Equal((Errno.EIO, "x"), (Drive.Wait(Destroy(how)), Load(Other, Home, "warm7")));
+        Assert.Equal(1, Holder.Log.Count("removals, renames and truncations"));
+        Drive.Idle(LossGuard.HoldTime.TotalSeconds);
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy(how)));
+    }
+
+    [Fact]
+    public void New_files_after_a_lost_copy_still_arrive()
+    {
+        CutOffAndCopy();
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
+        _holders.Save(Holder, Home, "later", "kept");
+        LoseTheCopy();
+        Assert.Equal("kept", Load(Other, Home, "later"));
+    }
+
+    [Fact]
+    public void Data_for_a_file_whose_truncation_was_not_sent_stays_out_of_it()
+    {
+        CutOffAndCopy();
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy("truncate")));
+        _holders.Save(Holder, Home, "warm7", "new");
+        LoseTheCopy();
+        Assert.Equal("x", Load(Other, Home, "warm7"));
+    }
+
+    [Fact]
+    public void A_late_move_is_complete_if_nothing_is_refused()
+    {
+        CutOffAndCopy();
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
+        _holders.Save(Other, Home, "unrelated", "theirs");
+        Drive.Reconnect(0);
+        Drive.Idle(0.5);
+        Assert.Equal(("x", null), (Load(Other, Home, "copy"), Load(Other, Home, "warm7")));
+        Assert.Equal(0, Holder.Stack.LostMutations);
+    }
+
+    [Fact]
+    public void A_removal_that_is_queued_during_a_power_failure_does_not_follow_the_undone_copy()
+    {
+        Assert.Equal(Errno.Ok, Holder.FsyncDirectory(Home));
+        _holders.Save(Holder, Home, "copy", "x");
+        Drive.Idle(0.02);
+        Drive.CutOff(0);
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
+        Drive.LosePower();
+        Drive.Reconnect(0);
+        Drive.Idle(0.5);
+        Assert.Equal((null, "x"), (Load(Other, Home, "copy"), Load(Other, Home, "warm7")));
+        Assert.Equal(Errno.Ok, Drive.Wait(Destroy("remove")));
+    }
+
+    [Fact]
+    public void Each_refused_change_of_a_file_is_logged_and_counted()
+    {
+        Drive.CutOff(0);
+        _holders.Save(Holder, Home, "warm7", "a");
+        _holders.Save(Holder, Home, "warm7", "b");
+        _holders.Save(Other, Home, "warm7", "c");
+        Drive.Reconnect(0);
+        Drive.Idle(0.5);
+        Assert.Equal((2, 2), (Holder.Log.Count("warm7: an acknowledged"), Holder.Stack.LostMutations));
+    }
+
+    private void CutOffAndCopy()
+    {
+        _holders.Save(Holder, Home, "warm6", "w");
+        Drive.Idle(0.02);
+        Drive.CutOff(0);
+        _holders.Save(Holder, Home, "copy", "x");
+    }
+
+    private void LoseTheCopy()
+    {
+        _holders.Save(Other, Home, "copy", "theirs");
+        Drive.Reconnect(0);
+        Drive.Idle(0.5);
+    }
+
+    private ValueTask<Errno> Destroy(string how) => how switch
+    {
+        "remove" => Holder.Files.UnlinkAsync(s_root, Home, Bytes("warm7")),
+        "replace" => Holder.Files.RenameAsync(s_root, Home, Bytes("warm6"), Home, Bytes("warm7"), RenameFlags.None),
+        "truncate" => TruncateAsync(),
+        _ => Overwrite(),
+    };
+
+    private async ValueTask<Errno> TruncateAsync() => (await Holder.Files.OpenAsync(s_root,
+        Holder.Find("warm7", Home).Value.Handle, OpenMode.ReadWrite | OpenMode.Truncate)).Error;
+
+    private ValueTask<Errno> Overwrite()
+    {
+        _holders.Save(Holder, Home, "warm7", "y");
+        return new(Errno.Ok);
+    }
+}
