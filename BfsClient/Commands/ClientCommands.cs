@@ -6,7 +6,7 @@ using BfsCore.Hosting;
 
 namespace BfsClient.Commands;
 
-/// <summary>bfs client add, list and revoke: who may mount the drive.</summary>
+/// <summary>bfs client add, list, evict and revoke: who may mount the drive.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]
 internal static class ClientCommands
 {
@@ -15,6 +15,7 @@ internal static class ClientCommands
         InvitationCommands.InviteClient(),
         Add(),
         List(),
+        EvictClientCommand.Create(),
         Revoke(),
     };
 

@@ -27,6 +27,9 @@ internal sealed class LossLog(Action<string> log)
     public void NoteRevocation() => log("this mount lost the delegation, as it did not return it within 2 s: other "
         + "mounts may have missed its last changes and locks, and changes may wait for the replicas for 10 minutes");
 
+    public void NoteEviction() => log("an administrator has evicted this mount: its locks and unsent changes are lost, "
+        + "and calls give EIO. Unmount the drive, and mount it again");
+
     public void NoteLocksLost(FileHandle file) => log($"locks on the file with inode number {file.Inode} were lost to "
         + "another machine, while this one was cut off or after a power failure of the replicas; writes to it "
         + "give EIO until the programs that held them unlock or close it");

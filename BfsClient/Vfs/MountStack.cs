@@ -33,7 +33,8 @@ internal sealed class MountStack
             options = options with { Lease = options.Strict ? null : lease, UsesDelegation = false, Rollbacks = null };
         }
         Credentials self = new(options.Self.Uid, options.Self.Gid, []);
-        RpcClient rpc = new(_recalls = new RecallingInvoker(invoker, self, nowMicros, after));
+        EvictionWatch eviction = new(invoker);
+        RpcClient rpc = new(_recalls = new RecallingInvoker(eviction, self, nowMicros, after));
 
         Validity validity = new(options.Lease, options.Strict ? 0 : options.AttributeMicros, nowMicros);
         ClientCache cache = Cache = new(validity, new FailureLog(warn), options.MaxInodes, options.MaxDataBytes);
@@ -86,6 +87,7 @@ internal sealed class MountStack
             events);
         Snapshots = new SnapshotOperations(rpc, ordered, _writes);
 
+        EventPump.Drain(eviction.Evictions, _ => log.NoteEviction());
         if (delegation is not null)
         {
             EventPump.Serve(delegation.Returns, _ => LockRenewer.PrepareDelegationReturnAsync());

@@ -391,6 +391,9 @@ public enum Errno
 
     /// <summary>Internal: the operation relies on locks that its client has lost. Nothing was done.</summary>
     ELOCKLOST = 602,
+
+    /// <summary>Internal: the administrators have ended the client's session. Nothing was done.</summary>
+    EEVICTED = 603,
 }
 
 /// <summary>Bounds of the file protocol.</summary>

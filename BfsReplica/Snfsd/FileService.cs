@@ -34,7 +34,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
     /// <summary>Whether there is background work: deferred blocks to free, or files to charge to a new quota.</summary>
     public bool HasChores => _background.IsPending;
 
-    /// <summary>Also whether a revoked client may hold something, or limited clients need a scan.</summary>
+    /// <summary>Also whether an ended session may hold something, locks age, or limited clients need a scan.</summary>
     public bool HasChoresIn(in ExecutionContext context) => _background.IsPendingIn(context);
 
     ServiceUsage? IService.UsageIn(in ExecutionContext context)
@@ -150,6 +150,7 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
         var conflicts = new DelegationConflicts(volume, partial, footprint, reclaimer);
         var delegation = new DelegationOperations(volume, Quotas, times, inodes, reclaimer, partial, conflicts);
         var sessions = new SessionOperations(volume, handles, reclaimer, delegation, locks);
+        var ended = new EndedSessions(config, volume, blocks, sessions);
         var quotas = new QuotaOperations(volume, handles, space, Quotas, _usage, trees, times);
         var taker = new SnapshotTaker(volume, space, delegation);
         var router = new OperationRouter(volume, ReadRouter.For(volume, handles),
@@ -163,12 +164,12 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
 
         var mutation = new MutationScope(volume, parents, _usage, times, reclaimer, blocks, _budget);
         var requests = new RequestExecutor(config, volume, handles, delegation, conflicts, mutation, router,
-            SnapshotReads.For(volume, quotas), new CopyAdmission(volume, directories, volume.NewView(), space), times,
-            _budget);
+            SnapshotReads.For(volume, quotas), new CopyAdmission(volume, directories, volume.NewView(), space), ended,
+            times, _budget);
         var deleter = new SnapshotDeleter(volume);
         var snapshots = new SnapshotWork(volume, taker, deleter, new SnapshotScheduler(volume, taker, deleter),
             new Restorer(volume, directories, volume.NewView(), space, new RestoreClient(volume, requests.Run)));
         return (requests,
-            new BackgroundWork(volume, mutation, blocks, sessions, _usage, quotaScan, parents, snapshots));
+            new BackgroundWork(volume, mutation, blocks, ended, locks, _usage, quotaScan, parents, snapshots));
     }
 }

@@ -11,7 +11,7 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 internal sealed class RequestExecutor(ClusterConfig config, Volume volume, HandleResolver handles,
     DelegationOperations delegation, DelegationConflicts conflicts, MutationScope mutation, OperationRouter router,
-    SnapshotReads snapshots, CopyAdmission copies, Timestamps times, WorkBudget budget)
+    SnapshotReads snapshots, CopyAdmission copies, EndedSessions ended, Timestamps times, WorkBudget budget)
 {
     /// <summary>How far a predicted change time may be ahead of the agreed time.</summary>
     private const long MaxAheadNanos = Timestamps.NanosPerSecond;
@@ -26,10 +26,20 @@ internal sealed class RequestExecutor(ClusterConfig config, Volume volume, Handl
     {
         bool isBulk = reader.Remaining > Limits.MaxOperationBytes;
         Errno status = Caller.Read(ref reader, config, volume, context, out FileOp op, out Caller caller);
-        return status != Errno.Ok ? status
-            : isBulk && !IsWrite(op, reader) ? Errno.EINVAL
-            : snapshots.Serves(op, reader) ? snapshots.Execute(op, ref reader, caller, context.ResultPages, ref body)
-            : Run(op, ref reader, caller, context, ref body);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        if (isBulk && !IsWrite(op, reader))
+        {
+            return Errno.EINVAL;
+        }
+        if (snapshots.Serves(op, reader))
+        {
+            return snapshots.Execute(op, ref reader, caller, context.ResultPages, ref body);
+        }
+        return ended.Admits(op, caller.Client, isOrdered: !context.ReadOnly)
+            ? Run(op, ref reader, caller, context, ref body) : Errno.EEVICTED;
     }
 
     /// <summary>Executes an operation on the live drive.</summary>

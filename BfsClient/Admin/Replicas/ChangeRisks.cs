@@ -17,6 +17,7 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
         List<string> risks = [.. change.Kind switch
         {
             ChangeKind.Settings => SettingRisks.Of(members, change.Settings),
+            ChangeKind.Command when EvictCommand.Read(change.Command.Span) is not null => [],
             ChangeKind.Command when DriveCommand.Read(change.Command.Span) is null =>
                 ["this build cannot tell what the command does. Sign it with the build that made it"],
             ChangeKind.Administrators => OfAdministrators(members, change.Administrators),

@@ -1,6 +1,7 @@
 using System.Globalization;
 using BfsClient.Admin.Terminal;
 using BfsCore;
+using BfsCore.FileProtocol;
 using BfsCore.Hosting.Joining;
 
 namespace BfsClient.Admin.Replicas;
@@ -33,6 +34,8 @@ internal static class ChangeText
                 + string.Join(", ", change.Settings.Select(s => UserText.Of($"{s.Name} to {s.Value}"))),
             (ChangeKind.Size, _) =>
                 $"enlarge the drive from {ByteSize.Text(members.SizeBytes)} to {ByteSize.Text(change.SizeBytes)}",
+            (ChangeKind.Command, _) when EvictCommand.Read(change.Command.Span) is { Client: var id } =>
+                $"evict client {id.Value}{NameOf(members, id)}",
             (ChangeKind.Command, _) => DriveCommandText.Summary(change.Command.Span),
             (ChangeKind.Administrators, _) => $"make the administrators {Describe(change.Administrators)}"
                 + (change.ByOperators ? ", by the operators' decision and without the present administrators" : ""),
@@ -75,11 +78,18 @@ internal static class ChangeText
         .AddTicks(invitation.ExpiresNanos / TimeSpan.NanosecondsPerTick)
         .ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture);
 
+    private static string NameOf(ClusterConfig members, ClientId client) =>
+        members.ClientIndex(client) is >= 0 and var index ? $" \"{UserText.Of(members.Clients[index].Name)}\"" : "";
+
     private static IEnumerable<string> Details(ClusterConfig members, MemberChange change, bool showsKey)
     {
         if (change.Kind == ChangeKind.Administrators)
         {
             return OfAdministrators(members, change.Administrators, showsKey);
+        }
+        if (change.Kind == ChangeKind.Command && EvictCommand.Read(change.Command.Span) is not null)
+        {
+            return ["its mount loses its locks and its unsent changes, and gives EIO until it is mounted again"];
         }
         if (change.Kind == ChangeKind.Command)
         {

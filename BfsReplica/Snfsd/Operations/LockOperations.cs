@@ -8,11 +8,8 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 internal sealed class LockOperations(Volume volume, HandleResolver handles, SpaceCheck space)
 {
-    /// <summary>A lock is revoked once it has been contended for this long without being renewed.</summary>
-    private const long RevokeNanos = 3 * RenewNanos;
-
-    /// <summary>A longer gap between conflicts counts as this much: the replicas may have been unavailable.</summary>
-    private const long RenewNanos = 10 * Timestamps.NanosPerSecond;
+    /// <summary>Before version 9, a longer gap between conflicts counts as this much.</summary>
+    private const long MaxGapNanos = 10 * Timestamps.NanosPerSecond;
 
     private readonly LockTable _table = new(volume);
     private readonly List<HeldLock> _requested = [];
@@ -41,6 +38,7 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
         {
             return status;
         }
+        AdvanceClock(caller.ElapsedNanos, caller.ClockNanos);
         status = HasConflict(handle, caller) ? Errno.EAGAIN : Grant(handle, serial, caller);
         if (status != Errno.Ok)
         {
@@ -66,7 +64,8 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
         _table.Open();
         foreach ((_, HeldLock held) in _table.On(handle))
         {
-            if (held.Client != caller.Client && body.Length + FileLimits.LockBytes <= FileLimits.MaxTransferBytes)
+            if (held.Client != caller.Client && !volume.Super.LockClock.HasExpired(held)
+                && body.Length + FileLimits.LockBytes <= FileLimits.MaxTransferBytes)
             {
                 body.U8(held.Kind);
                 body.U8(held.Flock);
@@ -103,6 +102,18 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
         }
     }
 
+    /// <summary>Whether background work must advance the clock, so that locks age on an idle drive too.</summary>
+    public bool IsClockDue(int version, long clockNanos) =>
+        Feature.LockExpiry.IsIn(version) && volume.Super.Locks > 0 && volume.Super.LockClock.IsDue(clockNanos);
+
+    public void AdvanceClock(long elapsedNanos, long clockNanos)
+    {
+        if (volume.Has(Feature.LockExpiry))
+        {
+            volume.ChangeSuper().LockClock.Advance(elapsedNanos, clockNanos);
+        }
+    }
+
     private Errno Grant(FileHandle handle, uint serial, scoped in Caller caller)
     {
         List<int> present = _table.Of(caller.Client, handle);
@@ -122,7 +133,8 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
             RecordLocker(handle.Inode, caller.Client);
         }
         Remove(caller.Client, handle);
-        _requested.ForEach(l => _table.Add(l with { Serial = serial }));
+        long renewed = volume.Has(Feature.LockExpiry) ? volume.ChangeSuper().LockClock.Renew() : 0;
+        _requested.ForEach(l => _table.Add(l with { Serial = serial, RenewedNanos = renewed }));
         return Errno.Ok;
     }
 
@@ -196,8 +208,8 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
     }
 
     /// <summary>
-    /// Whether another client's lock conflicts with a requested one. Records the contention; a client that has not
-    /// renewed a contended lock in time loses all its locks on the file.
+    /// Whether another client's lock conflicts with a requested one. A client whose conflicting lock has expired
+    /// loses all its locks on the file. Until then it can still renew them.
     /// </summary>
     private bool HasConflict(FileHandle file, scoped in Caller caller)
     {
@@ -206,16 +218,28 @@ internal sealed class LockOperations(Volume volume, HandleResolver handles, Spac
         bool Conflicts(HeldLock held) => held.Client != client && (requested ??= new(_requested)).Excludes(held);
         while (_table.On(file).Where(l => Conflicts(l.Held)).Take(1).ToArray() is [var (index, held)])
         {
-            held.UnrenewedNanos += held.ContendedNanos == 0 ? 0
-                : Math.Min(caller.ElapsedNanos - held.ContendedNanos, RenewNanos);
-            held.ContendedNanos = caller.ElapsedNanos;
-            if (held.UnrenewedNanos < RevokeNanos)
+            bool hasExpired = volume.Has(Feature.LockExpiry)
+                ? volume.Super.LockClock.HasExpired(held) : AgeByContention(index, held, caller.ElapsedNanos);
+            if (!hasExpired)
             {
-                _table[index] = held;
                 return true;
             }
             Remove(held.Client, file);
         }
+        return false;
+    }
+
+    /// <summary>Before version 9, a lock ages only while another client asks for it.</summary>
+    /// <returns>Whether it has expired.</returns>
+    private bool AgeByContention(int index, HeldLock held, long nowNanos)
+    {
+        held.UnrenewedNanos += held.ContendedNanos == 0 ? 0 : Math.Min(nowNanos - held.ContendedNanos, MaxGapNanos);
+        held.ContendedNanos = nowNanos;
+        if (held.UnrenewedNanos >= LockClock.ExpiryNanos)
+        {
+            return true;
+        }
+        _table[index] = held;
         return false;
     }
 

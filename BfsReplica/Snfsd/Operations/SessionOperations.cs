@@ -61,7 +61,7 @@ internal sealed class SessionOperations(Volume volume, HandleResolver handles, I
         return !reclaimer.TryReleaseOrphans(caller) ? Errno.EAGAIN : reader.Ok ? Errno.Ok : Errno.EINVAL;
     }
 
-    /// <summary>Releases what a client holds that will never mount again.</summary>
+    /// <summary>Releases what a client holds whose session the administrators have ended.</summary>
     /// <returns>False if some orphans may be left.</returns>
     public bool TryReleaseAll(scoped in Caller caller)
     {

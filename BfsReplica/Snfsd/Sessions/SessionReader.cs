@@ -21,6 +21,10 @@ internal sealed class SessionReader(ClusterConfig config, Volume volume, Directo
         {
             // The table's order is part of the state, so all replicas list the same ones.
             HeldLock held = table[i];
+            if (volume.Super.LockClock.HasExpired(held))
+            {
+                continue;
+            }
             counts[held.Client]++;
             if (withLocks && listed.Count < SessionReport.MaxLocks)
             {

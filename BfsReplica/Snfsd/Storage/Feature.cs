@@ -92,6 +92,12 @@ internal enum Feature
 
     /// <summary>A Write carries up to 1 MiB, and its whole blocks go to new places.</summary>
     BulkWrites = 8,
+
+    /// <summary>Locks age from their last renewal, contended or not; see <see cref="LockClock"/>.</summary>
+    LockExpiry = 9,
+
+    /// <summary>The administrators can end a client's session.</summary>
+    Eviction = BfsCore.FileProtocol.EvictCommand.FirstVersion,
 }
 
 /// <summary>

@@ -22,11 +22,18 @@ internal struct HeldLock
     public ulong First;
     public ulong Last;
 
-    /// <summary>When another client last conflicted with it; 0: none has since it was renewed.</summary>
+    /// <summary>Before version 9: when another client last conflicted with it; 0: none has since its renewal.</summary>
     public long ContendedNanos;
 
-    /// <summary>How long it has been contended without being renewed.</summary>
+    /// <summary>Before version 9: how long it has been contended without being renewed.</summary>
     public long UnrenewedNanos;
+
+    /// <summary>When it was last set, by the <see cref="LockClock"/>.</summary>
+    public long RenewedNanos
+    {
+        readonly get => ContendedNanos;
+        set => ContendedNanos = value;
+    }
 
     /// <summary>The client's index in the cluster file.</summary>
     public int Client

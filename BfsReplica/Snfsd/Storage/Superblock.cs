@@ -110,7 +110,7 @@ internal struct Superblock
     public QueuedDirectories Uncounted;
     public ParentScan Parents;
 
-    /// <summary>Revoked clients that hold nothing any more.</summary>
+    /// <summary>Revoked and evicted clients that hold nothing any more.</summary>
     public ClientSet Reclaimed;
 
     public DelegationTable Delegations;
@@ -119,6 +119,12 @@ internal struct Superblock
     public long AddedBlocks;
     public SnapshotState Snapshots;
     public BulkCursors Bulk;
+
+    // Zero before version 9.
+    public LockClock LockClock;
+
+    /// <summary>Clients whose operations are refused until they mount again.</summary>
+    public ClientSet Evicted;
 
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>
     public readonly bool HasZones => InodesEnd != 0;
@@ -183,6 +189,8 @@ internal struct ClientSet
     public readonly bool Contains(int client) => ((this[client / 64] >> (client % 64)) & 1) != 0;
 
     public void Add(int client) => this[client / 64] |= 1UL << (client % 64);
+
+    public void Remove(int client) => this[client / 64] &= ~(1UL << (client % 64));
 }
 
 /// <summary>A number whose halves are stored apart.</summary>

@@ -51,6 +51,8 @@ public sealed partial class GuardedCommandTests : IDisposable
         Refused("clients 1032 and 1033", Home, "client revoke laptop");
         Refused("there is no client \"lapdog\"", Home, "client revoke lapdog");
         Succeeds(Home, "client revoke 1033");
+        Refused("has been revoked", Home, "client evict 1033");
+        Refused("there is no client 99999", Home, "client evict 99999");
         Assert.Equal(new ClientId(1032), ClientNames.Find(Members, " LAPTOP "));
 
         Succeeds(Home, "client invite --name guest --uid 1000");

@@ -136,6 +136,8 @@ internal sealed class VolatileDrive : IDisposable
         }
     }
 
+    public void Evict(int mount) => ExecuteUnrequested(new EvictCommand(_connections[mount].Id).Encode());
+
     public void MoveClock(TimeSpan by) => _clockOffsetNanos += by.Ticks * TimeSpan.NanosecondsPerTick;
 
     /// <summary>A mount's operations do not reach the replicas from now on.</summary>

@@ -1,3 +1,4 @@
+using BfsClient.Commands;
 using BfsCore;
 using BfsCore.Hosting;
 
@@ -38,6 +39,10 @@ public sealed class SharingTests : IDisposable
             echo all there
             """);
         Assert.Equal("all there\n", output);
+        CommandResult unmount = _cluster.Bfs("unmount", first);
+        bool hasLost = File.ReadAllText(Path.Combine(_cluster.Files.Clients, MountCommand.LogName))
+            .Contains("change is lost", StringComparison.Ordinal);
+        Assert.Equal(hasLost ? 1 : 0, unmount.ExitCode);
     }
 
     [Fact]
@@ -110,6 +115,25 @@ public sealed class SharingTests : IDisposable
             cat count
             """);
         Assert.Equal("free\n20\nok\n200", output);
+    }
+
+    [Fact]
+    public void An_evicted_mount_frees_its_lock_is_fenced_and_mounts_again()
+    {
+        string first = _cluster.Start("--size", "64M").Mount("first");
+        string second = _cluster.Mount("second");
+        ClusterFixture.WaitFor(() =>
+            _cluster.Status().GetProperty("version").ToString() == $"{ProtocolVersion.Latest}");
+        _cluster.Work(second, $$"""
+            exec 3> {{first}}/lock; flock 3
+            if flock -n lock true; then exit 1; fi
+            dotnet {{ClusterFixture.Program}} client evict {{Limits.FirstClientId}}
+            flock -n lock true
+            if mkdir {{first}}/fenced; then exit 1; fi
+            """);
+        _cluster.Bfs("unmount", first).Succeeded();
+        _cluster.Bfs("mount", first, "--client", $"{Limits.FirstClientId}").Succeeded();
+        _cluster.Work(first, "mkdir fenced");
     }
 
     /// <summary>As services in sandboxes and containers have.</summary>

@@ -1,4 +1,5 @@
 using BfsCore.FileProtocol;
+using BfsCore.Sessions;
 using BfsReplica.Snfsd;
 
 namespace BfsTests.Snfsd;
@@ -82,10 +83,89 @@ public sealed class LockTests : IDisposable
         Assert.Equal(Errno.Ok, Set(1, (LockKind.Exclusive, 0, 9)));
     }
 
+    private int Listed() => ((ISessionState)_volume.Service).ReadSessions(withLocks: true, asker: null).Locks.Count;
+
+    /// <summary>No client sends anything.</summary>
+    /// <returns>The steps of background work.</returns>
+    private int Idle(int seconds)
+    {
+        int steps = 0;
+        for (int i = 0; i < seconds; i++)
+        {
+            _volume.NextTime += Second;
+            steps += _volume.FinishBackgroundWork();
+        }
+        return steps;
+    }
+
+    [Fact]
+    public void A_lock_expires_half_a_minute_after_its_renewal_for_every_way_of_asking()
+    {
+        Set(0, (LockKind.Exclusive, 0, 9));
+        Idle(20);
+        Set(0, (LockKind.Exclusive, 0, 9));
+        Idle(25);
+        Assert.Equal((1, 1, Errno.EAGAIN), (HeldByOthers(1), Listed(), Set(1, (LockKind.Exclusive, 0, 9))));
+        Idle(5);
+        Assert.Equal(0, Idle(60));
+        Assert.Equal((0, 0, Errno.Ok), (HeldByOthers(1), Listed(), Set(1, (LockKind.Exclusive, 0, 9))));
+        Assert.Equal(Errno.EAGAIN, Set(0, (LockKind.Exclusive, 0, 9)));
+    }
+
+    [Fact]
+    public void An_expired_lock_that_no_other_client_has_taken_can_be_renewed()
+    {
+        Assert.Equal(Errno.Ok, SetNumbered(1, default));
+        Idle(60);
+        Assert.Equal((Errno.Ok, Errno.Ok), (Fenced(1), SetNumbered(1, new LockFence(1, 0))));
+        Assert.Equal(Errno.EAGAIN, Set(1, (LockKind.Exclusive, 0, 9)));
+    }
+
+    [Fact]
+    public void A_lock_from_version_8_ages_from_the_upgrade()
+    {
+        _volume.Version = 8;
+        Set(0, (LockKind.Exclusive, 0, 9));
+        Assert.Equal(0, Idle(60));
+        _volume.Version = 9;
+        Idle(25);
+        Assert.Equal(Errno.EAGAIN, Set(1, (LockKind.Exclusive, 0, 9)));
+        Idle(10);
+        Assert.Equal(0, HeldByOthers(1));
+    }
+
+    [Fact]
+    public void An_evicted_client_loses_its_locks_and_is_fenced_until_it_mounts_again()
+    {
+        for (int round = 0; round < 2; round++)
+        {
+            Assert.Equal(Errno.Ok, Set(0, (LockKind.Exclusive, 0, 9)));
+            _volume.Evict(0);
+            Assert.Equal((Errno.EEVICTED, Errno.EEVICTED),
+                (_volume.Write(_file, 0, [1]).Status, _volume.GetAttr(_file).Status));
+            Assert.Equal((Errno.Ok, Errno.Ok), (Set(1, (LockKind.Exclusive, 0, 9)), Set(1)));
+            _volume.Client = 0;
+            Assert.Equal((Errno.Ok, Errno.Ok), (_volume.ReclaimOrphans().Status, _volume.Write(_file, 0, [1]).Status));
+        }
+    }
+
+    [Theory]
+    [InlineData(8, 0)]
+    [InlineData(9, 2)]
+    [InlineData(9, -1)]
+    public void An_eviction_before_version_9_or_of_no_client_does_nothing(int version, int client)
+    {
+        _volume.Version = version;
+        Set(0, (LockKind.Exclusive, 0, 9));
+        _volume.Evict(client);
+        Assert.Equal((Errno.Ok, 1), (_volume.GetAttr(_file).Status, HeldByOthers(1)));
+    }
+
     /// <summary>However long the replicas were unavailable, the client had no chance to renew the lock.</summary>
     [Fact]
-    public void A_lock_that_is_not_confirmed_is_lost_when_others_have_wanted_it_for_half_a_minute()
+    public void Before_version_9_a_lock_is_lost_when_others_have_wanted_it_for_half_a_minute()
     {
+        _volume.Version = 8;
         Set(0, (LockKind.Exclusive, 0, 9));
         _volume.NextTime += 3600 * Second;
         Assert.Equal(Errno.EAGAIN, Set(1, (LockKind.Exclusive, 0, 9)));

@@ -162,6 +162,10 @@ internal sealed class TestVolume : IDisposable
     /// <summary>As if the administrators had signed it.</summary>
     public void Command(DriveCommand command) => ExecuteWithoutClient(command.Encode());
 
+    /// <inheritdoc cref="Command"/>
+    public void Evict(int client) =>
+        ExecuteWithoutClient(new EvictCommand(new ClientId(Limits.FirstClientId + client)).Encode());
+
     /// <summary>Enlarges the region, as the engine does.</summary>
     public void Resize(long sizeBytes)
     {

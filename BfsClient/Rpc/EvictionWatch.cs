@@ -1,0 +1,42 @@
+using System.Runtime.CompilerServices;
+using BfsClient.Async;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Rpc;
+
+/// <summary>
+/// Fails every operation with EIO once the replicas have said that this mount is evicted. It sends nothing more, since
+/// the recovery from a rollback would begin a new session for programs that still believe in their locks.
+/// </summary>
+internal sealed class EvictionWatch(IInvoker inner) : IInvoker
+{
+    private bool _isEvicted;
+
+    /// <summary>Posted once.</summary>
+    public EventQueue<Unit> Evictions { get; } = new();
+
+    public int Outstanding => inner.Outstanding;
+
+    public void CancelQueued(CallToken call) => inner.CancelQueued(call);
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<InvokeResult> InvokeAsync(ReadOnlyMemory<byte> operation, bool readOnly, Memory<byte> body,
+        CallToken? call = null)
+    {
+        if (_isEvicted)
+        {
+            return new InvokeResult(Errno.EIO, 0);
+        }
+        InvokeResult result = await inner.InvokeAsync(operation, readOnly, body, call);
+        if (result.Status != Errno.EEVICTED)
+        {
+            return result;
+        }
+        if (!_isEvicted)
+        {
+            _isEvicted = true;
+            Evictions.Post(default);
+        }
+        return new InvokeResult(Errno.EIO, 0);
+    }
+}
