@@ -56,9 +56,8 @@ internal sealed class RoundTripEstimate
         if (++_operations >= MeanOperations && _waitedMicros >= MeanMicros)
         {
             _meanMicros = _waitedMicros / _operations;
-            // The best mean decays: the work may have become heavier.
-            _bestMicros = _bestMicros == 0 ? _meanMicros
-                : Math.Min(_meanMicros, _bestMicros + (_bestMicros / 256) + 1);
+            // The best mean never decays, or a primary could slow down gradually. Backups tell its share from the load.
+            _bestMicros = _bestMicros == 0 ? _meanMicros : Math.Min(_meanMicros, _bestMicros);
             _waitedMicros = _operations = 0;
         }
     }

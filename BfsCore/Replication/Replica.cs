@@ -348,5 +348,8 @@ public sealed class Replica : IServerEngine
     /// <summary>An idle primary fills the log to the next checkpoint, whose image leaves nothing to replay.</summary>
     internal void ReachCheckpoint() => _parts.Proposer.OfferBatchesToCheckpoint();
 
+    /// <summary>For a simulated faulty primary: proposes more null batches than the log holds.</summary>
+    internal void FillLog() => _parts.Proposer.OfferBatchesForRejoin();
+
     internal string? FirstBrokenInvariant() => _invariants.FirstBroken();
 }

@@ -30,7 +30,7 @@ internal sealed class ReplicaComponents
 
         // Requests
         PendingRequests pending = Pending = new(core);
-        RequestRelay relay = Relay = new(core, pending);
+        var relay = new RequestRelay(core, machine, pending);
         var replies = new ReplySender(core, machine);
         Authenticator = new(core, pending, replies);
 
@@ -96,9 +96,10 @@ internal sealed class ReplicaComponents
         Transfers = new(core, pages, machine, checkpointVotes, Fetch, provisional, Scrubber, installer, checkpointRule);
 
         // Execution
-        var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system, Credits);
+        var complaints = new Complaints(core, pending, Proposer, Credits);
+        var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system, complaints);
         Executor = new(core, pages, machine, retained, batches, disk, Mark, reads, requests, Checkpoints, Scrubber,
-            Credits);
+            Credits, complaints);
         CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor,
             Choose<IClaimRule>(new MatchingClaims(core), new ClaimsOfView(core)));
 
@@ -125,7 +126,9 @@ internal sealed class ReplicaComponents
         NewViews = new(core, oldBatches, Decided, proofs, store, pendingStatus, start, entry, commitRule,
             Choose<INewViewRule>(core.Format.Signed ? new CertificatesRule() : new ClaimsRule(config.F),
                 new LatestLogRule()));
-        ViewTimer = new(core, machine, pending, Authenticator, relay, Proposer, CatchUp, store, Credits);
+        var requestTimer = new RequestTimer(core, machine, pending, Authenticator, relay,
+            new Excuses(core, machine, Proposer, Bodies, CatchUp, Credits));
+        ViewTimer = new(core, machine, requestTimer, Proposer, CatchUp, store);
 
         // Recovery
         Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
@@ -160,7 +163,6 @@ internal sealed class ReplicaComponents
     public Members Members { get; }
     public StateMachine Machine { get; }
     public PendingRequests Pending { get; }
-    public RequestRelay Relay { get; }
     public RequestAuthenticator Authenticator { get; }
     public RequestsAwaitingKeys AwaitingKeys { get; }
     public Credits Credits { get; }

@@ -12,7 +12,7 @@ internal sealed class StableCheckpoints(ReplicaCore core, PagedState pages, Stat
         if (machine.LastCommitted >= core.Marks.High)
         {
             // The primary could order nothing while the log was full.
-            core.Timeouts.DiscardSample(core.NowMicros);
+            core.Timeouts.LogOpened(core.NowMicros);
         }
         SeqNum previous = core.Marks.Stable;
         Digest digest = pages.CheckpointDigest(seq);

@@ -7,6 +7,9 @@ internal sealed class OrderedRequests(ReplicaCore core, StateMachine machine, Le
     PendingRequests pending, RequestAuthenticator authenticator, RequestRelay relay, ReplySender replies,
     DurableReplies durable)
 {
+    /// <summary>A signed request is delayed by at most one part in so many of the shortest timeout.</summary>
+    private const int SignedDelayPart = 8;
+
     public void OnRequest(in Request request, int client, int payer, bool proven)
     {
         // The reply table comes first: an executed request starts no timer (pitfall 7). While the state is being
@@ -39,6 +42,17 @@ internal sealed class OrderedRequests(ReplicaCore core, StateMachine machine, Le
     }
 
     private void Queue(in Request request, int client, bool proven)
+    {
+        Store(request, client, proven);
+        if ((request.Signed || proven) && pending.At(client, request.Slot) is { } waiting)
+        {
+            // Backups time this slot, whichever of its requests waits here: a penalty must not outlast their timeout.
+            waiting.OrderableMicros = Math.Min(waiting.OrderableMicros,
+                core.NowMicros + (core.Timeouts.ShortestMicros / SignedDelayPart));
+        }
+    }
+
+    private void Store(in Request request, int client, bool proven)
     {
         bool retransmitted = (request.Flags & RequestFlags.Retransmission) != 0;
         if (pending.At(client, request.Slot) is { } waiting)

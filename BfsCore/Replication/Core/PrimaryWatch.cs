@@ -6,9 +6,10 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Detects a primary that is slower than it could be, such as one that delays every batch to just within the timeout
-/// (pitfall 9). A primary is slow if throughput is below half of the best observed, and half of the clients see higher
-/// latency than before. A change of load meets only one condition: fewer clients lower throughput but not latency, and
-/// more clients raise both.
+/// (pitfall 9). A window is slow if most clients wait for the primary, and their throughput is below half of the best
+/// observed. A change of load meets only one condition: fewer clients lower throughput but not latency, and more
+/// clients raise both. Slow windows add to a deficit that other windows pay off only gradually, so a primary gains
+/// nothing by being fast now and then.
 ///
 /// The baseline is reset when latency between the backups rises. If the workload has changed, the next primaries are no
 /// faster, and it is reset after f+1 of them, one of which is correct. So a false positive costs a view change or two,
@@ -25,16 +26,21 @@ public sealed class PrimaryWatch(int n)
 
     /// <summary>A window with fewer requests is noise. It is extended until it has this many, up to a bound.</summary>
     private const int WindowRequests = 32;
-    private const int MaxWindowFactor = 16;
+    private const long MaxWindowMicros = 16 * MinWindowMicros;
 
     /// <summary>The grace period of a new view, in microseconds; longer if windows are longer.</summary>
     public const long GraceMicros = GraceWindows * MinWindowMicros;
     private const int GraceWindows = 5;
 
     /// <summary>
-    /// The consecutive slow windows required: message loss and key refreshes occasionally delay any primary.
+    /// The slow windows and the deficit that end a view: message loss and key refreshes occasionally delay any primary.
+    /// The deficit is the time that the missing requests would take at half of the best throughput.
     /// </summary>
     private const int SlowWindows = 3;
+    private const long MaxDeficitMicros = 2_500_000;
+
+    /// <summary>A window that is not slow reduces the deficit by one part in so many of its length.</summary>
+    private const int PayoffPart = 8;
 
     /// <summary>Requests of at least this size are measured in bytes; smaller ones are counted.</summary>
     private const int LargeBytes = 8 << 10;
@@ -66,13 +72,13 @@ public sealed class PrimaryWatch(int n)
     private long _roundTripMicros;
     private ulong _slowPrimaries;
     private int _slowWindows;
+    private long _deficitMicros;
     private View _view;
     private long _enteredMicros;
     private long _windowStartMicros;
-    private long _bytes;
+    private Work _work;
     private long _pacedBytes;
-    private int _small;
-    private int _requests;
+    private bool _hasCaughtUp;
 
     /// <summary>
     /// The round-trip time to replicas other than the given primary, which must not be able to influence it.
@@ -94,17 +100,12 @@ public sealed class PrimaryWatch(int n)
     /// <summary>Records an executed request.</summary>
     public void Executed(int operationBytes, int client = 0)
     {
-        _requests++;
-        if (operationBytes < LargeBytes)
-        {
-            _small++;
-        }
-        else
-        {
-            _bytes += operationBytes;
-        }
-        CollectionsMarshal.GetValueRefOrAddDefault(_clients, client, out _).Requests++;
+        _work.Add(operationBytes);
+        CollectionsMarshal.GetValueRefOrAddDefault(_clients, client, out _).Work.Add(operationBytes);
     }
+
+    /// <summary>This replica has executed a batch late, so the window's throughput sets no record.</summary>
+    internal void CaughtUp() => _hasCaughtUp = true;
 
     /// <summary>Executed bytes for which the primary may wait for a slow backup: half of the rate is due.</summary>
     internal void Paced(long bytes) => _pacedBytes += bytes;
@@ -128,7 +129,7 @@ public sealed class PrimaryWatch(int n)
 
     public void EnterView(View view, long nowMicros)
     {
-        (_view, _enteredMicros, _slowWindows) = (view, nowMicros, 0);
+        (_view, _enteredMicros, _slowWindows, _deficitMicros) = (view, nowMicros, 0, 0);
         StartWindow(nowMicros);
     }
 
@@ -144,48 +145,73 @@ public sealed class PrimaryWatch(int n)
     {
         long length = nowMicros - _windowStartMicros;
         long minLength = WindowMicros(responseMicros);
-        if (length < minLength || (_requests < WindowRequests && length < MaxWindowFactor * minLength))
+        if (length < minLength || (_work.Requests < WindowRequests && length < MaxWindowMicros))
         {
             return false;
         }
-        bool counts = waiting && _requests >= WindowRequests && nowMicros - _enteredMicros >= GraceWindows * minLength;
-        bool delayed = MostAreDelayed(length);
-        long small = _small * 1_000_000L / length, bytes = _bytes * 1_000_000 / length;
-        long paced = _pacedBytes * 1_000_000 / length;
+        UpdateBaseline(length);
+        bool isTooSlow = waiting && nowMicros - _enteredMicros >= GraceWindows * minLength
+            && AddToDeficit(length, dueThroughput: (othersLeft ? 5 : 4) * Scale / 8) && TryAnotherPrimary(length);
         StartWindow(nowMicros);
+        return isTooSlow;
+    }
+
+    private void UpdateBaseline(long windowMicros)
+    {
         long roundTripMicros = RoundTripMicros(_view.Primary(n));
         if (roundTripMicros > (2 * _roundTripMicros) + SlowerNetworkMicros)
         {
             // This window may have begun before the network slowed down.
-            (_bestSmall, _bestBytes, _roundTripMicros, _slowWindows) = (0, 0, roundTripMicros, 0);
-            return false;
+            _roundTripMicros = roundTripMicros;
+            ResetBaseline(small: 0, bytes: 0);
+            return;
         }
-        if (small > _bestSmall || bytes > _bestBytes)
+        (long small, long bytes) = (PerSecond(_work.Small, windowMicros), PerSecond(_work.Bytes, windowMicros));
+        if (!_hasCaughtUp && (small > _bestSmall || bytes > _bestBytes))
         {
             _roundTripMicros = roundTripMicros;
+            (_bestSmall, _bestBytes) = (Math.Max(_bestSmall, small), Math.Max(_bestBytes, bytes));
         }
-        (_bestSmall, _bestBytes) = (Math.Max(_bestSmall, small), Math.Max(_bestBytes, bytes));
-        if (!counts)
+    }
+
+    private void ResetBaseline(long small, long bytes) =>
+        (_bestSmall, _bestBytes, _slowPrimaries, _slowWindows, _deficitMicros) = (small, bytes, 0, 0, 0);
+
+    /// <returns>Whether the deficit has become too large.</returns>
+    private bool AddToDeficit(long windowMicros, long dueThroughput)
+    {
+        long throughput = dueThroughput;
+        if (MostAreDelayed(windowMicros, out Work work))
         {
-            return false;
+            throughput = RelativeThroughput(PerSecond(work.Small, windowMicros),
+                PerSecond(work.Bytes + _pacedBytes, windowMicros));
         }
-        if (!delayed || 8 * RelativeThroughput(small, bytes + paced) >= (othersLeft ? 5 : 4) * Scale)
+        if (throughput < dueThroughput)
+        {
+            _deficitMicros += windowMicros * (dueThroughput - throughput) / dueThroughput;
+            return ++_slowWindows >= SlowWindows && _deficitMicros >= MaxDeficitMicros;
+        }
+        _deficitMicros = Math.Max(0, _deficitMicros - (windowMicros / PayoffPart));
+        if (_deficitMicros == 0)
         {
             (_slowPrimaries, _slowWindows) = (0, 0);
-            return false;
         }
-        if (++_slowWindows < SlowWindows)
-        {
-            return false;
-        }
+        return false;
+    }
+
+    /// <summary>Ends the search for a faster primary after f+1 slow ones.</summary>
+    private bool TryAnotherPrimary(long windowMicros)
+    {
         _slowPrimaries |= 1UL << _view.Primary(n).Value;
         if (BitOperations.PopCount(_slowPrimaries) <= MaxFaulty)
         {
             return true;
         }
-        (_bestSmall, _bestBytes, _slowPrimaries) = (small, bytes, 0);
+        ResetBaseline(PerSecond(_work.Small, windowMicros), PerSecond(_work.Bytes, windowMicros));
         return false;
     }
+
+    private static long PerSecond(long amount, long micros) => amount * 1_000_000 / micros;
 
     /// <summary>
     /// Throughput relative to the baseline. The cost of a request and that of a byte differ between networks, so each
@@ -198,25 +224,61 @@ public sealed class PrimaryWatch(int n)
     {
         _windowStartMicros = nowMicros;
         _clients.Clear();
-        (_bytes, _pacedBytes, _small, _requests) = (0, 0, 0, 0);
+        (_work, _pacedBytes, _hasCaughtUp) = (default, 0, false);
     }
 
-    private bool MostAreDelayed(long windowMicros)
+    /// <summary>Whether more clients are delayed than have no complaint at all.</summary>
+    /// <param name="work">That of the clients with complaints: an accomplice's does not make up for theirs.</param>
+    private bool MostAreDelayed(long windowMicros, out Work work)
     {
-        int delayed = 0;
-#pragma warning disable RS0030 // A count does not depend on the order.
+        int delayed = 0, content = 0;
+        work = default;
+#pragma warning disable RS0030 // Sums do not depend on the order.
         foreach (Client client in _clients.Values)
 #pragma warning restore RS0030
         {
-            delayed += client.Complaints >= Complaints
-                && client.WaitedMicros / client.Complaints * client.Requests >= windowMicros / 2 ? 1 : 0;
+            if (client.Complaints == 0)
+            {
+                content++;
+                continue;
+            }
+            work.Add(client.Work);
+            if (client.Complaints >= Complaints
+                && client.WaitedMicros / client.Complaints * client.Work.Requests >= windowMicros / 2)
+            {
+                delayed++;
+            }
         }
-        return delayed > 0 && 2 * delayed >= _clients.Count;
+        return delayed > content;
+    }
+
+    /// <summary>Executed requests: all of them, the small ones, and the bytes of the others.</summary>
+    private struct Work
+    {
+        public int Requests;
+        public int Small;
+        public long Bytes;
+
+        public void Add(int operationBytes)
+        {
+            Requests++;
+            if (operationBytes < LargeBytes)
+            {
+                Small++;
+            }
+            else
+            {
+                Bytes += operationBytes;
+            }
+        }
+
+        public void Add(Work other) =>
+            (Requests, Small, Bytes) = (Requests + other.Requests, Small + other.Small, Bytes + other.Bytes);
     }
 
     private struct Client
     {
-        public int Requests;
+        public Work Work;
         public int Complaints;
         public long LastMicros;
         public long WaitedMicros;

@@ -12,6 +12,8 @@ namespace BfsCore.Replication;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class StoredRequest
 {
+    private RequestAge _age;
+
     internal StoredRequest(byte[] buffer) => Buffer = buffer;
 
     internal byte[] Buffer { get; }
@@ -48,6 +50,12 @@ public sealed class StoredRequest
 
     /// <summary>The request is in a batch that this replica, as primary, has proposed in the current view.</summary>
     public bool Ordered { get; internal set; }
+
+    /// <summary>Meaningful while the request is signed.</summary>
+    internal ref RequestAge Age => ref _age;
+
+    /// <summary>How long a correct primary may need for the requests that were ahead of it.</summary>
+    internal long TurnMicros { get; set; }
 
     /// <summary>The arrival number. It identifies the request, since buffers are reused.</summary>
     internal long Arrival { get; set; }

@@ -3,16 +3,15 @@ namespace BfsCore.Replication;
 /// <summary>The state of the current view, as input to <see cref="ViewTimeouts"/>.</summary>
 /// <param name="IsActive">The view has been entered.</param>
 /// <param name="BatchInFlight">The sequence number of the next batch to commit; zero if there is none.</param>
-/// <param name="FirstRequest">The arrival number of the request that the primary must order; zero if none.</param>
 /// <param name="AnotherHasLeft">Another replica is in a later view, not far ahead.</param>
 /// <param name="IsBehind">A correct replica has committed more than this one.</param>
-/// <param name="PausedUntilMicros">Until then the primary may hold the first request for backpressure.</param>
 internal readonly record struct ViewProgress(bool IsActive, bool IsPrimary, bool StateIsWhole, long BatchInFlight,
-    long FirstRequest, bool AnotherHasLeft, bool IsBehind, long PausedUntilMicros);
+    bool AnotherHasLeft, bool IsBehind);
 
 /// <summary>
-/// The view-change timers. They decide when to leave a view: progress has timed out (§2.3.5), the primary is slower
-/// than it could be (pitfall 9), or another replica has left alone.
+/// The view-change timers. They decide when to leave a view: a batch or a new view has timed out (§2.3.5), the
+/// primary is slower than it could be (pitfall 9), or another replica has left alone. The timer of requests takes its
+/// timeouts from here.
 /// </summary>
 /// <param name="roundTrips">Network latency, for which the primary is not blamed.</param>
 /// <param name="links">Timeouts are extended while this replica's link is congested: messages may be queued.</param>
@@ -51,9 +50,11 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     private readonly FailureDetector _detector = new(id, config.N, config.Quorums);
     private readonly PrimaryWatch _watch =
         new(config.N) { RoundTripMicros = roundTrips.ToBackups, MaxFaulty = config.F };
+
+    // When the batch in flight must have committed, or the new view have begun. Batches have a timer of their own:
+    // after tentative execution their requests have left the queue, but clients may still lack replies.
     private long _deadlineMicros = long.MaxValue;
-    private Wait _batchWait;
-    private Wait _requestWait;
+    private long _awaitedBatch;
     private bool _stallExtended;
     private int _timeoutDoublings;
     private SeqNum _rotatedAt;
@@ -68,35 +69,29 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     // The average response time; it starts at the value that gives the longest timeout.
     private long _responseMicros = config.ViewChangeTimeoutMillis * 1000L / TimeoutResponses;
 
-    /// <summary>
-    /// An event that must occur in this view, and its deadline. There are two. The batch in flight must commit: after
-    /// tentative execution its requests have left the queue, but clients may still lack replies. And the first request
-    /// that no replica can reject must execute, however many others execute meanwhile (pitfall 10).
-    /// </summary>
-    private struct Wait
-    {
-        public long Target;
-        public long DeadlineMicros;
-    }
-
     /// <summary>When <see cref="Tick"/> is next due.</summary>
     public long DeadlineMicros => Math.Min(Math.Max(_deadlineMicros, _extendedUntilMicros), _followMicros);
 
-    /// <summary>When half a timeout is left for the first request; far in the future if there is none.</summary>
-    public long RequestHalfTimeMicros { get; private set; } = long.MaxValue;
+    /// <summary>When a full log last got room again.</summary>
+    public long LogOpenedMicros { get; private set; }
 
-    private long ConfiguredMicros => peers.Applied.ViewChangeTimeoutMillis * 1000L;
+    /// <inheritdoc cref="FailureDetector.IsPartitioned"/>
+    public bool IsPartitioned => _detector.IsPartitioned;
+
+    public long ConfiguredMicros => peers.Applied.ViewChangeTimeoutMillis * 1000L;
+
+    /// <summary>The least value of <see cref="TimeoutMicros"/>.</summary>
+    public long ShortestMicros => ConfiguredMicros / 4;
 
     /// <summary>
     /// The timeout, derived from measured response times: between a quarter and all of the configured timeout, and
     /// doubled for each view without progress.
     /// </summary>
-    private long TimeoutMicros
+    public long TimeoutMicros
     {
         get
         {
-            long first =
-                Math.Clamp(_responseMicros * TimeoutResponses, ConfiguredMicros / 4, ConfiguredMicros);
+            long first = Math.Clamp(_responseMicros * TimeoutResponses, ShortestMicros, ConfiguredMicros);
             return Math.Min(first << _timeoutDoublings, MaxTimeouts * ConfiguredMicros);
         }
     }
@@ -120,10 +115,11 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     /// <summary>A new batch has committed in this view: resets the backoff.</summary>
     public void Committed() => _timeoutDoublings = 0;
 
-    /// <summary>
-    /// Discards the current throughput sample: this replica was catching up, or nothing could be ordered.
-    /// </summary>
-    public void DiscardSample(long nowMicros) => _watch.Disregard(nowMicros);
+    /// <inheritdoc cref="PrimaryWatch.CaughtUp"/>
+    public void CaughtUp() => _watch.CaughtUp();
+
+    /// <summary>A checkpoint has become stable while the log was full.</summary>
+    public void LogOpened(long nowMicros) => LogOpenedMicros = nowMicros;
 
     /// <summary>A sync of the log has started.</summary>
     public void SyncBegan(long nowMicros) => _syncSinceMicros = nowMicros;
@@ -134,6 +130,12 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
         _syncMicros = Math.Max(nowMicros - (_syncSinceMicros ?? nowMicros), _syncMicros - (_syncMicros / 8));
         _syncSinceMicros = null;
     }
+
+    /// <summary>The timeout with its extension for a slow disk or a congested link.</summary>
+    public long ExtendedMicros(long nowMicros) => TimeoutMicros + ExtensionMicros(nowMicros);
+
+    private long ExtensionMicros(long nowMicros) => Math.Max(DiskExtensionMicros(nowMicros),
+        links is { AreQueueing: true } ? CongestionTimeouts * ConfiguredMicros : 0);
 
     /// <summary>The timeout's extension for slow disks.</summary>
     private long DiskExtensionMicros(long nowMicros)
@@ -152,7 +154,7 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     public void Enter(View view, long nowMicros)
     {
         _deadlineMicros = _followMicros = long.MaxValue;
-        _batchWait = _requestWait = default;
+        _awaitedBatch = 0;
         _watch.EnterView(view, nowMicros);
     }
 
@@ -173,13 +175,9 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
     }
 
     /// <summary>Advances the timers.</summary>
-    /// <param name="firstIsProven">Checked before the primary is blamed for the first waiting request.</param>
-    /// <param name="anotherFirst">The request timer now runs for a different request.</param>
     /// <returns>Why to leave the view, or <see cref="ViewChangeReason.None"/>.</returns>
-    public ViewChangeReason Tick(in ViewProgress progress, long nowMicros, Func<bool> firstIsProven,
-        out bool anotherFirst)
+    public ViewChangeReason Tick(in ViewProgress progress, long nowMicros)
     {
-        anotherFirst = false;
         _extendedUntilMicros = 0;
         if (FollowsLoneLeaver(progress, nowMicros))
         {
@@ -187,103 +185,92 @@ internal sealed class ViewTimeouts(ReplicaId id, ClusterConfig config, Peers pee
         }
         if (progress.IsActive)
         {
-            WaitFor(ref _batchWait, progress.BatchInFlight, progress, nowMicros);
-            anotherFirst = WaitFor(ref _requestWait,
-                progress.IsPrimary || !progress.StateIsWhole ? 0 : progress.FirstRequest, progress, nowMicros);
-            if (_detector.TryReconnect())
-            {
-                // The peers get a full timeout to retransmit what this replica missed.
-                Restart(ref _batchWait, nowMicros);
-                Restart(ref _requestWait, nowMicros);
-            }
-            long requestMicros = RequestDeadlineMicros(progress);
-            _deadlineMicros = Math.Min(_batchWait.DeadlineMicros, requestMicros);
-            RequestHalfTimeMicros = requestMicros - (TimeoutMicros / 2);
+            WaitForBatch(progress, nowMicros);
         }
-        if (HasTimedOut(progress, nowMicros, firstIsProven))
+        if (HasTimedOut(progress, nowMicros))
         {
-            _timeoutDoublings = Math.Min(_timeoutDoublings + 1, MaxTimeoutDoublings);
             return progress.IsActive ? ViewChangeReason.Timeout : ViewChangeReason.BadNewView;
         }
         return PrimaryIsTooSlow(progress, nowMicros) ? ViewChangeReason.SlowPrimary : ViewChangeReason.None;
     }
 
-    /// <summary>
-    /// A paced request may wait behind others while they keep executing. Bounded, so that the primary cannot starve it.
-    /// </summary>
-    private long RequestDeadlineMicros(in ViewProgress progress) => _requestWait.DeadlineMicros == long.MaxValue
-        ? long.MaxValue
-        : Math.Clamp(progress.PausedUntilMicros + TimeoutMicros, _requestWait.DeadlineMicros,
-            _requestWait.DeadlineMicros + (MaxTimeouts * ConfiguredMicros));
+    /// <inheritdoc cref="FailureDetector.Restart"/>
+    public void BeginWait() => _detector.Restart();
 
-    private bool HasTimedOut(in ViewProgress progress, long nowMicros, Func<bool> firstIsProven)
+    /// <summary>A batch or a request is overdue.</summary>
+    /// <returns>Whether to leave the view; false if this replica is partitioned, and waits for its peers.</returns>
+    public bool TryBlamePrimary(long nowMicros)
+    {
+        // The links may have failed just after the wait began, so only recent messages count. Waiting replicas send
+        // again within three times the time that they have waited.
+        if (_detector.DetectPartition(nowMicros - (TimeoutMicros * 2 / 3)))
+        {
+            _deadlineMicros = long.MaxValue;
+            return false;
+        }
+        BackOff();
+        return true;
+    }
+
+    private void BackOff() => _timeoutDoublings = Math.Min(_timeoutDoublings + 1, MaxTimeoutDoublings);
+
+    private bool HasTimedOut(in ViewProgress progress, long nowMicros)
     {
         if (nowMicros < _deadlineMicros)
         {
             return false;
         }
-        _extendedUntilMicros = _deadlineMicros + Math.Max(DiskExtensionMicros(nowMicros),
-            links is { AreQueueing: true } ? CongestionTimeouts * ConfiguredMicros : 0);
+        _extendedUntilMicros = _deadlineMicros + ExtensionMicros(nowMicros);
         long late = nowMicros - _extendedUntilMicros;
-        if (!progress.IsActive || late < 0)
+        if (late < 0)
         {
-            return late >= 0;
+            return false;
+        }
+        if (!progress.IsActive)
+        {
+            BackOff();
+            return true;
         }
         if (late > StallMicros && !_stallExtended)
         {
             // This process was stalled, and has not yet read what the primary sent meanwhile.
             _deadlineMicros = nowMicros + Math.Min(late, TimeoutMicros);
-            _batchWait.DeadlineMicros = Math.Max(_batchWait.DeadlineMicros, _deadlineMicros);
-            _requestWait.DeadlineMicros = Math.Max(_requestWait.DeadlineMicros, _deadlineMicros);
             _stallExtended = true;
             return false;
         }
         if (progress.IsBehind)
         {
             // The others are making progress: catch up from them, and give the primary a new timeout.
-            Restart(ref _batchWait, nowMicros);
-            Restart(ref _requestWait, nowMicros);
-            _deadlineMicros = Math.Min(_batchWait.DeadlineMicros, _requestWait.DeadlineMicros);
+            _deadlineMicros = nowMicros + TimeoutMicros;
             return false;
         }
-        // The links may have failed just after the wait began, so only recent messages count. Waiting replicas send
-        // again within three times the time that they have waited.
-        if (_detector.DetectPartition(nowMicros - (TimeoutMicros * 2 / 3)))
-        {
-            _deadlineMicros = _batchWait.DeadlineMicros = _requestWait.DeadlineMicros = long.MaxValue;
-            return false;
-        }
-        // The primary is not blamed for a client's forgery. The next request gets its own timeout.
-        return nowMicros >= _batchWait.DeadlineMicros || firstIsProven();
+        return TryBlamePrimary(nowMicros);
     }
 
     private bool PrimaryIsTooSlow(in ViewProgress progress, long nowMicros) => progress.IsActive
         && _watch.IsTooSlow(nowMicros, waiting: !progress.IsPrimary && progress.StateIsWhole, progress.AnotherHasLeft,
             _responseMicros);
 
-    /// <summary>
-    /// Sets the awaited event (zero: none). Returns true, and restarts the timer, if it is a new one.
-    /// </summary>
-    private bool WaitFor(ref Wait wait, long target, in ViewProgress progress, long nowMicros)
+    private void WaitForBatch(in ViewProgress progress, long nowMicros)
     {
-        bool changed = target != wait.Target && target != 0;
-        if (target == 0)
+        if (progress.BatchInFlight == 0)
         {
-            wait.DeadlineMicros = long.MaxValue;
+            _deadlineMicros = long.MaxValue;
         }
-        else if (changed)
+        else if (progress.BatchInFlight != _awaitedBatch)
         {
             _stallExtended = false;
-            _detector.Restart();
+            BeginWait();
             // Backups time out first: they can replace a primary, which itself can only resign.
-            wait.DeadlineMicros = nowMicros + (progress.IsPrimary ? 2 * TimeoutMicros : TimeoutMicros);
+            _deadlineMicros = nowMicros + (progress.IsPrimary ? 2 * TimeoutMicros : TimeoutMicros);
         }
-        wait.Target = target;
-        return changed;
+        _awaitedBatch = progress.BatchInFlight;
+        if (_detector.TryReconnect() && _awaitedBatch != 0)
+        {
+            // The peers get a full timeout to retransmit what this replica missed.
+            _deadlineMicros = nowMicros + TimeoutMicros;
+        }
     }
-
-    private void Restart(ref Wait wait, long nowMicros) =>
-        wait.DeadlineMicros = wait.Target == 0 ? long.MaxValue : nowMicros + TimeoutMicros;
 
     /// <summary>
     /// Whether to follow a replica that left the view alone. A slow replica may blame the primary and leave a view that

@@ -10,7 +10,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
     BatchReader batches, DiskProgress disk, DurabilityMark mark, ReadOnlyRequests reads, RequestExecutor requests,
-    CheckpointAgreement checkpoints, Scrubber scrubber, Credits credits)
+    CheckpointAgreement checkpoints, Scrubber scrubber, Credits credits, Complaints complaints)
 {
     /// <summary>Holds a learned or replayed batch: the message log is for what this replica voted for.</summary>
     private readonly LogEntry _learned = new(core.Format);
@@ -116,6 +116,7 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
         entry.ExecutedMicros = core.NowMicros;
         core.Counters.BatchesExecuted++;
         credits.OnExecuted(entry);
+        complaints.OnBatchExecuted(entry);
         core.Ports.Observer?.OnExecuted(core.Id, entry.View, entry.Seq, entry.Digest, tentative);
         if (core.Marks.IsCheckpoint(entry.Seq))
         {

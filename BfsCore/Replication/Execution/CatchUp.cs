@@ -15,6 +15,9 @@ internal sealed class CatchUp(ReplicaCore core, StateMachine machine, OldBatches
 
     public CommittedClaims Claims { get; } = new(core.N, core.Config.LogSize);
 
+    /// <summary>When this replica last executed a batch on the word of others.</summary>
+    public long LearnedMicros { get; private set; } = long.MinValue / 2;
+
     /// <summary>A correct replica has committed more than this one.</summary>
     public bool IsBehind => IsClaimed(machine.LastCommitted.Next, out _);
 
@@ -96,7 +99,8 @@ internal sealed class CatchUp(ReplicaCore core, StateMachine machine, OldBatches
         executor.ExecuteCommitted(seq, digest);
         core.Counters.Learned++;
         status.NoteLearned();
-        core.Timeouts.DiscardSample(core.NowMicros);
+        LearnedMicros = core.NowMicros;
+        core.Timeouts.CaughtUp();
     }
 
     private bool IsClaimed(SeqNum seq, out Digest digest) =>

@@ -4,7 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>Executes one request of a batch, exactly once, and replies (§2.3.3).</summary>
 internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, LeaseTable leases,
-    PendingRequests pending, ReplySender replies, DurableReplies durable, SystemOperations system, Credits credits)
+    PendingRequests pending, ReplySender replies, DurableReplies durable, SystemOperations system,
+    Complaints complaints)
 {
     public void Execute(LogEntry entry, int requester, in Request request, long timeNanos, bool tentative)
     {
@@ -27,6 +28,7 @@ internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, Le
         }
         core.Counters.RequestsExecuted++;
         core.Timeouts.Executed(requester, request.OperationBytes);
+        complaints.OnRequestExecuted(entry, requester, request);
 
         int place = core.PlaceOf(requester, request.Slot);
         bool waitsForDisks = durable.MustWait(request, place);
@@ -54,24 +56,9 @@ internal sealed class RequestExecutor(ReplicaCore core, StateMachine machine, Le
         core.Counters.RequestLatency.Record(waitedMicros);
         if (retransmitted)
         {
-            NoteComplaint(entry, waiting);
+            complaints.OnRetransmissionExecuted(entry, waiting);
         }
         pending.Remove(waiting);
         return retransmitted ? Request.AllReplicas : request.Replier;
-    }
-
-    /// <summary>
-    /// A retransmission counts against the primary if the request spent most of its time waiting for a proposal that
-    /// the window and the credits allowed.
-    /// </summary>
-    private void NoteComplaint(LogEntry entry, StoredRequest request)
-    {
-        long windowOpenMicros = core.Log.Find(entry.Seq - core.Settings.WindowSize)?.ExecutedMicros ?? 0;
-        long waited = entry.PrePreparedMicros - Math.Max(request.ArrivedMicros, windowOpenMicros);
-        if (waited > 2 * (core.NowMicros - entry.PrePreparedMicros)
-            && !(PacedTraffic.IsPaced(request) && credits.WasQuorumShort))
-        {
-            core.Timeouts.Complained(request.ClientIndex, core.NowMicros, waited);
-        }
     }
 }

@@ -29,6 +29,9 @@ internal sealed class Credits(ReplicaCore core, StateMachine machine, PacedTraff
     /// <summary>When this replica last executed a paced request.</summary>
     public long ExecutedMicros { get; private set; } = long.MinValue / 2;
 
+    /// <summary>When the longest pause ends that a correct primary makes after that request.</summary>
+    public long PauseEndsMicros { get; private set; } = long.MinValue / 2;
+
     /// <summary>Until then another replica's credit is valid.</summary>
     public long HeardUntilMicros { get; private set; }
 
@@ -77,6 +80,10 @@ internal sealed class Credits(ReplicaCore core, StateMachine machine, PacedTraff
     public void Set(ReplicaId replica, SeqNum seq, long serial, long bytes) =>
         _grants[replica.Value] = new Grant(seq, serial, traffic.Through(seq), bytes, core.NowMicros + ExpiryMicros);
 
+    /// <summary>The longest pause after a batch with so many paced bytes.</summary>
+    public long MaxPauseMicros(long bytes) =>
+        FlowLimits.MaxPauseMicros(core.Settings.ViewChangeTimeoutMillis) * Math.Min(bytes, Unit) / Unit;
+
     public void OnExecuted(LogEntry entry)
     {
         long bytes = PacedTraffic.BytesOf(entry);
@@ -85,7 +92,7 @@ internal sealed class Credits(ReplicaCore core, StateMachine machine, PacedTraff
         {
             return;
         }
-        ExecutedMicros = core.NowMicros;
+        (ExecutedMicros, PauseEndsMicros) = (core.NowMicros, core.NowMicros + MaxPauseMicros(bytes));
         ulong lacking = Lacking(MarginUnits * Unit, LagBatches);
         if (IsInEveryQuorum(lacking))
         {

@@ -41,8 +41,7 @@ internal sealed class Pacer(ReplicaCore core, PacedTraffic traffic, Credits cred
     {
         ChargeWait();
         // Clients and backups take a longer pause for a failure.
-        long pause = FlowLimits.MaxPauseMicros(core.Settings.ViewChangeTimeoutMillis);
-        long latest = _lastMicros + ShareOf(pause, Math.Min(_lastBytes, Unit));
+        long latest = _lastMicros + credits.MaxPauseMicros(_lastBytes);
         if (credits.IsQuorumShort)
         {
             return latest;
@@ -69,12 +68,10 @@ internal sealed class Pacer(ReplicaCore core, PacedTraffic traffic, Credits cred
             return;
         }
         ChargeWait();
-        long flowed = Math.Min(core.NowMicros - _lastMicros - _chargedMicros, ShareOf(MaxSavedMicros, bytes));
+        long flowed = Math.Min(core.NowMicros - _lastMicros - _chargedMicros, MaxSavedMicros * bytes / Unit);
         _allowanceMicros = Math.Min(_allowanceMicros + flowed, MaxAllowanceMicros);
         (_lastMicros, _lastBytes, _chargedMicros) = (core.NowMicros, bytes, 0);
     }
-
-    private long ShareOf(long unitMicros, long bytes) => unitMicros * bytes / Unit;
 
     private void ChargeWait()
     {

@@ -9,7 +9,10 @@ internal sealed class BatchSpacing
     private const int UsualBytes = 512 * 1024;
 
     /// <summary>When the hosts' disks are nearly full: one ordinary request.</summary>
-    private const int FewBytes = 64 * 1024;
+    public const int FewBytes = 64 * 1024;
+
+    /// <summary>The most numbers that a batch counts for.</summary>
+    public const int MaxNumbers = BulkLimits.MaxMessageBytes / FewBytes;
 
     private const int HeaderBytes = 8 * 1024;
 

@@ -64,6 +64,29 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
 
     public void SetShortOfSpace(bool isShort) => _spacing.SetShortOfSpace(isShort);
 
+    /// <summary>Whether a correct primary may have left a request out of this batch for lack of room.</summary>
+    public bool IsFull(LogEntry entry)
+    {
+        int inline = 0, separate = 0;
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            ref BatchItem item = ref entry.Items[i];
+            if (item.InlineBytes > 0)
+            {
+                inline += item.InlineBytes + sizeof(int);
+            }
+            else if (item.Body is { } body)
+            {
+                separate += BatchBuilder.SizeOf(body);
+            }
+        }
+        int largestInline =
+            Request.SizeFor(core.Config.InlineThresholdBytes, core.Format) + Request.SignatureBytes + sizeof(int);
+        return entry.ItemCount >= core.Config.MaxBatchRequests
+            || (inline > 0 && inline + largestInline > core.Config.MaxBatchInlineBytes)
+            || (separate > 0 && separate + BatchSpacing.FewBytes > _spacing.SeparateBytes);
+    }
+
     /// <summary>Proposes batches while the window allows: p &lt; e + w.</summary>
     public void Tick()
     {

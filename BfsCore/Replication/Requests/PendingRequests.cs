@@ -17,6 +17,9 @@ internal sealed class PendingRequests(ReplicaCore core)
     /// <summary>In order of arrival.</summary>
     private readonly List<StoredRequest> _bulk = [];
 
+    /// <summary>The bytes of all paced requests, at most a unit of each: no pause is longer.</summary>
+    private long _pacedBytes;
+
     public RequestQueue Queue { get; } = new();
 
     /// <summary>Signed requests of suspected clients, which get a bounded share of each batch.</summary>
@@ -24,11 +27,16 @@ internal sealed class PendingRequests(ReplicaCore core)
 
     public bool Any => Queue.Count > 0 || Suspects.Count > 0;
 
-    /// <summary>
-    /// The request that a backup holds the primary to. It is signed, so a correct primary can order it whatever MACs
-    /// its client wrote (pitfalls 1 and 5).
-    /// </summary>
-    public StoredRequest? FirstSigned => Queue.FirstSigned ?? Suspects.First;
+    public bool AnySigned => Queue.AnySigned || Suspects.AnySigned;
+
+    /// <summary>The first of the signed requests; those of suspects come last.</summary>
+    public StoredRequest? FirstSigned => Queue.FirstSigned ?? Suspects.FirstSigned;
+
+    public StoredRequest? NextSigned(StoredRequest request) => request.IsFromSuspect
+        ? Suspects.SignedFrom(request.Next) : Queue.SignedFrom(request.Next) ?? Suspects.FirstSigned;
+
+    private long BatchesAheadMicros =>
+        (Queue.Count + Suspects.Count) / core.Config.MaxBatchRequests * core.Timeouts.ConfiguredMicros;
 
     public StoredRequest? At(int requester, int slot) => _slots[core.PlaceOf(requester, slot)];
 
@@ -40,11 +48,13 @@ internal sealed class PendingRequests(ReplicaCore core)
     public StoredRequest Add(in Request request, int requester, bool proven, bool fromSuspect = false,
         long orderableMicros = 0)
     {
-        Remove(At(requester, request.Slot));
         StoredRequest stored = core.Pool.Keep(request, requester, authentic: true, proven);
         (stored.ArrivedMicros, stored.OrderableMicros, stored.IsFromSuspect) =
             (core.NowMicros, orderableMicros, fromSuspect);
-        QueueOf(stored).Append(stored);
+        stored.Age = new RequestAge(core.NowMicros);
+        stored.TurnMicros = TurnMicros(stored);
+        Enqueue(stored, At(requester, request.Slot));
+        _pacedBytes += PacedBytesOf(stored);
         if (stored.IsBulk)
         {
             ReclaimBulk();
@@ -62,6 +72,7 @@ internal sealed class PendingRequests(ReplicaCore core)
         ref StoredRequest? slot = ref _slots[core.PlaceOf(request.ClientIndex, request.Slot)];
         BfsAssert.That(slot == request);
         slot = null;
+        _pacedBytes -= PacedBytesOf(request);
         if (request.Queued)
         {
             QueueOf(request).Remove(request);
@@ -128,6 +139,8 @@ internal sealed class PendingRequests(ReplicaCore core)
         if (!waiting.Signed)
         {
             QueueOf(waiting).NoteSigned(true);
+            waiting.Age = new RequestAge(core.NowMicros);
+            waiting.TurnMicros = Math.Max(waiting.TurnMicros, BatchesAheadMicros);
         }
         RequestPool.Replace(waiting, copy, proven);
     }
@@ -142,6 +155,35 @@ internal sealed class PendingRequests(ReplicaCore core)
             QueueOf(request).NoteSigned(false);
         }
     }
+
+    /// <summary>
+    /// At the primary a request takes over the turn of the one that it replaces. Otherwise a client could keep its slot
+    /// from being ordered, while backups wait for an earlier request of that slot.
+    /// </summary>
+    private void Enqueue(StoredRequest request, StoredRequest? replaced)
+    {
+        if (core.View.IsPrimary && replaced is { Ordered: false } && replaced.IsFromSuspect == request.IsFromSuspect)
+        {
+            request.OrderableMicros = Math.Min(request.OrderableMicros, replaced.OrderableMicros);
+            QueueOf(request).InsertAfter(replaced, request);
+        }
+        else
+        {
+            QueueOf(request).Append(request);
+        }
+        Remove(replaced);
+    }
+
+    /// <summary>A correct primary commits a batch in each timeout, and a unit of paced data after each pause.</summary>
+    private long TurnMicros(StoredRequest request)
+    {
+        long pause = FlowLimits.MaxPauseMicros(core.Settings.ViewChangeTimeoutMillis);
+        long pacedAhead = PacedTraffic.IsPaced(request) ? _pacedBytes : 0;
+        return BatchesAheadMicros + (pause * pacedAhead / core.Host.CreditUnitBytes);
+    }
+
+    private long PacedBytesOf(StoredRequest request) =>
+        PacedTraffic.IsPaced(request) ? Math.Min(request.OperationBytes, core.Host.CreditUnitBytes) : 0;
 
     private RequestQueue QueueOf(StoredRequest request) => request.IsFromSuspect ? Suspects : Queue;
 }

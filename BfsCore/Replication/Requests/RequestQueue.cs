@@ -22,35 +22,56 @@ public sealed class RequestQueue(long firstArrival = 0)
     public int UnorderedCount { get; private set; }
 
     /// <summary>The first signed request.</summary>
-    public StoredRequest? FirstSigned
+    public StoredRequest? FirstSigned => SignedFrom(First);
+
+    internal bool AnySigned => _signed > 0;
+
+    /// <summary>The first signed request from the given one on.</summary>
+    internal StoredRequest? SignedFrom(StoredRequest? request)
     {
-        get
+        if (!AnySigned)
         {
-            StoredRequest? request = _signed == 0 ? null : First;
-            while (request is { Signed: false })
-            {
-                request = request.Next;
-            }
-            return request;
+            return null;
         }
+        while (request is { Signed: false })
+        {
+            request = request.Next;
+        }
+        return request;
     }
 
-    public void Append(StoredRequest request)
+    public void Append(StoredRequest request) => Link(request, _last);
+
+    /// <summary>Adds a request directly behind one that is not in a batch.</summary>
+    internal void InsertAfter(StoredRequest unordered, StoredRequest request)
+    {
+        BfsAssert.That(unordered.Queued && !unordered.Ordered);
+        Link(request, unordered);
+    }
+
+    private void Link(StoredRequest request, StoredRequest? previous)
     {
         BfsAssert.That(!request.Queued && !request.Ordered);
         request.Queued = true;
         request.Arrival = ++_arrivals;
-        request.Previous = _last;
-        request.Next = null;
-        if (_last is null)
+        request.Previous = previous;
+        request.Next = previous?.Next;
+        if (previous is null)
         {
             First = request;
         }
         else
         {
-            _last.Next = request;
+            previous.Next = request;
         }
-        _last = request;
+        if (request.Next is null)
+        {
+            _last = request;
+        }
+        else
+        {
+            request.Next.Previous = request;
+        }
         FirstUnordered ??= request;
         Count++;
         UnorderedCount++;

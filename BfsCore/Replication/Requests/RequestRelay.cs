@@ -3,22 +3,20 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>A backup relays requests to the primary, whose own copy may be lost (§2.3.2).</summary>
-internal sealed class RequestRelay(ReplicaCore core, PendingRequests pending)
+internal sealed class RequestRelay(ReplicaCore core, StateMachine machine, PendingRequests pending)
 {
     /// <summary>Between two relays of one request: replicas in different views would send it back and forth.</summary>
     private const long IntervalMicros = 10_000;
 
-    private byte[]? _pacedMessage;
-    private long _pacedArrival;
-    private long _pacedMicros = long.MaxValue;
-
     /// <summary>
-    /// The primary usually has a paced request, and may be holding it. So one is relayed only when half a timeout is
-    /// left for it, and again after each timeout.
+    /// The primary charges its signature checks to this backup. So only so many signed requests of one client are
+    /// relayed on arrival in each period, and the budget lasts for those that are getting old.
     /// </summary>
-    public long DeadlineMicros => Math.Max(_pacedMicros, core.Timeouts.RequestHalfTimeMicros);
+    private const int SignedPerPeriod = 32;
+    private const long PeriodMicros = 100_000;
 
-    private long ShortestTimeoutMicros => core.Settings.ViewChangeTimeoutMillis * 1000L / 4;
+    private readonly (long UntilMicros, int Count)[] _signedOffers = new (long, int)[core.Config.RequesterCount];
+    private byte[]? _pacedMessage;
 
     /// <summary>
     /// Relays a retransmitted request, and a small one: clients send those to the primary alone, so this client has
@@ -27,14 +25,15 @@ internal sealed class RequestRelay(ReplicaCore core, PendingRequests pending)
     public void Offer(in Request request, StoredRequest stored, bool retransmitted)
     {
         if ((retransmitted || request.OperationBytes <= core.Config.InlineThresholdBytes) && !core.View.IsPrimary
-            && !PacedTraffic.IsPaced(stored) && core.NowMicros - stored.RelayedMicros >= IntervalMicros)
+            && !PacedTraffic.IsPaced(stored) && core.NowMicros - stored.RelayedMicros >= IntervalMicros
+            && (!request.Signed || TryOfferSigned(stored.ClientIndex)))
         {
             stored.RelayedMicros = core.NowMicros;
             Send(request.Message);
         }
     }
 
-    /// <summary>Relays the request that the primary is held to.</summary>
+    /// <summary>Relays the first signed request while nothing makes progress.</summary>
     public void SendFirst()
     {
         if (core.View.IsActive && !core.View.IsPrimary && pending.FirstSigned is { } first
@@ -44,25 +43,33 @@ internal sealed class RequestRelay(ReplicaCore core, PendingRequests pending)
         }
     }
 
-    /// <summary>The same for a paced request.</summary>
-    public void Tick()
+    /// <summary>
+    /// Relays a signed request well before the primary is blamed for it, and again at intervals: the client may have
+    /// sent it to the backups alone. Usually the primary has it, so a request whose wait is excused is relayed seldom.
+    /// </summary>
+    public void Remind(StoredRequest request)
     {
-        if (!core.View.IsActive || core.View.IsPrimary || pending.FirstSigned is not { } first
-            || !PacedTraffic.IsPaced(first))
+        (long timeout, long since) = (core.Timeouts.TimeoutMicros, core.NowMicros - request.RelayedMicros);
+        RequestAge age = request.Age;
+        bool isLate = age.UnexcusedMicros >= age.RemindedMicros + (timeout / 4);
+        bool isOld = age.TotalMicros >= 2 * core.Timeouts.ConfiguredMicros && since >= age.TotalMicros / 2;
+        // On a congested link each copy would add to the delay.
+        if (!(isLate || isOld) || (core.Links is { AreQueueing: true } && since < core.Timeouts.ConfiguredMicros))
         {
-            (_pacedArrival, _pacedMicros) = (0, long.MaxValue);
+            return;
         }
-        else if (first.Arrival != _pacedArrival)
+        (request.RelayedMicros, request.Age.RemindedMicros) = (core.NowMicros, age.UnexcusedMicros);
+        if (IsProposed(request))
         {
-            (_pacedArrival, _pacedMicros) = (first.Arrival, core.NowMicros);
+            return;
         }
-        else if (core.NowMicros >= DeadlineMicros)
+        if (PacedTraffic.IsPaced(request))
         {
-            _pacedMicros = core.NowMicros + ShortestTimeoutMicros;
-            if (!IsProposed(first))
-            {
-                Send(first.Message, _pacedMessage ??= new byte[BulkLimits.MaxMessageBytes]);
-            }
+            Send(request.Message, _pacedMessage ??= new byte[BulkLimits.MaxMessageBytes]);
+        }
+        else
+        {
+            Send(request.Message);
         }
     }
 
@@ -82,9 +89,19 @@ internal sealed class RequestRelay(ReplicaCore core, PendingRequests pending)
         }
     }
 
+    private bool TryOfferSigned(int requester)
+    {
+        ref (long UntilMicros, int Count) offers = ref _signedOffers[requester];
+        if (core.NowMicros >= offers.UntilMicros)
+        {
+            offers = (core.NowMicros + PeriodMicros, 0);
+        }
+        return ++offers.Count <= SignedPerPeriod;
+    }
+
     private bool IsProposed(StoredRequest request)
     {
-        for (SeqNum seq = core.Marks.Low.Next; seq <= core.Marks.High; seq = seq.Next)
+        for (SeqNum seq = machine.LastExecuted.Next; seq <= core.Marks.High; seq = seq.Next)
         {
             LogEntry? entry = core.EntryInView(seq);
             for (int i = 0; i < entry?.ItemCount; i++)

@@ -1,32 +1,16 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Where a view change starts: tells <see cref="ViewTimeouts"/> what is overdue, and acts on its verdict.
+/// Where a view change starts: runs the timers of batches, requests and views, and acts on their verdict.
 /// </summary>
-internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, PendingRequests pending,
-    RequestAuthenticator authenticator, RequestRelay relay, Proposer proposer, CatchUp catchUp, ViewChangeStore store,
-    Credits credits)
+internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, RequestTimer requests, Proposer proposer,
+    CatchUp catchUp, ViewChangeStore store)
 {
-    private readonly Func<bool> _firstIsProven = () => authenticator.IsProven(pending.FirstSigned!);
-
-    /// <summary>No primary can order more until a checkpoint is stable, which waits for disks.</summary>
-    private bool IsLogFull => machine.LastCommitted >= core.Marks.High;
+    public long DeadlineMicros => Math.Min(core.Timeouts.DeadlineMicros, requests.DeadlineMicros);
 
     public void Tick()
     {
-        if (!core.Mode.IsVoting)
-        {
-            // It follows f+1 others.
-            return;
-        }
-        var progress = new ViewProgress(core.View.IsActive, core.View.IsPrimary, machine.IsWhole, BatchInFlight(),
-            IsLogFull ? 0 : pending.FirstSigned?.Arrival ?? 0, store.FurthestNearby > core.View.Current,
-            catchUp.IsBehind, PausedUntilMicros());
-        ViewChangeReason reason = core.Timeouts.Tick(progress, core.NowMicros, _firstIsProven, out bool anotherFirst);
-        if (anotherFirst)
-        {
-            relay.SendFirst();
-        }
+        ViewChangeReason reason = requests.Tick() ? ViewChangeReason.Timeout : TickTimeouts();
         if (reason != ViewChangeReason.None)
         {
             core.Agenda.PostLeave(
@@ -34,8 +18,17 @@ internal sealed class ViewTimer(ReplicaCore core, StateMachine machine, PendingR
         }
     }
 
-    private long PausedUntilMicros() => pending.FirstSigned is { } first && PacedTraffic.IsPaced(first)
-        ? credits.ExecutedMicros + FlowLimits.MaxPauseMicros(core.Settings.ViewChangeTimeoutMillis) : long.MinValue;
+    private ViewChangeReason TickTimeouts()
+    {
+        if (!core.Mode.IsVoting)
+        {
+            // It follows f+1 others.
+            return ViewChangeReason.None;
+        }
+        var progress = new ViewProgress(core.View.IsActive, core.View.IsPrimary, machine.IsWhole, BatchInFlight(),
+            store.FurthestNearby > core.View.Current, catchUp.IsBehind);
+        return core.Timeouts.Tick(progress, core.NowMicros);
+    }
 
     /// <summary>
     /// The number that must commit next; zero if there is none. A primary times its own batches too: when it has lost

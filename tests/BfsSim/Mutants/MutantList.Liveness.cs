@@ -5,8 +5,9 @@ public static partial class MutantList
 {
     private static readonly Mutant[] _liveness =
     [
-        new("head-timer", "a backup waits only so long for the request at the head of its queue", "§2.3.5, pitfall 10",
-            Engine("ViewChange/ViewTimer"), "pending.FirstSigned?.Arrival ?? 0", "0"),
+        new("head-timer", "a backup waits only so long for a signed request", "§2.3.5, pitfall 10",
+            Engine("ViewChange/RequestTimer"), "isOverdue = authenticator.IsProven(request);",
+            "authenticator.IsProven(request);"),
         new("commit-timer", "a batch in flight must commit in time", "pitfall 13", Engine("ViewChange/ViewTimer"),
             "inFlight && machine.IsWhole", "inFlight && !machine.IsWhole"),
         new("new-view-timer", "a view change that brings no new view in time is followed by the next", "§2.3.5",

@@ -52,6 +52,19 @@ public sealed class BackpressureTests
         Assert.InRange(writing.Write(seconds: 2), 90, 104);
     }
 
+    /// <summary>The signed request waits for 16 s, longer than any excuse lasts, but only for its turn.</summary>
+    [Fact]
+    public void Many_writers_that_trickle_end_no_view()
+    {
+        using var writing = new WritingCluster(slots: 32) { InFlight = 32 };
+        writing.Machines.ForEach(m => m.BeginSave(40_000_000, unsavedUnits: 100));
+        writing.Write(seconds: 2);
+        RawClient other = new RawClient(writing.Cluster, 2).Start();
+        other.Send(other.Request(0, 1, new byte[WritingCluster.Unit], signature: true));
+        Assert.InRange(writing.Write(seconds: 20), 1, 3);
+        Assert.All(writing.Cluster.Replicas, r => Assert.Equal((0, true), (r.View.Value, r.ViewActive)));
+    }
+
     /// <summary>Checkpoints wait for the save, the log fills, and nothing is ordered.</summary>
     [Fact]
     public void Before_version_8_no_credit_is_sent_and_a_long_save_stops_everybody()
@@ -164,7 +177,7 @@ public sealed class BackpressureTests
         Assert.All(writing.Cluster.Replicas.Skip(1), r => Assert.Equal(1, r.View.Value));
     }
 
-    /// <summary>Pitfall 10: pauses excuse the primary only for eight timeouts.</summary>
+    /// <summary>Pitfall 10: pauses excuse the primary only for a bounded time.</summary>
     [Fact]
     public void A_primary_that_starves_one_paced_request_is_replaced()
     {

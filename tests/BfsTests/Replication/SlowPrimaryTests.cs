@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsCore.Client;
 using BfsCore.Messages;
 using BfsCore.Replication;
 
@@ -238,6 +239,42 @@ public sealed class SlowPrimaryTests
         Assert.Equal(0, Views(watch, ref now, 60, 900, Clients));
         Assert.Equal(0, Views(watch, ref now, 60, 5_000, Clients, bytes: 60 << 10));
         Assert.Equal(1, Views(watch, ref now, 60, 11_000, Clients, bytes: 60 << 10));
+    }
+
+    [Fact]
+    public void A_primary_that_is_fast_in_every_third_window_is_replaced()
+    {
+        var watch = new PrimaryWatch(4);
+        long now = 0;
+        watch.EnterView(default, now);
+        Assert.Equal(0, Views(watch, ref now, 10, 1_000, 0));
+        int changes = 0;
+        for (int round = 0; round < 5; round++)
+        {
+            changes += Views(watch, ref now, 2, 20_000, Clients) + Views(watch, ref now, 1, 1_000, 0);
+        }
+        Assert.NotEqual(0, changes);
+    }
+
+    [Fact]
+    public void A_primary_that_orders_too_little_to_fill_a_window_is_replaced()
+    {
+        var watch = new PrimaryWatch(4);
+        long now = 0;
+        watch.EnterView(default, now);
+        Assert.Equal(0, Views(watch, ref now, 10, 1_000, 0));
+        Assert.Equal(1, Views(watch, ref now, 70, 700_000, Clients, waitedMicros: 7_000_000));
+    }
+
+    [Fact]
+    public void A_client_notices_a_primary_that_slows_down_gradually()
+    {
+        var estimate = new RoundTripEstimate();
+        for (long micros = 20_000; micros < 40_000; micros++)
+        {
+            estimate.Measured(micros);
+        }
+        Assert.True(estimate.IsSlow);
     }
 
     /// <summary>One of f+1 primaries is correct: if none is faster, nothing faster is possible.</summary>

@@ -19,11 +19,18 @@ internal sealed class WritingCluster : IDisposable
     private readonly HashSet<byte[]> _arrived = [];
     private long _smallSinceMicros;
 
-    public WritingCluster(FaultModel model = FaultModel.Byzantine, int version = 8)
+    public WritingCluster(FaultModel model = FaultModel.Byzantine, int version = 8, int slots = 8)
     {
         Cluster = new InMemoryCluster(
-            c => c with { Tolerates = model, FirstVersion = version, KeyRefreshMillis = 0, MaxBatchRequests = 1 },
-            n: model == FaultModel.Crashes ? 3 : 4, speaks: version);
+            c => c with
+            {
+                Tolerates = model,
+                FirstVersion = version,
+                KeyRefreshMillis = 0,
+                MaxBatchRequests = 1,
+                SlotsPerClient = slots,
+            },
+            n: model == FaultModel.Crashes ? 3 : 4, clients: 3, speaks: version);
         Machines = [.. Cluster.Replicas.Select(replica => new WritingMachine(Cluster, replica))];
         Cluster.Filter = Receive;
         // A replica that has just started replies to nobody.

@@ -1,0 +1,97 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Measures the primary's share of a retransmitted request's latency, for <see cref="PrimaryWatch"/> (pitfall 9). Other
+/// batches may keep the window or the log full meanwhile. That explains a wait only until one of them passes the
+/// request over: it has room, or it has a later request and none of this client. A request is known to be later if its
+/// slot was already served during the wait.
+/// </summary>
+internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Proposer proposer, Credits credits)
+{
+    // When each slot's last request was proposed, and the last batch with a request of each client.
+    private readonly long[] _proposedMicros = new long[core.Config.RequesterCount * core.Config.SlotsPerClient];
+    private readonly SeqNum[] _servedIn = new SeqNum[core.Config.RequesterCount];
+
+    // The batch that executes has a request, or a bulk request, that reached the primary after this time.
+    private long _latestMicros;
+    private long _latestBulkMicros;
+
+    /// <summary>Before this number a correct primary may have no room for another bulk request.</summary>
+    private SeqNum _bulkFrom;
+
+    public void OnRequestExecuted(LogEntry entry, int requester, in Request request)
+    {
+        ref long proposed = ref _proposedMicros[core.PlaceOf(requester, request.Slot)];
+        _latestMicros = Math.Max(_latestMicros, proposed);
+        if (request.IsBulk)
+        {
+            _latestBulkMicros = Math.Max(_latestBulkMicros, proposed);
+            _bulkFrom = entry.Seq + BatchSpacing.MaxNumbers;
+        }
+        (proposed, _servedIn[requester]) = (entry.PrePreparedMicros, entry.Seq);
+    }
+
+    public void OnBatchExecuted(LogEntry entry)
+    {
+        // A batch that was learned from others has no time of proposal.
+        if (pending.AnySigned && entry.PrePreparedMicros != 0)
+        {
+            NotePassedOver(entry);
+        }
+        _latestMicros = _latestBulkMicros = 0;
+    }
+
+    private void NotePassedOver(LogEntry entry)
+    {
+        bool hasRoom = !proposer.IsFull(entry);
+        for (StoredRequest? request = pending.FirstSigned; request is not null; request = pending.NextSigned(request))
+        {
+            if (!request.IsFromSuspect && request.Age.SinceMicros < PassesOverUntil(entry, request, hasRoom))
+            {
+                request.Age.PassedOverMicros ??= entry.PrePreparedMicros;
+            }
+        }
+    }
+
+    /// <summary>
+    /// A retransmission counts against the primary if the request spent most of its time waiting for a proposal that
+    /// the window, the log and the credits allowed.
+    /// </summary>
+    public void OnRetransmissionExecuted(LogEntry entry, StoredRequest request)
+    {
+        long waited = entry.PrePreparedMicros - ProposableMicros(entry, request);
+        if (waited > 2 * (core.NowMicros - entry.PrePreparedMicros)
+            && !(PacedTraffic.IsPaced(request) && credits.WasQuorumShort))
+        {
+            core.Timeouts.Complained(request.ClientIndex, core.NowMicros, waited);
+        }
+    }
+
+    /// <summary>The batch has passed over a request like this one that was waiting before the returned time.</summary>
+    private long PassesOverUntil(LogEntry entry, StoredRequest request, bool hasRoom)
+    {
+        bool isSpaced = request.IsBulk && entry.Seq < _bulkFrom;
+        if (hasRoom && !isSpaced)
+        {
+            return entry.PrePreparedMicros;
+        }
+        if (_servedIn[request.ClientIndex] == entry.Seq)
+        {
+            return 0;
+        }
+        return isSpaced ? _latestBulkMicros : _latestMicros;
+    }
+
+    /// <summary>When the primary could first have proposed the request.</summary>
+    private long ProposableMicros(LogEntry entry, StoredRequest request)
+    {
+        if (request.Age.PassedOverMicros is { } passedOver)
+        {
+            return passedOver;
+        }
+        long windowOpened = core.Log.Find(entry.Seq - core.Settings.WindowSize)?.ExecutedMicros ?? 0;
+        return Math.Max(request.ArrivedMicros, Math.Max(windowOpened, core.Timeouts.LogOpenedMicros));
+    }
+}

@@ -1,0 +1,261 @@
+using BfsCore;
+using BfsCore.Messages;
+using BfsCore.Replication;
+
+namespace BfsTests.Replication;
+
+/// <summary>
+/// Backups bound the age of every signed request, whatever excuses a faulty primary causes (pitfall 10), and a faulty
+/// client cannot turn that against a correct primary (pitfall 1). All times are virtual.
+/// </summary>
+public sealed class RequestAgeTests
+{
+    private const int Slots = 64, Backups = 0b1110, PrimaryOnly = 0b0001;
+    private const long Second = 1_000_000;
+
+    private static readonly byte[] s_small = [(byte)'a', 0, 0];
+    private static readonly byte[] s_large = new byte[1_000];
+    private static readonly byte[] s_paced = new byte[FlowLimits.PacedBytes];
+
+    [Fact]
+    public void A_primary_that_keeps_the_log_full_of_null_batches_is_replaced()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        SteadyClient victim = WarmedUp(cluster, s_small);
+        bool holdsCheckpoints = false;
+        cluster.Replicas.ForEach(r => r.HoldsCheckpointsBack = () => holdsCheckpoints);
+        cluster.Filter = (to, _, message) => to != 0 || !IsRequest(message);
+        int fullSteps = 0;
+        victim.Run(seconds: 20, until: () => victim.Completed > 0, each: () =>
+        {
+            // Each checkpoint takes the disks 0.4 s, and the primary fills the log again at once.
+            holdsCheckpoints = cluster.NowMicros % 400_000 != 0;
+            cluster.Replicas[0].FillLog();
+            Replica backup = cluster.Replicas[1];
+            fullSteps += backup.LastCommitted == backup.StableCheckpoint + cluster.Config.LogSize ? 1 : 0;
+        });
+        Assert.InRange(fullSteps, 400, int.MaxValue);
+        Assert.Equal(1, victim.Completed);
+        Assert.InRange(victim.LongestMicros, 0, 8 * Second);
+    }
+
+    /// <summary>The accomplice's signed requests are ahead in the queues, and paced ones keep executing.</summary>
+    [Fact]
+    public void A_primary_and_one_client_do_not_starve_the_others()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        SteadyClient victim = WarmedUp(cluster, s_small);
+        RawClient accomplice = new RawClient(cluster, 1).Start();
+        Action<byte[]> order = OrderOnlyChosen(cluster);
+        var ahead = new Queue<byte[]>();
+        for (int slot = 1; slot < Slots; slot++)
+        {
+            ahead.Enqueue(accomplice.Request(slot, 1, s_paced, signature: true));
+            accomplice.Send(ahead.Last(), Backups);
+        }
+        ulong timestamp = 0;
+        victim.Run(seconds: 20, until: () => victim.Completed > 0, each: () =>
+        {
+            if (cluster.NowMicros % 200_000 == 0)
+            {
+                byte[] filler = accomplice.Request(0, ++timestamp, s_paced);
+                accomplice.Send(filler, Backups);
+                order(filler);
+            }
+            if (cluster.NowMicros % Second == 0)
+            {
+                order(ahead.Dequeue());
+            }
+        });
+        Assert.Equal(1, victim.Completed);
+        Assert.InRange(victim.LongestMicros, 0, 8 * Second);
+    }
+
+    [Fact]
+    public void A_primary_that_pauses_though_all_have_credit_is_replaced()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        SteadyClient writer = WarmedUp(cluster, s_paced, inFlight: 4);
+        var held = new Queue<byte[]>();
+        var seen = new HashSet<Digest>();
+        Action<byte[]> order = OrderOnlyChosen(cluster, dropped: message =>
+        {
+            if (Request.TryParse(message, cluster.Config.Format, out Request request) && seen.Add(request.Digest))
+            {
+                held.Enqueue(message);
+            }
+        });
+        writer.Run(seconds: 20, until: () => HighestView(cluster) > 0, each: () =>
+        {
+            if (cluster.NowMicros % 700_000 == 0 && held.TryDequeue(out byte[]? request))
+            {
+                order(request);
+            }
+        });
+        Assert.Equal(1, HighestView(cluster));
+    }
+
+    [Fact]
+    public void A_slow_primary_is_replaced_though_it_leaves_out_each_backup_in_turn()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        SteadyClient client = WarmedUp(cluster, s_small);
+        var held = new Queue<(long DueMicros, int To, byte[] Message)>();
+        var released = new HashSet<byte[]>();
+        cluster.Filter = (to, from, message) =>
+        {
+            if (from != 0 || released.Remove(message)
+                || !PrePrepare.TryParse(message, cluster.Config.Format, out PrePrepare proposal))
+            {
+                return true;
+            }
+            if (proposal.Seq.Value % 9 != 3 * (to - 1))
+            {
+                held.Enqueue((cluster.NowMicros + 150_000, to, message));
+            }
+            return false;
+        };
+        client.Run(seconds: 30, until: () => HighestView(cluster) > 0, each: () =>
+        {
+            while (held.Count > 0 && held.Peek().DueMicros <= cluster.NowMicros)
+            {
+                (_, int to, byte[] message) = held.Dequeue();
+                released.Add(message);
+                cluster.Inject(to, 0, message);
+            }
+        });
+        Assert.All(cluster.Replicas.Skip(1), r => Assert.NotEqual(0, r.Counters.Learned));
+        Assert.Contains(cluster.Replicas, r => r.LastViewChangeReason == ViewChangeReason.SlowPrimary);
+    }
+
+    /// <summary>The longest delay of large requests exceeds the shortest timeout.</summary>
+    [Theory]
+    [InlineData(FaultModel.Byzantine, false)]
+    [InlineData(FaultModel.Byzantine, true)]
+    [InlineData(FaultModel.Crashes, false)]
+    [InlineData(FaultModel.Crashes, true)]
+    public void A_client_that_has_earned_a_delay_ends_no_view(FaultModel model, bool keepsReplacing)
+    {
+        using InMemoryCluster cluster = NewCluster(model);
+        SteadyClient correct = WarmedUp(cluster, s_large);
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        ulong timestamp = 0;
+        correct.Run(seconds: 2, each: () =>
+        {
+            timestamp++;
+            faulty.Send(faulty.Request(1 + (int)(timestamp % (Slots - 1)), timestamp, s_large), PrimaryOnly);
+            if (timestamp % 60 == 0)
+            {
+                faulty.Send(faulty.Request(0, timestamp, s_large, signature: true), keepsReplacing ? Backups : -1);
+            }
+            else if (keepsReplacing)
+            {
+                faulty.Send(faulty.Request(0, timestamp, s_large), PrimaryOnly);
+            }
+        });
+        // Some of its requests are still delayed.
+        long executed = cluster.Replicas[0].Counters.RequestsExecuted;
+        cluster.Pass(Second);
+        Assert.NotEqual(executed, cluster.Replicas[0].Counters.RequestsExecuted);
+        Assert.Equal(0, HighestView(cluster));
+    }
+
+    /// <summary>They are not marked as retransmissions, so no backup relays them on arrival.</summary>
+    [Theory]
+    [InlineData(FaultModel.Byzantine, 1_000)]
+    [InlineData(FaultModel.Byzantine, FlowLimits.PacedBytes)]
+    [InlineData(FaultModel.Crashes, FlowLimits.PacedBytes)]
+    public void Signed_requests_that_only_backups_get_end_no_view(FaultModel model, int bytes)
+    {
+        using InMemoryCluster cluster = NewCluster(model);
+        SteadyClient correct = WarmedUp(cluster, s_large);
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        long before = cluster.Replicas[0].Counters.RequestsExecuted;
+        for (int slot = 0; slot < Slots; slot++)
+        {
+            faulty.Send(faulty.Request(slot, 1, new byte[bytes], signature: true), Backups);
+        }
+        correct.Run(seconds: 8);
+        Assert.Equal(before + correct.Completed + Slots, cluster.Replicas[0].Counters.RequestsExecuted);
+        Assert.Equal(0, HighestView(cluster));
+    }
+
+    /// <summary>The primary charges each check to the backup that relayed the request.</summary>
+    [Fact]
+    public void A_client_cannot_use_up_the_signature_checks_that_its_timed_request_needs()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        for (ulong timestamp = 1; timestamp <= 300; timestamp++)
+        {
+            faulty.Send(faulty.Request(1, timestamp, s_small, wrong: PrimaryOnly, signature: false), to: 0b0010);
+        }
+        cluster.Run();
+        Assert.InRange(cluster.Replicas[0].Counters.SignaturesChecked, 1, 32);
+    }
+
+    /// <summary>Each request takes a batch of 0.2 s, so the last one waits for longer than any excuse lasts.</summary>
+    [Fact]
+    public void A_long_queue_that_is_served_in_order_ends_no_view()
+    {
+        using InMemoryCluster cluster = NewCluster(adjust: c => c with { MaxBatchRequests = 1, WindowSize = 1 });
+        var wire = new SlowWire(cluster, 200_000, (_, _, message) => message[0] == (byte)MessageTag.Prepare);
+        RawClient client = new RawClient(cluster, 1).Start();
+        long before = cluster.Replicas[1].Counters.RequestsExecuted, began = cluster.NowMicros;
+        for (int slot = 0; slot < Slots; slot++)
+        {
+            client.Send(client.Request(slot, 1, s_large, signature: true));
+        }
+        while (cluster.Replicas[1].Counters.RequestsExecuted < before + Slots && HighestView(cluster) == 0)
+        {
+            wire.PassUntil(() => false);
+        }
+        Assert.Equal(0, HighestView(cluster));
+        Assert.InRange(cluster.NowMicros - began, 12 * Second, 14 * Second);
+    }
+
+    private static InMemoryCluster NewCluster(FaultModel model = FaultModel.Byzantine,
+        Func<ClusterConfig, ClusterConfig>? adjust = null)
+    {
+        adjust ??= c => c;
+        InMemoryCluster cluster = new InMemoryCluster(
+            c => adjust(c with { Tolerates = model, FirstVersion = 8, SlotsPerClient = Slots, KeyRefreshMillis = 0 }),
+            n: model == FaultModel.Crashes ? 3 : 4, speaks: 8).Start();
+        cluster.Pass(Second);
+        return cluster;
+    }
+
+    /// <summary>A client whose operations have shown the replicas their speed.</summary>
+    private static SteadyClient WarmedUp(InMemoryCluster cluster, byte[] operation, int inFlight = 1)
+    {
+        var client = new SteadyClient(cluster, operation) { InFlight = inFlight };
+        client.Run(seconds: 2);
+        cluster.Pass(100_000);
+        return client;
+    }
+
+    /// <summary>Makes the first primary ignore all requests but those given to the returned action.</summary>
+    private static Action<byte[]> OrderOnlyChosen(InMemoryCluster cluster, Action<byte[]>? dropped = null)
+    {
+        var chosen = new HashSet<byte[]>();
+        cluster.Filter = (to, _, message) =>
+        {
+            if (to != 0 || !IsRequest(message) || chosen.Remove(message))
+            {
+                return true;
+            }
+            dropped?.Invoke(message);
+            return false;
+        };
+        return request =>
+        {
+            chosen.Add(request);
+            Assert.True(Request.TryParse(request, cluster.Config.Format, out Request parsed));
+            cluster.Inject(0, parsed.Client.Value, request);
+        };
+    }
+
+    private static bool IsRequest(byte[] message) => (MessageTag)message[0] is MessageTag.Request or MessageTag.Relay;
+
+    private static long HighestView(InMemoryCluster cluster) => cluster.Replicas.Max(r => r.View.Value);
+}
