@@ -110,8 +110,6 @@ part_one() {
   doc 'bfs recoveries'
   doc 'bfs cluster set'
   said watchdogSeconds
-  doc 'bfs replica stop N'
-  doc 'bfs replica start N --vote'
   # A lost disk.
   check 'bfs replica stop 2; rm -r ~/.bfs/replica-2'
   doc 'bfs replica start N'

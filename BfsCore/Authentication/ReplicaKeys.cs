@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.ComponentModel;
 using BfsCore.Messages;
 
@@ -167,6 +168,18 @@ public sealed class ReplicaKeys
         }
     }
 
+    /// <summary>The same, with a receipt in this replica's own entry.</summary>
+    /// <param name="covered">The MACs cover the receipt, so that a replica which forwards the message cannot alter it.
+    /// Builds before version 9 reject such MACs.</param>
+    internal void Authenticate(ReadOnlySpan<byte> header, Span<byte> authenticator, ulong receipt, bool covered)
+    {
+        Span<byte> extended = stackalloc byte[header.Length + MessageHeader.TagBytes];
+        header.CopyTo(extended);
+        BinaryPrimitives.WriteUInt64LittleEndian(extended[header.Length..], receipt);
+        Authenticate(covered ? extended : header, authenticator);
+        extended[header.Length..].CopyTo(authenticator[(_self.Value * MessageHeader.TagBytes)..]);
+    }
+
     /// <summary>Writes the single MAC of a message to one replica.</summary>
     public void AuthenticateTo(ReplicaId to, ReadOnlySpan<byte> header, Span<byte> tag)
     {
@@ -187,7 +200,21 @@ public sealed class ReplicaKeys
     /// <summary>Checks this replica's entry of an authenticator from another replica, or its signature.</summary>
     public bool VerifyReplica(ReplicaId from, ReadOnlySpan<byte> header, ReadOnlySpan<byte> authenticator) =>
         _signed ? _exchange.Verify(from.Value, header, authenticator)
-            : _fromReplica[from.Value] is { } key && key.Verify(header, OwnTag(authenticator));
+            : _fromReplica[from.Value] is { } key
+                && (CoversReceipt(key, from, header, authenticator) || key.Verify(header, OwnTag(authenticator)));
+
+    private bool CoversReceipt(MacKey key, ReplicaId from, ReadOnlySpan<byte> header, ReadOnlySpan<byte> authenticator)
+    {
+        ReadOnlySpan<byte> receipt = authenticator.Slice(from.Value * MessageHeader.TagBytes, MessageHeader.TagBytes);
+        if (!receipt.ContainsAnyExcept((byte)0))
+        {
+            return false;
+        }
+        Span<byte> extended = stackalloc byte[header.Length + receipt.Length];
+        header.CopyTo(extended);
+        receipt.CopyTo(extended[header.Length..]);
+        return key.Verify(extended, OwnTag(authenticator));
+    }
 
     /// <summary>
     /// Checks this replica's entry of a client's authenticator (condition 1 of §3.2.2), which is good in the client's

@@ -26,7 +26,8 @@ internal static class ClusterFields
     private static readonly string[] s_offline =
     [
         "inlineThresholdBytes", "maxBatchRequests", "maxBatchInlineBytes", "readOnlyOptimization", "preferredQuorums",
-        "tentativeExecution", "piggybackCommits", "durability", "datagramBytes", "multicastGroup", "encryption",
+        "tentativeExecution", "piggybackCommits", "durability", "syncVotes", "datagramBytes", "multicastGroup",
+        "encryption",
     ];
 
     private static readonly string[] s_ofAdministrators = ["administrator", "administrators", "signatures"];

@@ -154,6 +154,7 @@ public static class ClusterFile
             TentativeExecution = fields.Flag("tentativeExecution", defaults.TentativeExecution),
             PiggybackCommits = fields.Flag("piggybackCommits", defaults.PiggybackCommits),
             Durability = ReadDurability(fields, defaults.Durability),
+            SyncVotes = fields.Flag("syncVotes", defaults.SyncVotes),
             MaxClockSkewMillis = fields.Number("maxClockSkewMillis", defaults.MaxClockSkewMillis),
             ServiceStateBytes = fields.LongNumber("serviceStateBytes", defaults.ServiceStateBytes),
             OwnerUid = fields.UnsignedNumber("ownerUid", defaults.OwnerUid),
@@ -325,6 +326,11 @@ public static class ClusterFile
         json.WriteBoolean("tentativeExecution", config.TentativeExecution);
         json.WriteBoolean("piggybackCommits", config.PiggybackCommits);
         json.WriteString("durability", config.Durability == Durability.Disk ? DiskText : MemoryText);
+        if (config.SyncVotes)
+        {
+            // Earlier releases refuse a field that they do not know.
+            json.WriteBoolean("syncVotes", true);
+        }
         json.WriteNumber("viewChangeTimeoutMillis", config.ViewChangeTimeoutMillis);
         json.WriteNumber("viewRotationCheckpoints", config.ViewRotationCheckpoints);
         json.WriteNumber("scrubPagesPerSecond", config.ScrubPagesPerSecond);

@@ -174,6 +174,9 @@ public sealed partial record ClusterConfig
     /// <summary>What must survive a power failure of all replicas.</summary>
     public Durability Durability { get; init; } = Durability.Disk;
 
+    /// <summary>Whether each vote is on disk before it is sent, so that no power failure undoes an operation.</summary>
+    internal bool SyncVotes { get; init; }
+
     /// <summary>Whether commits are piggybacked on the next pre-prepare or prepare (§5.1.2).</summary>
     public bool PiggybackCommits { get; init; } = true;
 
@@ -320,6 +323,10 @@ public sealed partial record ClusterConfig
         if (Tolerates == FaultModel.Crashes && Mode != ClusterMode.Bft)
         {
             return "only a cluster with mode \"bft\" can be crash-only";
+        }
+        if (SyncVotes && Durability != Durability.Disk)
+        {
+            return "syncVotes needs durability \"disk\"";
         }
         if (Mode == ClusterMode.NoRep ? N != 1 : F < 1 || N % ReplicasPerFault != 1 || N > Limits.MaxReplicas)
         {

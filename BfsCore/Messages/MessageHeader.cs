@@ -61,6 +61,9 @@ public enum MessageTag : ushort
 
     /// <summary>How many more bytes of paced requests the sender can take.</summary>
     Credit = 28,
+
+    /// <summary>Hands a vote back to the replica that cast it and has lost it.</summary>
+    Receipt = 29,
 }
 
 /// <summary>

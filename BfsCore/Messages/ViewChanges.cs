@@ -8,7 +8,14 @@ namespace BfsCore.Messages;
 /// A sequence number with a digest: of a checkpoint (C), or of a batch with the view it was last seen in (P, Q).
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct ViewChangeEntry(SeqNum Seq, Digest Digest, View View);
+public readonly record struct ViewChangeEntry(SeqNum Seq, Digest Digest, View View)
+{
+    /// <summary>The batch had committed at the sender when it left that view. Since version 9.</summary>
+    internal bool IsCommitted { get; init; }
+
+    /// <summary>Orders entries by view; within a view, a committed batch ranks above a vote.</summary>
+    internal long Rank => (2 * View.Value) + (IsCommitted ? 1 : 0);
+}
 
 /// <summary>
 /// VIEW-CHANGE (§3.2.4): the sender leaves for <see cref="View"/>; what it knows of checkpoints (C), prepared batches
@@ -28,6 +35,9 @@ public readonly ref struct ViewChange
 {
     public const int HeaderBytes = 64;
     public const int EntryBytes = 48;
+
+    /// <summary>In the view of an entry; see <see cref="ViewChangeEntry.IsCommitted"/>.</summary>
+    private const long CommittedBit = 1L << 62;
 
     public readonly ReadOnlySpan<byte> Message;
 
@@ -49,8 +59,12 @@ public readonly ref struct ViewChange
     private ViewChangeEntry Entry(int index)
     {
         int at = HeaderBytes + (index * EntryBytes);
+        long view = I64(Message, at + 40);
         return new ViewChangeEntry(new SeqNum(I64(Message, at)), MessageHeader.Digest(Message, at + 8),
-            new View(I64(Message, at + 40)));
+            new View(view & ~CommittedBit))
+        {
+            IsCommitted = (view & CommittedBit) != 0,
+        };
     }
 
     /// <summary>What acknowledgments and the new view call this message.</summary>
@@ -182,7 +196,7 @@ public readonly ref struct ViewChange
         {
             I64(buffer, at, entry.Seq.Value);
             entry.Digest.Write(buffer[(at + 8)..]);
-            I64(buffer, at + 40, entry.View.Value);
+            I64(buffer, at + 40, entry.View.Value | (entry.IsCommitted ? CommittedBit : 0));
             at += EntryBytes;
         }
         return at;

@@ -48,6 +48,7 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
             case MessageTag.ViewChange: parts.ViewExit.OnViewChange(message); break;
             case MessageTag.ViewChangeAck: parts.ViewExit.OnAck(message); break;
             case MessageTag.NewView: parts.NewViews.OnNewView(message); break;
+            case MessageTag.Receipt: parts.LostVotes.OnReceipt(message); break;
             case MessageTag.StatusActive: parts.ActiveStatus.OnStatus(message); break;
             case MessageTag.StatusPending: parts.PendingStatus.OnStatus(message); break;
             case MessageTag.NewKey: parts.Keys.OnNewKey(message); break;
@@ -69,6 +70,7 @@ internal sealed class MessageDispatcher(ReplicaComponents parts)
             return;
         }
         parts.CatchUp.OnBatch(seq, batch);
+        parts.LostVotes.OnBatch(seq, batch);
         parts.Decided.OnBatch(seq, batch);
     }
 

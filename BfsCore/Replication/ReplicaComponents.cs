@@ -58,10 +58,13 @@ internal sealed class ReplicaComponents
 
         // Durability
         var disk = new DiskProgress(id, config, ports.Log, core.Mode);
+        var bound = new BoundPrefix(core.View, core.Marks);
         Mark = new(core, machine, disk);
-        var diskReports = new DiskReports(core, disk);
-        Durable = new(core, machine, leases, replies, disk, Mark, diskReports);
-        Sync = new(core, machine, disk, Mark, diskReports, Durable);
+        var histories = new HistoryDigests(core, pages, machine);
+        var diskReports = new DiskReports(core, histories, disk);
+        Durable = new(core, machine, leases, replies, disk, bound, Mark, diskReports);
+        var diskClaims = new DiskClaims(core, machine, histories, disk);
+        Sync = new(core, machine, disk, bound, Mark, diskReports, diskClaims, Durable);
         CreditSender = new(core, machine, traffic, Credits, new Writeback(core, machine, disk, traffic, ports.Log));
 
         // SystemOperations
@@ -98,10 +101,10 @@ internal sealed class ReplicaComponents
         // Execution
         var complaints = new Complaints(core, pending, Proposer, Credits);
         var requests = new RequestExecutor(core, machine, leases, pending, replies, Durable, system, complaints);
-        Executor = new(core, pages, machine, retained, batches, disk, Mark, reads, requests, Checkpoints, Scrubber,
-            Credits, complaints);
+        Executor = new(core, pages, machine, retained, batches, disk, bound, Mark, reads, requests, Checkpoints,
+            Scrubber, Credits, complaints);
         CatchUp = new(core, machine, oldBatches, batches, Proposer, Status, Executor,
-            Choose<IClaimRule>(new MatchingClaims(core), new ClaimsOfView(core)));
+            Choose<IClaimRule>(new MatchingClaims(core, retained), new ClaimsOfView(core)));
 
         // ViewChange
         var proofs = new ViewChangeProofs(core);
@@ -132,10 +135,11 @@ internal sealed class ReplicaComponents
 
         // Recovery
         Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
-        IRejoinRule rejoinRule = Choose<IRejoinRule>(new ByzantineRejoin(core), new CrashRejoin(core));
+        IRejoinRule rejoinRule = Choose<IRejoinRule>(new ByzantineRejoin(core, machine, Fetch), new CrashRejoin(core));
         Queries = new(core, pages, machine, sets, retained, Proposer, rejoinRule);
         var request = new OwnRecoveryRequest(core, machine, systemRequests, Router);
         Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request, rejoinRule);
+        LostVotes = new(core, sets, oldBatches, batches, Executor);
         var forced = new ForcedRejoin(core, machine, retained, CatchUp);
         Rejoin = new(core, machine, Agreement, Durable, OwnViewChange, Queries, request, Recovery, forced, rejoinRule);
 
@@ -152,7 +156,8 @@ internal sealed class ReplicaComponents
         var sender = new BatchSender(core, bulk);
         ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, ViewExit, forced,
             new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender, bulk));
-        PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, NewViews, sender);
+        PendingStatus = new(core, oldBatches, batches, sets, Checkpoints, store, OwnViewChange, ViewExit, NewViews,
+            sender);
         StatusTimer = new(core, machine, relay, Decided, Backlog, Schedule, Status, Transfers, OwnViewChange,
             pendingStatus, Bodies);
     }
@@ -201,6 +206,7 @@ internal sealed class ReplicaComponents
     public SessionKeys Keys { get; }
     public StableQueries Queries { get; }
     public ProactiveRecovery Recovery { get; }
+    public LostVotes LostVotes { get; }
     public Rejoin Rejoin { get; }
     public WalRotation Rotation { get; }
     public LogReplay Replay { get; }

@@ -52,6 +52,7 @@ internal sealed class ReplicaScheduler
     {
         _core.Clock.Advance(now);
         _parts.Keys.Start();
+        _core.ReceiptKey.Start();
         _parts.Schedule.Reset();
         _parts.Scrubber.Start();
         _core.Timeouts.Enter(_core.View.Current, now.MonotonicMicros);
@@ -76,6 +77,7 @@ internal sealed class ReplicaScheduler
                 Settle();
             }
         }
+        _core.Gate.Advance();
     }
 
     /// <summary>
@@ -96,16 +98,19 @@ internal sealed class ReplicaScheduler
             }
         }
         while (agenda.HasViewWork || _parts.Executor.TryAdvance() || FollowDisks());
+        _core.Gate.Advance();
     }
 
     /// <summary>Lets what has reached the disks take effect, and syncs what is waited for.</summary>
     /// <returns>Whether a sync has ended.</returns>
     private bool FollowDisks()
     {
+        _parts.Executor.NoteVersion();
         _parts.MemberChanges.ScheduleFetch();
         _parts.Confirmation.FollowState();
         _parts.CreditSender.Tick();
         LogSync sync = _parts.Sync;
+        sync.CheckReports();
         bool ended = false;
         for (bool began = true; began && !sync.ImageNeeded; began = sync.TryBegin())
         {

@@ -20,6 +20,9 @@ public sealed class FileStableStore : IStableStore
     private const int HeaderBytes = 16;
     private const int EntryBytes = 12;
 
+    /// <summary>The engine stores its key for receipts as two more counters.</summary>
+    private const int OwnEntries = 2;
+
     /// <summary>The copies share no disk block.</summary>
     private const int Alignment = 4096;
 
@@ -49,7 +52,7 @@ public sealed class FileStableStore : IStableStore
     internal FileStableStore(IStorageSystem system, string path, int principals)
     {
         (_system, _path) = (system, path);
-        int needed = HeaderBytes + (principals * EntryBytes) + Digest.SizeBytes;
+        int needed = HeaderBytes + ((principals + OwnEntries) * EntryBytes) + Digest.SizeBytes;
         _copy = new byte[(needed + Alignment - 1) / Alignment * Alignment];
         byte[] found = system.Exists(path) ? ReadAll() : [];
         if (found.Length > 0)

@@ -41,11 +41,9 @@ internal static class AvailabilityChecks
         else
         {
             found.Fail($"{counts}, but {status.NonVoting} of them may have forgotten votes and do not vote yet; "
-                + $"{quorum} votes are needed, and the drive waits", status.Config.Tolerates == FaultModel.Crashes
-                ? $"start all replicas: they continue once {quorum} of them run with their state. If the others are "
-                    + "lost for good, see \"Lost state\" in docs/operating.md"
-                : "if this lasts longer than a minute after a power failure: bfs replica stop N, bfs replica start N "
-                    + "--vote (docs/operating.md)");
+                + $"{quorum} votes are needed, and the drive waits",
+                $"start all replicas: they continue once {quorum} of them run with their state. If the others are "
+                + "lost for good, see \"Lost state\" in docs/operating.md");
         }
         return found.Or("");
     }

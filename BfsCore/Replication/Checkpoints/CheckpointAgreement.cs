@@ -10,6 +10,9 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
 {
     private readonly CheckpointAuditor _auditor = new(core, votes);
 
+    /// <summary>The last checkpoint that is on the disk here, and waits to be bound; zero if none does.</summary>
+    private SeqNum _withheld;
+
     /// <summary>Right after the batch has executed, perhaps tentatively (§5.1.2).</summary>
     public void Take(SeqNum seq)
     {
@@ -31,6 +34,24 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
                 Announce(seq);
             }
         }
+        AnnounceWithheld();
+    }
+
+    private void AnnounceWithheld()
+    {
+        if (_withheld.Value == 0 || _withheld > SeqNum.Min(sync.Announced, machine.LastCommitted)
+            || !pages.HasCheckpoint(_withheld))
+        {
+            return;
+        }
+        if (_withheld <= sync.Announceable)
+        {
+            Announce(_withheld);
+        }
+        else if (_withheld > core.Marks.Stable)
+        {
+            sync.Bind(_withheld);
+        }
     }
 
     /// <summary>After each input: checks the checkpoints that wait for more than votes.</summary>
@@ -42,7 +63,7 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
         }
     }
 
-    /// <summary>During a replay the vote is only counted: an earlier process has sent it.</summary>
+    /// <summary>During a replay the vote is only counted.</summary>
     public void Announce(SeqNum seq)
     {
         if (machine.Diverged)
@@ -51,11 +72,12 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
         }
         Digest digest = pages.CheckpointDigest(seq);
         votes.Add(seq, core.Id, digest, core.Marks.Low);
+        _withheld = seq > sync.Announceable && core.ReceiptEra.HasBegun ? seq : default;
         if (core.Mode.IsReplaying)
         {
             return;
         }
-        if (MayVouchFor(seq, digest))
+        if (seq <= sync.Announceable && MayVouchFor(seq, digest))
         {
             core.Outbox.Multicast(Write(seq, digest), Checkpoint.HeaderBytes);
         }
@@ -66,7 +88,7 @@ internal sealed class CheckpointAgreement(ReplicaCore core, PagedState pages, St
     public void Resend(ReplicaId to, SeqNum above)
     {
         rule.Resend(to, above);
-        SeqNum last = SeqNum.Min(SeqNum.Min(sync.Own, machine.LastCommitted),
+        SeqNum last = SeqNum.Min(SeqNum.Min(sync.Announceable, machine.LastCommitted),
             SeqNum.Max(sync.Announced, core.Marks.Stable));
         for (int i = 0; i < pages.CheckpointCount; i++)
         {

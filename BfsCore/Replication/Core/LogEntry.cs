@@ -163,6 +163,7 @@ public sealed class LogEntry
         int n = format.N;
         Prepares = new VoteSet(n, format.Signed);
         Commits = new VoteSet(n);
+        Receipts = new byte[Replication.Receipts.SizeFor(format)];
     }
 
     public SeqNum Seq { get; private set; }
@@ -193,6 +194,12 @@ public sealed class LogEntry
 
     /// <summary>In BFT-PK, the signed prepared certificate; built when the batch prepares.</summary>
     internal byte[] Certificate { get; set; } = [];
+
+    /// <summary>
+    /// The receipts of the PRE-PREPARE and the PREPAREs. This replica's own is set if the batch prepared in a version
+    /// in which all issue them.
+    /// </summary>
+    internal byte[] Receipts { get; }
 
     /// <summary>The committed certificate is complete.</summary>
     public bool Committed { get; internal set; }
@@ -236,6 +243,7 @@ public sealed class LogEntry
         View = view;
         Prepares.Clear();
         Commits.Clear();
+        Array.Clear(Receipts);
         PrePrepared = Prepared = Committed = false;
         PrePreparedMicros = ExecutedMicros = 0;
     }

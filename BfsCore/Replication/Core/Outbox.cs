@@ -8,7 +8,7 @@ namespace BfsCore.Replication;
 /// logged first, are sent by <see cref="Voter"/>.
 /// </summary>
 internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock clock, ReplicaMode mode, ReplicaKeys keys,
-    INetwork network)
+    ReceiptKey receiptKey, ReceiptEra era, SyncGate gate, INetwork network)
 {
     /// <summary>
     /// Bytes retransmitted to one replica in a burst, and then per period: 6 MB/s. A correct replica needs less; after
@@ -31,21 +31,21 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
     public void Multicast(Span<byte> message, int headerBytes)
     {
         Authenticate(message, headerBytes);
-        network.MulticastToReplicas(message);
+        gate.MulticastToReplicas(message);
     }
 
     /// <summary>To one replica, under a MAC that nobody else can check.</summary>
     public void Send(ReplicaId to, Span<byte> message, int headerBytes)
     {
         keys.AuthenticateTo(to, message[..headerBytes], message[^MessageHeader.TagBytes..]);
-        network.SendToReplica(to, message);
+        gate.SendToReplica(to, message);
     }
 
     /// <summary>To one replica, a message that is authenticated already or needs no authentication.</summary>
-    public void Forward(ReplicaId to, ReadOnlySpan<byte> message) => network.SendToReplica(to, message);
+    public void Forward(ReplicaId to, ReadOnlySpan<byte> message) => gate.SendToReplica(to, message);
 
     /// <summary>The same to all replicas.</summary>
-    public void Forward(ReadOnlySpan<byte> message) => network.MulticastToReplicas(message);
+    public void Forward(ReadOnlySpan<byte> message) => gate.MulticastToReplicas(message);
 
     /// <summary>Charges a status message to its sender; false if its retransmission budget is used up.</summary>
     public bool MayAsk(ReplicaId replica) => TrySpend(replica, 0);
@@ -56,7 +56,7 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
         if (TrySpend(to, message.Length))
         {
             Authenticate(message, headerBytes);
-            network.SendToReplica(to, message);
+            gate.SendToReplica(to, message);
         }
     }
 
@@ -65,7 +65,7 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
     {
         if (TrySpend(to, message.Length))
         {
-            network.SendToReplica(to, message);
+            gate.SendToReplica(to, message);
         }
     }
 
@@ -74,7 +74,7 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
     {
         if (TrySpend(to, 0))
         {
-            network.SendToReplica(to, WriteVote(tag, view, seq, digest));
+            gate.SendToReplica(to, WriteVote(tag, view, seq, digest));
         }
     }
 
@@ -82,7 +82,7 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
     {
         if (TrySpend(to, 0))
         {
-            network.SendToReplica(to, WritePrepare(entry));
+            gate.SendToReplica(to, WritePrepare(entry));
         }
     }
 
@@ -99,7 +99,7 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
         if (mode.IsVoting && !mode.IsProvisional
             && keys.AuthenticateToClient(client, message[..headerBytes], message[^proofBytes..]))
         {
-            network.SendToClient(config.Clients[client].Id, message);
+            gate.SendToClient(config.Clients[client].Id, message);
         }
     }
 
@@ -108,7 +108,7 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
     {
         if (keys.SealToClient(client, message[..headerBytes], message[^MessageHeader.TagBytes..]))
         {
-            network.SendToClient(config.Clients[client].Id, message);
+            gate.SendToClient(config.Clients[client].Id, message);
         }
     }
 
@@ -130,9 +130,45 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
         return vote;
     }
 
+    /// <summary>Hands a replica its own receipt for a vote.</summary>
+    /// <returns>False if the receiver's budget is used up.</returns>
+    public bool TryReturnReceipt(ReplicaId to, in ViewChangeEntry vote, ulong receipt)
+    {
+        if (!TrySpend(to, 0))
+        {
+            return false;
+        }
+        Span<byte> message =
+            Buffer.AsSpan(0, Vote.Write(Buffer, MessageTag.Receipt, _format, vote.View, vote.Seq, vote.Digest, id));
+        keys.Authenticate(message[..Vote.HeaderBytes], message[Vote.HeaderBytes..], receipt, covered: receipt != 0);
+        gate.SendToReplica(to, message);
+        return true;
+    }
+
     /// <summary>Every message to all replicas ends with its authenticator.</summary>
-    public void Authenticate(Span<byte> message, int headerBytes) =>
-        keys.Authenticate(message[..headerBytes], message[^_format.AuthenticatorBytes..]);
+    public void Authenticate(Span<byte> message, int headerBytes)
+    {
+        Span<byte> header = message[..headerBytes], authenticator = message[^_format.AuthenticatorBytes..];
+        if (ReceiptFor(message) is not 0 and var receipt)
+        {
+            keys.Authenticate(header, authenticator, receipt, covered: era.HasBegun);
+        }
+        else
+        {
+            keys.Authenticate(header, authenticator);
+        }
+    }
+
+    /// <summary>The votes that enter Q have one.</summary>
+    private ulong ReceiptFor(ReadOnlySpan<byte> message)
+    {
+        if (Vote.TryParse(message, MessageTag.Prepare, _format, out Vote vote))
+        {
+            return receiptKey.Issue(vote.View, vote.Seq, vote.Digest);
+        }
+        return PrePrepare.TryParse(message, _format, out PrePrepare proposal)
+            ? receiptKey.Issue(proposal.View, proposal.Seq, proposal.Digest) : 0;
+    }
 
     private bool TrySpend(ReplicaId to, int bytes) => _retransmissions.TrySpend(to, bytes + MessageCost, clock.Micros);
 }

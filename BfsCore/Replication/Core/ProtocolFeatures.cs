@@ -26,4 +26,7 @@ internal static class ProtocolFeatures
 
     /// <summary>Requests above <see cref="Limits.MaxOperationBytes"/>, if the service takes them.</summary>
     public const int BulkRequests = 8;
+
+    /// <summary>All votes carry receipts, which their MACs cover.</summary>
+    public const int Receipts = 9;
 }

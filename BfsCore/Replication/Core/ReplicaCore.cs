@@ -23,13 +23,16 @@ internal sealed class ReplicaCore
         PeerMonitor = new PeerMonitor(id, N, Events);
         SignatureBudget = new SignatureBudget(N, config.RequesterCount);
         Keys = new ReplicaKeys(config, id, ports.Network, ports.Exchange, ports.Entropy, ports.Store, SignatureBudget);
-        Outbox = new Outbox(id, config, Clock, Mode, Keys, ports.Network);
+        Gate = new SyncGate(config, ports.Network, ports.Log);
+        ReceiptKey = new ReceiptKey(config, ports.Store, ports.Entropy, Gate);
+        Wal = new WriteAheadLog(ports.Log, View, Marks, Mode);
+        ReceiptEra = new ReceiptEra(ReceiptKey, Wal);
+        Outbox = new Outbox(id, config, Clock, Mode, Keys, ReceiptKey, ReceiptEra, Gate, ports.Network);
         Peers = new Peers(id, config, Keys, ports.Network, Outbox);
         Observations = new Observations(id, config, Clock, Mode, Log, Peers, Events);
         Timeouts = new ViewTimeouts(id, config, Peers, new RoundTrips(id, config, ports.Network), Links);
         Inbox = new Inbox(id, Clock, Keys, Timeouts, PeerMonitor, Observations, Counters, Events);
-        Wal = new WriteAheadLog(ports.Log, View, Marks, Mode);
-        Voter = new Voter(id, config, ports, Clock, View, Mode, Wal, Outbox, DeferredReads, Peers);
+        Voter = new Voter(id, config, ports, Clock, View, Mode, Wal, Gate, Outbox, DeferredReads, Peers);
     }
 
     public ReplicaId Id { get; }
@@ -68,6 +71,9 @@ internal sealed class ReplicaCore
     public ReplicaKeys Keys { get; }
     public SignatureBudget SignatureBudget { get; }
     public Inbox Inbox { get; }
+    public SyncGate Gate { get; }
+    public ReceiptKey ReceiptKey { get; }
+    public ReceiptEra ReceiptEra { get; }
     public Outbox Outbox { get; }
     public WriteAheadLog Wal { get; }
     public Voter Voter { get; }

@@ -59,6 +59,9 @@ public sealed class ReplicaCounters
     /// <summary>Batches executed because f+1 other replicas reported them committed.</summary>
     public long Learned { get; internal set; }
 
+    /// <summary>Votes that a power failure had cut from the log, and that other replicas handed back.</summary>
+    internal long VotesRestored { get; set; }
+
     /// <summary>Batches that this replica, as primary, re-proposed within its view.</summary>
     public long ProposedAnew { get; internal set; }
     public long ViewChanges { get; internal set; }

@@ -22,7 +22,7 @@ internal enum ColdRestart
     /// <summary>It is about to leave its view. Its earlier votes alone must not bind the next one.</summary>
     LeavingView,
 
-    /// <summary>No quorum has been seen to commit a batch since.</summary>
+    /// <summary>No quorum has been seen to commit a batch since, and all that its view decided.</summary>
     AwaitingCommit,
 }
 

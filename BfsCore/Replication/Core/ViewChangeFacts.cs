@@ -52,7 +52,7 @@ public sealed record ViewChangeFacts(ReplicaId Replica, SeqNum StableCheckpoint,
     {
         for (int i = LowerBound(PrePrepared, batch.Seq); i < PrePrepared.Count && PrePrepared[i].Seq == batch.Seq; i++)
         {
-            if (PrePrepared[i].Digest == batch.Digest && PrePrepared[i].View >= batch.View)
+            if (PrePrepared[i].Digest == batch.Digest && PrePrepared[i].Rank >= batch.Rank)
             {
                 return true;
             }

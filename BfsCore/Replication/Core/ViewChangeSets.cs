@@ -16,6 +16,9 @@ public sealed class ViewChangeSets(int f)
     // In BFT-PK, the certificates of P's entries.
     private readonly SortedDictionary<long, byte[]> _certificates = [];
 
+    /// <summary>Otherwise their receipts, each with the entry that they are for.</summary>
+    private readonly SortedDictionary<long, (ViewChangeEntry For, byte[] Receipts)> _receipts = [];
+
     /// <summary>Adds a log entry of the view that is being left.</summary>
     public void Add(LogEntry entry)
     {
@@ -24,6 +27,7 @@ public sealed class ViewChangeSets(int f)
         {
             _prepared[entry.Seq.Value] = found;
             Certify(entry.Seq, entry.Certificate);
+            KeepReceipts(found, entry.Receipts);
         }
         AddPrePrepared(found);
     }
@@ -39,6 +43,19 @@ public sealed class ViewChangeSets(int f)
 
     public byte[] CertificateOf(SeqNum seq) => _certificates[seq.Value];
 
+    internal void KeepReceipts(in ViewChangeEntry prepared, ReadOnlySpan<byte> receipts) =>
+        _receipts[prepared.Seq.Value] = (prepared, receipts.ToArray());
+
+    /// <summary>Empty if the entry has none.</summary>
+    internal byte[] ReceiptsOf(in ViewChangeEntry prepared) =>
+        _receipts.TryGetValue(prepared.Seq.Value, out (ViewChangeEntry For, byte[] Receipts) kept)
+        && kept.For == prepared ? kept.Receipts : [];
+
+    /// <summary>Whether Q contains the batch, with its view or a later one.</summary>
+    internal bool SaysPrePrepared(ViewChangeEntry batch) =>
+        _prePrepared.TryGetValue(batch.Seq.Value, out List<ViewChangeEntry>? known)
+        && known.Exists(q => q.Digest == batch.Digest && q.Rank >= batch.Rank);
+
     /// <summary>Adds to Q only.</summary>
     public void AddPrePrepared(ViewChangeEntry found)
     {
@@ -51,7 +68,7 @@ public sealed class ViewChangeSets(int f)
         if (known.Count > f + 2)
         {
             // Evicts the entry with the lowest view: f+1 correct replicas know that it did not commit up to that view.
-            known.Remove(known.MinBy(q => q.View.Value));
+            known.Remove(known.MinBy(q => q.Rank));
         }
     }
 
@@ -59,9 +76,16 @@ public sealed class ViewChangeSets(int f)
     /// Demotes the batches above a number from prepared to pre-prepared. Each also removes from Q the other batches of
     /// its number up to its view.
     /// </summary>
-    public void WeakenAbove(SeqNum seq)
+    public void WeakenAbove(SeqNum seq) => Weaken(p => p.Seq > seq);
+
+    /// <summary>Demotes batches, and leaves Q as it is.</summary>
+    internal void Retract(Func<ViewChangeEntry, bool> isDemoted) =>
+        _prepared.Values.Where(isDemoted).ToList().ForEach(p => _prepared.Remove(p.Seq.Value));
+
+    /// <summary><see cref="WeakenAbove"/> for any choice of batches.</summary>
+    internal void Weaken(Func<ViewChangeEntry, bool> isDemoted)
     {
-        foreach (ViewChangeEntry p in _prepared.Values.Where(p => p.Seq > seq).ToList())
+        foreach (ViewChangeEntry p in _prepared.Values.Where(isDemoted).ToList())
         {
             _prepared.Remove(p.Seq.Value);
             _prePrepared[p.Seq.Value].RemoveAll(q => q.Digest != p.Digest && q.View <= p.View);
@@ -79,9 +103,24 @@ public sealed class ViewChangeSets(int f)
         }
     }
 
+    /// <summary>Adds a committed batch, and displaces nothing from Q: another replica's P may rest on that.</summary>
+    /// <param name="durableIn">The view in which the batch was known to be quorum-durable; null if none.</param>
+    internal void AddCommittedBeside(in ViewChangeEntry batch, View? durableIn)
+    {
+        if (!SaysPrePrepared(batch))
+        {
+            AddPrePrepared(batch);
+        }
+        if (durableIn is { } view && !(_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known)
+            && known.Digest == batch.Digest && known.View >= view))
+        {
+            _prepared[batch.Seq.Value] = batch with { View = view };
+        }
+    }
+
     /// <summary>
-    /// Adds a committed batch. P then has no other batch at its number, and has this one with a view no earlier than
-    /// that of the durability mark.
+    /// Adds a committed batch from before version 9. P then has no other batch at its number, and has this one with a
+    /// view no earlier than that of the durability mark.
     /// </summary>
     /// <param name="durableIn">The view in which the batch was known to be quorum-durable; null if none.</param>
     internal void AddCommitted(in ViewChangeEntry batch, View? durableIn)
@@ -95,7 +134,7 @@ public sealed class ViewChangeSets(int f)
         _prepared.Remove(batch.Seq.Value);
         if (durableIn is { } view)
         {
-            _prepared[batch.Seq.Value] = batch with { View = view };
+            _prepared[batch.Seq.Value] = batch with { View = view, IsCommitted = false };
         }
     }
 
@@ -122,6 +161,7 @@ public sealed class ViewChangeSets(int f)
         _prepared.Clear();
         _prePrepared.Clear();
         _certificates.Clear();
+        _receipts.Clear();
         foreach (ViewChangeEntry p in facts.Prepared)
         {
             _prepared[p.Seq.Value] = p;
@@ -142,6 +182,7 @@ public sealed class ViewChangeSets(int f)
         Discard(_prepared, stable.Value);
         Discard(_prePrepared, stable.Value);
         Discard(_certificates, stable.Value);
+        Discard(_receipts, stable.Value);
     }
 
     private static void Discard<T>(SortedDictionary<long, T> entries, long through)

@@ -12,7 +12,7 @@ internal enum VoteRecordKind : byte
     /// <summary>A batch pre-prepared here; the batch follows.</summary>
     PrePrepared = 2,
 
-    /// <summary>A batch prepared here.</summary>
+    /// <summary>A batch prepared here; its receipts may follow, or its certificate.</summary>
     Prepared = 3,
 
     /// <summary>A batch committed, as did all before it.</summary>
@@ -21,7 +21,7 @@ internal enum VoteRecordKind : byte
     /// <summary>A checkpoint is stable.</summary>
     Stable = 5,
 
-    /// <summary>This replica started a view change; its VIEW-CHANGE follows, with its P and Q.</summary>
+    /// <summary>This replica started a view change; its VIEW-CHANGE follows, then the receipts of its P.</summary>
     Left = 6,
 
     /// <summary>This replica entered the view; the NEW-VIEW and the others' VIEW-CHANGEs follow.</summary>
@@ -82,6 +82,9 @@ internal enum VoteRecordKind : byte
     /// The last view entered and the last number that it decided, in a log that begins during a view change.
     /// </summary>
     LastEntered = 22,
+
+    /// <summary>Version 9 was in force after this number.</summary>
+    ReceiptEra = 23,
 }
 
 /// <summary>
@@ -115,7 +118,7 @@ internal readonly ref struct VoteRecord
     {
         parsed = new VoteRecord(record);
         return record.Length >= HeaderBytes
-            && parsed.Kind is >= VoteRecordKind.Base and <= VoteRecordKind.LastEntered
+            && parsed.Kind is >= VoteRecordKind.Base and <= VoteRecordKind.ReceiptEra
             && parsed.Seq.Value is >= 0 and <= Limits.MaxNumber && parsed.View.Value is >= 0 and <= Limits.MaxNumber;
     }
 

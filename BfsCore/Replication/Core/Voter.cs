@@ -22,7 +22,7 @@ internal enum Ballot
 /// for them, or after a delay.
 /// </summary>
 internal sealed class Voter(ReplicaId id, ClusterConfig config, ReplicaPorts ports, ReplicaClock clock, ViewState view,
-    ReplicaMode mode, WriteAheadLog wal, Outbox outbox, DeferredReads reads, Peers peers)
+    ReplicaMode mode, WriteAheadLog wal, SyncGate gate, Outbox outbox, DeferredReads reads, Peers peers)
 {
     /// <summary>The longest that a commit waits for another message.</summary>
     public const long CommitDelayMicros = 5000;
@@ -44,6 +44,7 @@ internal sealed class Voter(ReplicaId id, ClusterConfig config, ReplicaPorts por
             return;
         }
         BfsAssert.That(view.Accepts(entry.View) && entry.PrePrepared && !mode.IsReplaying);
+        AwaitDisk();
         if (ballot == Ballot.Commit)
         {
             BfsAssert.That(entry.Prepared);
@@ -70,10 +71,12 @@ internal sealed class Voter(ReplicaId id, ClusterConfig config, ReplicaPorts por
     }
 
     /// <summary>The same for a VIEW-CHANGE. The view is also stored, so that it outlives a power failure.</summary>
-    public void CastViewChange(byte[] message)
+    /// <param name="receipts">Those of its P.</param>
+    public void CastViewChange(byte[] message, byte[] receipts)
     {
         BfsAssert.That(mode.IsVoting && !view.IsActive);
-        wal.Messages(VoteRecordKind.Left, [message]);
+        AwaitDisk();
+        wal.Messages(VoteRecordKind.Left, [message, receipts]);
         ports.Store.SaveView(view.Current);
         outbox.Multicast(message, ViewChange.HeaderBytes);
     }
@@ -100,6 +103,14 @@ internal sealed class Voter(ReplicaId id, ClusterConfig config, ReplicaPorts por
         if (clock.Micros >= DeadlineMicros)
         {
             FlushCommits();
+        }
+    }
+
+    private void AwaitDisk()
+    {
+        if (config.SyncVotes)
+        {
+            gate.Close();
         }
     }
 

@@ -24,7 +24,8 @@ internal sealed class WriteAheadLog(IVoteLog log, ViewState view, WaterMarks mar
 
     public void PrePrepared(LogEntry entry) => _writer.Batch(VoteRecordKind.PrePrepared, view.Current, entry);
 
-    public void Prepared(LogEntry entry) => Mark(VoteRecordKind.Prepared, entry.Seq, entry.Digest, entry.Certificate);
+    public void Prepared(LogEntry entry) => Mark(VoteRecordKind.Prepared, entry.Seq, entry.Digest,
+        entry.Receipts.AsSpan().ContainsAnyExcept((byte)0) ? entry.Receipts : entry.Certificate);
 
     /// <summary>A batch that this replica did not vote for in the current view.</summary>
     public void Batch(LogEntry entry) => _writer.Batch(VoteRecordKind.OldBatch, view.Current, entry);

@@ -2,8 +2,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Tracks what each replica has on disk. Batches on 2f+1 disks survive a power failure of all replicas; but afterwards
-/// a replica can rely on that only if it logged a durability mark, or if all replicas had them (docs/protocol.md, "What
-/// is on the disks"). In a crash-only cluster a quorum of disks suffices without a mark.
+/// a replica can rely on that only if it logged a durability mark, or if all replicas had them in P (docs/protocol.md,
+/// "What is on the disks"). In a crash-only cluster a quorum of disks suffices without a mark.
 /// </summary>
 internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLog log, ReplicaMode mode)
 {
@@ -146,7 +146,8 @@ internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLo
     private void UpdateDurable()
     {
         _claims[self.Value] = Vouched;
-        SeqNum all = Nth(_quorums.SufficientDisks);
+        // An ON-DISK may be for batches that were only learned: where P is unproven, even those of all need a mark.
+        SeqNum all = _quorums.NeedsMark && !config.Format.Signed ? default : Nth(_quorums.SufficientDisks);
         SeqNum durable = !_syncsToDisk ? Own : all > Marked ? all : Marked;
         durable = durable > Own ? Own : durable;
         Durable = durable > Durable ? durable : Durable;

@@ -3,7 +3,7 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>Sends ON-DISK: how far this replica's disk is, when somebody waits for that.</summary>
-internal sealed class DiskReports(ReplicaCore core, DiskProgress disk)
+internal sealed class DiskReports(ReplicaCore core, HistoryDigests histories, DiskProgress disk)
 {
     private SeqNum _reported;
 
@@ -11,8 +11,7 @@ internal sealed class DiskReports(ReplicaCore core, DiskProgress disk)
     private SeqNum _requested;
 
     /// <summary>
-    /// ON-DISK names a number and no batch, so it counts only within a view. Its receiver also counts on the view being
-    /// on this disk.
+    /// ON-DISK counts only within a view, and its receiver counts on that view being on this disk.
     /// </summary>
     private bool MayReport => core.View.IsActive && core.Mode.IsVoting && disk.HasView;
 
@@ -26,7 +25,8 @@ internal sealed class DiskReports(ReplicaCore core, DiskProgress disk)
         if (MayReport && through > _reported)
         {
             _reported = through;
-            core.Outbox.Forward(core.Outbox.WriteVote(MessageTag.OnDisk, core.View.Current, through, default));
+            core.Outbox.Forward(
+                core.Outbox.WriteVote(MessageTag.OnDisk, core.View.Current, through, histories.Through(through)));
         }
     }
 
@@ -34,7 +34,7 @@ internal sealed class DiskReports(ReplicaCore core, DiskProgress disk)
     {
         if (_reported.Value > 0 && MayReport)
         {
-            core.Outbox.ResendVote(to, MessageTag.OnDisk, core.View.Current, _reported, default);
+            core.Outbox.ResendVote(to, MessageTag.OnDisk, core.View.Current, _reported, histories.Through(_reported));
         }
     }
 

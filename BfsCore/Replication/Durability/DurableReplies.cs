@@ -3,14 +3,14 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Delays the reply to a durable request until its batch is on disk. A first reply speaks for this disk alone, and a
-/// client that has it from all replicas is done. A second one leaves when the batch is quorum-durable.
+/// Delays the reply to a durable request until its batch is on disk. A first reply says that this disk binds it,
+/// and a client that has that from all replicas is done. A second one leaves when the batch is quorum-durable.
 /// </summary>
 internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, LeaseTable leases, ReplySender replies,
-    DiskProgress disk, DurabilityMark mark, DiskReports reports)
+    DiskProgress disk, BoundPrefix bound, DurabilityMark mark, DiskReports reports)
 {
-    /// <summary>Stands for the last member change among the slots that wait.</summary>
-    private const int MemberChangePlace = -1;
+    /// <summary>Stand for the last member change and the last checkpoint among the slots that wait.</summary>
+    private const int MemberChangePlace = -1, CheckpointPlace = -2;
 
     /// <summary>Per waiting slot: the number that must be on disks, and when the first reply left, or 0.</summary>
     private readonly SortedDictionary<int, (SeqNum Seq, long RepliedMicros)> _waiting = [];
@@ -51,6 +51,8 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
     /// <summary>Makes a member change durable, for which no client retransmits.</summary>
     public void AwaitMemberChange(SeqNum seq) => Await(MemberChangePlace, seq);
 
+    public void AwaitCheckpoint(SeqNum seq) => Await(CheckpointPlace, seq);
+
     /// <summary>Sends the replies that the disks allow by now.</summary>
     public void SendReady()
     {
@@ -68,6 +70,10 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
             {
                 _waiting[place] = (seq, core.NowMicros);
                 _reportDeadlineMicros = Math.Min(_reportDeadlineMicros, core.NowMicros + DurabilityMark.LaggardMicros);
+                if (core.ReceiptKey.IsInUse && !bound.IsOfView)
+                {
+                    continue;
+                }
             }
             else
             {
@@ -142,7 +148,7 @@ internal sealed class DurableReplies(ReplicaCore core, StateMachine machine, Lea
         disk.Want(seq);
         // The sync waits for the batch to commit.
         core.Voter.FlushCommits();
-        if (place == MemberChangePlace)
+        if (place is MemberChangePlace or CheckpointPlace)
         {
             // This disk may have it already.
             SendReady();

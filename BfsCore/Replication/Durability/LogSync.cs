@@ -6,8 +6,8 @@ namespace BfsCore.Replication;
 /// Syncs the write-ahead log when a checkpoint, a durable request or another replica waits for it, and follows how far
 /// all disks are (docs/protocol.md, "What is on the disks"). Everything that waits during one sync shares the next.
 /// </summary>
-internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgress disk, DurabilityMark mark,
-    DiskReports reports, DurableReplies replies)
+internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgress disk, BoundPrefix bound,
+    DurabilityMark mark, DiskReports reports, DiskClaims claims, DurableReplies replies)
 {
     /// <summary>The last fetched checkpoint whose image may not be saved yet; zero if there is none.</summary>
     private SeqNum _fetched;
@@ -21,7 +21,23 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
     /// <summary>All that committed through this number is on this replica's disk.</summary>
     public SeqNum Own => disk.Own;
 
-    public void Start() => disk.Begin(Announced = machine.LastCommitted, mark.InCurrentView);
+    /// <summary>
+    /// The last checkpoint that may be announced. No view must begin before one that becomes stable, so f+1 correct
+    /// replicas must bind it.
+    /// </summary>
+    public SeqNum Announceable => AnnouncesOnlyBound ? SeqNum.Min(bound.Through, Own) : Own;
+
+    private bool AnnouncesOnlyBound =>
+        core.ReceiptEra.HasBegun && core.Config.Durability == Durability.Disk && !core.Mode.IsForced;
+
+    public void Start()
+    {
+        disk.Begin(Announced = machine.LastCommitted, mark.InCurrentView);
+        bound.Start(mark.Seq);
+    }
+
+    /// <summary>Has a checkpoint on this disk bound by a durability mark.</summary>
+    public void Bind(SeqNum checkpoint) => replies.AwaitCheckpoint(checkpoint);
 
     public void NoteFetched(SeqNum checkpoint) => _fetched = checkpoint;
 
@@ -40,6 +56,7 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
         {
             return false;
         }
+        bound.EndSync();
         core.Timeouts.SyncEnded(core.NowMicros);
         mark.NoteCaughtUp(core.Id);
         replies.SendReady();
@@ -52,11 +69,13 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
     {
         // A diverged replica may hold batches that the others went on without.
         SeqNum committed = machine.Diverged ? SeqNum.Min(machine.LastCommitted, disk.Own) : machine.LastCommitted;
-        if (disk.IsSyncing || !(disk.IsDue(committed) || mark.InCurrentView > disk.Marked))
+        if (disk.IsSyncing || !(disk.IsDue(committed) || mark.InCurrentView > disk.Marked
+            || (AnnouncesOnlyBound && bound.LacksStable)))
         {
             return false;
         }
         disk.Sync(committed, mark.InCurrentView);
+        bound.BeginSync(committed, mark.Seq, mark.InCurrentView);
         core.Timeouts.SyncBegan(core.NowMicros);
         return true;
     }
@@ -89,7 +108,7 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
         {
             return;
         }
-        disk.Claim(claim.Replica, claim.Seq);
+        claims.Add(claim.Replica, claim.Seq, claim.Digest);
         if (claim.Seq >= disk.Own)
         {
             mark.NoteCaughtUp(claim.Replica);
@@ -99,11 +118,26 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
         replies.SendReady();
     }
 
-    public void LeaveView() => disk.LeaveView();
+    /// <summary>Reports that were ahead of this replica count once it has caught up.</summary>
+    public void CheckReports()
+    {
+        if (claims.CheckCommitted())
+        {
+            replies.SendReady();
+        }
+    }
+
+    public void LeaveView()
+    {
+        claims.Clear();
+        disk.LeaveView();
+        bound.LeaveView();
+    }
 
     public void EnterView()
     {
         disk.EnterView();
+        bound.EnterView(machine.LastCommitted);
         reports.EnterView();
         replies.EnterView();
     }
@@ -115,6 +149,7 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
     public void ForgetAbove(SeqNum seq)
     {
         disk.RollBack(seq);
+        bound.ForgetAbove(seq);
         reports.ForgetAbove(seq);
         Announced = SeqNum.Min(Announced, seq);
         replies.ForgetAbove(seq);

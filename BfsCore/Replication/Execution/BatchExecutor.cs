@@ -9,8 +9,9 @@ namespace BfsCore.Replication;
 /// most one is tentative; deferred reads run between its commit and the next execution.
 /// </summary>
 internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMachine machine, RetainedBatches retained,
-    BatchReader batches, DiskProgress disk, DurabilityMark mark, ReadOnlyRequests reads, RequestExecutor requests,
-    CheckpointAgreement checkpoints, Scrubber scrubber, Credits credits, Complaints complaints)
+    BatchReader batches, DiskProgress disk, BoundPrefix bound, DurabilityMark mark, ReadOnlyRequests reads,
+    RequestExecutor requests, CheckpointAgreement checkpoints, Scrubber scrubber, Credits credits,
+    Complaints complaints)
 {
     /// <summary>Holds a learned or replayed batch: the message log is for what this replica voted for.</summary>
     private readonly LogEntry _learned = new(core.Format);
@@ -76,7 +77,12 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
         }
         core.Wal.Mark(VoteRecordKind.Committed, entry.Seq, entry.Digest);
         machine.Commit(entry.Seq, entry.Digest);
-        if (core.Mode.IsAfterColdRestart && entry.Committed)
+        NoteVersion();
+        if (!entry.Prepared || !core.Mode.IsVoting || !core.View.Accepts(entry.View))
+        {
+            bound.NoteLearned(entry.Seq);
+        }
+        if (core.Mode.IsAfterColdRestart && entry.Committed && entry.Seq >= core.View.DecidedThrough)
         {
             core.Mode.Enter(ColdRestart.None);
             core.Wal.Mark(VoteRecordKind.Voting, core.Marks.Stable);
@@ -87,6 +93,16 @@ internal sealed class BatchExecutor(ReplicaCore core, PagedState pages, StateMac
         if (core.Marks.IsCheckpoint(entry.Seq))
         {
             CommitCheckpoint(entry.Seq);
+        }
+    }
+
+    /// <summary>The state may have reached version 9, by a batch or by a transfer.</summary>
+    public void NoteVersion()
+    {
+        if (core.ReceiptKey.IsInUse && !core.ReceiptEra.HasBegun && machine.IsWhole && !machine.IsTentative
+            && !core.Mode.IsReplaying)
+        {
+            core.ReceiptEra.NoteVersion(machine.TryRead(static state => state.Replies.Version), machine.LastCommitted);
         }
     }
 

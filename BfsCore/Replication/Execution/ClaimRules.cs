@@ -6,11 +6,21 @@ internal interface IClaimRule
     bool TryFind(CommittedClaims claims, SeqNum seq, out Digest digest);
 }
 
-/// <summary>f+1 equal claims, of any views, include that of a correct replica.</summary>
-internal sealed class MatchingClaims(ReplicaCore core) : IClaimRule
+/// <summary>
+/// f+1 equal claims include that of a correct replica. But one that has missed a cold restart may claim a batch that
+/// was discarded, so claims from before the last entered view do not count, and only a NEW-VIEW drops a retained batch.
+/// </summary>
+internal sealed class MatchingClaims(ReplicaCore core, RetainedBatches retained) : IClaimRule
 {
-    public bool TryFind(CommittedClaims claims, SeqNum seq, out Digest digest) =>
-        claims.TryFind(seq, core.Mode.Believable, out digest);
+    public bool TryFind(CommittedClaims claims, SeqNum seq, out Digest digest)
+    {
+        if (core.Mode.Believable < core.Quorums.Weak)
+        {
+            return claims.TryFind(seq, core.Mode.Believable, out digest);
+        }
+        return claims.TryFindSince(core.View.LastEntered, seq, core.Quorums.Weak, out digest)
+            && !(retained.TryFind(seq, out Digest own) && own != digest);
+    }
 }
 
 /// <summary>

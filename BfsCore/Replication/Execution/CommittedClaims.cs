@@ -71,6 +71,22 @@ public sealed class CommittedClaims
         return count;
     }
 
+    /// <summary>The batch that so many replicas claimed after entering the given view or a later one.</summary>
+    internal bool TryFindSince(View view, SeqNum seq, int count, out Digest digest)
+    {
+        Row row = _rows[seq.Value % _rows.Length];
+        foreach ((Digest Digest, View View)? latest in row.Latest)
+        {
+            if (row.Seq == seq && latest is { } claim && CountSince(seq, claim.Digest, view) >= count)
+            {
+                digest = claim.Digest;
+                return true;
+            }
+        }
+        digest = default;
+        return false;
+    }
+
     /// <summary>The batch that any replica claimed while this was the last view that it had entered.</summary>
     internal bool TryFindIn(View view, SeqNum seq, out Digest digest)
     {

@@ -60,6 +60,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             DropSecondVote(entry.Prepares, MessageTag.Prepare, vote);
             return;
         }
+        Receipts.Collect(entry.Receipts, vote.Replica, vote.Authenticator);
         PrepareIfAuthentic(entry);
         Advance(entry);
     }
@@ -264,6 +265,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             time.Accept(prePrepare.TimeNanos, core.Clock.Now);
         }
         entry.Anew = reproposed;
+        Receipts.Collect(entry.Receipts, prePrepare.Primary, prePrepare.Authenticator);
         IncompleteBatches++;
         awaitingKeys.AddFrom(entry);
         PrepareIfAuthentic(entry);

@@ -30,7 +30,14 @@ internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICom
         if (entry.PrePrepared && !entry.Prepared && !entry.Unconfirmed
             && entry.Prepares.Count(entry.Digest) >= core.Quorums.Prepares(entry.Anew))
         {
-            entry.Certificate = core.Format.Signed ? PreparedCertificates.Make(core, entry) : entry.Certificate;
+            if (core.Format.Signed)
+            {
+                entry.Certificate = PreparedCertificates.Make(core, entry);
+            }
+            else if (core.ReceiptEra.HasBegun)
+            {
+                Receipts.Set(entry.Receipts, core.Id, ulong.MaxValue);
+            }
             entry.Prepared = true;
             machine.NotePrepared(entry.Seq);
             core.Voter.Cast(Ballot.Commit, entry);

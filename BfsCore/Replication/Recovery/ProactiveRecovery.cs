@@ -168,6 +168,7 @@ internal sealed class ProactiveRecovery(ReplicaCore core, StateMachine machine, 
     private void Complete()
     {
         core.Marks.LiftBound();
+        core.ReceiptKey.Replace();
         machine.ResetReadBound();
         core.Log.ForgetThrough(core.Marks.Stable);
         machine.DiscardCommitted(default, core.Marks.Stable);

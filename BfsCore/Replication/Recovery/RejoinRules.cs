@@ -33,12 +33,30 @@ internal interface IRejoinRule
     bool TryBeginFirstView();
 }
 
-/// <summary>The estimation of §4.3.2, and a cold restart only of 2f+1 replicas that have all lost votes.</summary>
-internal sealed class ByzantineRejoin(ReplicaCore core) : IRejoinRule
+/// <summary>
+/// The estimation of §4.3.2. A replica that has its disk restarts cold if 2f others have lost votes too, or if the
+/// others do not get on without it. It needs nobody's word for that: at worst it counts among the f, as it did before.
+/// </summary>
+internal sealed class ByzantineRejoin(ReplicaCore core, StateMachine machine, StateFetch fetch) : IRejoinRule
 {
+    /// <summary>How long replicas that remember their votes are waited for.</summary>
+    private const long GraceMicros = 4_000_000;
+
+    /// <summary>The same if a quorum says that it votes: it may be idle, and helps only every few seconds.</summary>
+    private const long GraceWithQuorumMicros = StableQueries.HelpIntervalMicros + GraceMicros;
+
+    private (SeqNum Committed, long Pages) _progress;
+
+    /// <summary>Since when enough replicas have answered, and nothing has committed or been fetched here.</summary>
+    private long _stalledMicros = long.MaxValue;
+
+    /// <summary>When 2f others with their disks last answered, and when 2f+1 last said that they vote.</summary>
+    private long _answeredMicros;
+    private long _quorumMicros;
+
     public bool ExpectsLies => true;
 
-    public long MaxRoundMicros => long.MaxValue;
+    public long MaxRoundMicros => StableQueries.MaxIntervalMicros;
 
     public bool ReportedVotesAreHistory => true;
 
@@ -46,7 +64,7 @@ internal sealed class ByzantineRejoin(ReplicaCore core) : IRejoinRule
     {
     }
 
-    public bool IsColdRestart(StableEstimate others) => others.MostMayHaveLostVotes;
+    public bool IsColdRestart(StableEstimate others) => others.MostMayHaveLostVotes || IsStalled(others);
 
     public bool TryFindCheckpoint(StableEstimate others, out SeqNum checkpoint) =>
         others.TryFind(out checkpoint) && (core.Mode.IsVoting || others.MostRemember);
@@ -61,6 +79,26 @@ internal sealed class ByzantineRejoin(ReplicaCore core) : IRejoinRule
     public bool TryAgreeOnFirstView(StableEstimate others) => true;
 
     public bool TryBeginFirstView() => true;
+
+    private bool IsStalled(StableEstimate others)
+    {
+        if (others.WithDisks < core.Quorums.RestOfQuorum)
+        {
+            return false;
+        }
+        long now = core.NowMicros;
+        (SeqNum, long) progress = (machine.LastCommitted, fetch.Pages);
+        if (progress != _progress || _stalledMicros > now || now - _answeredMicros > GraceWithQuorumMicros)
+        {
+            (_progress, _stalledMicros, _quorumMicros) = (progress, now, now);
+        }
+        _answeredMicros = now;
+        if (others.Remembering >= core.Quorums.Quorum)
+        {
+            _quorumMicros = now;
+        }
+        return now - _quorumMicros >= GraceMicros || now - _stalledMicros >= GraceWithQuorumMicros;
+    }
 }
 
 /// <summary>

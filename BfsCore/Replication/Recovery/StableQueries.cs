@@ -10,11 +10,12 @@ namespace BfsCore.Replication;
 internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMachine machine, ViewChangeSets sets,
     RetainedBatches retained, Proposer proposer, IRejoinRule rule)
 {
-    private const long MinIntervalMicros = 100_000;
-    private const long MaxIntervalMicros = 1_600_000;
+    public const long MaxIntervalMicros = 1_600_000;
 
     /// <summary>How often a non-voting replica may have the log filled with null batches.</summary>
-    private const long HelpIntervalMicros = 10_000_000;
+    public const long HelpIntervalMicros = 10_000_000;
+
+    private const long MinIntervalMicros = 100_000;
 
     private readonly long[] _helpedMicros = new long[core.N];
     private StableEstimate? _estimate;
@@ -23,7 +24,7 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
 
     public long DeadlineMicros { get; private set; } = long.MaxValue;
 
-    /// <summary>The bound is known. Queries go on, seldom: for help, and to notice a cold restart.</summary>
+    /// <summary>The bound is known. Queries go on: for help, and to notice a cold restart.</summary>
     public bool HasBound { get; private set; }
 
     public bool HasBackedOffFully => _intervalMicros == MaxIntervalMicros;
@@ -59,7 +60,7 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
 
     public void Pause() => DeadlineMicros = long.MaxValue;
 
-    public void NoteBound() => (HasBound, DeadlineMicros) = (true, After(HelpIntervalMicros));
+    public void NoteBound() => (HasBound, DeadlineMicros) = (true, After(MaxIntervalMicros));
 
     public void Stop() => (HasBound, _estimate, DeadlineMicros) = (false, null, long.MaxValue);
 
@@ -75,7 +76,7 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
         _nonce = BitConverter.ToUInt64(nonce);
         _estimate?.BeginRound();
         rule.BeginRound();
-        DeadlineMicros = After(HasBound ? HelpIntervalMicros : _intervalMicros);
+        DeadlineMicros = After(HasBound ? MaxIntervalMicros : _intervalMicros);
         _intervalMicros = Math.Min(_intervalMicros * 2, MaxIntervalMicros);
         return true;
     }
@@ -101,11 +102,6 @@ internal sealed class StableQueries(ReplicaCore core, PagedState pages, StateMac
         int size = ReplyStable.Write(core.Outbox.Buffer, query.Nonce, checkpoint, prepared, core.View.Current, core.Id,
             core.Mode.MayHaveLostVotes, core.Mode.IsBlank);
         core.Outbox.Send(query.Replica, core.Outbox.Buffer.AsSpan(0, size), ReplyStable.HeaderBytes);
-        if (query.Silent && HasBound)
-        {
-            // The others may all have lost their power since.
-            DeadlineMicros = Math.Min(DeadlineMicros, core.NowMicros + MaxIntervalMicros);
-        }
         if (query.Silent && !core.Mode.MayHaveLostVotes && machine.LastExecuted.Value > 0)
         {
             HelpToRejoin(query.Replica);

@@ -126,6 +126,9 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
             case VoteRecordKind.Stable:
                 OnStable(record);
                 break;
+            case VoteRecordKind.ReceiptEra:
+                core.ReceiptEra.Restore(record.Seq);
+                break;
             case VoteRecordKind.Durable:
                 mark.Restore(record.Seq, record.View);
                 break;

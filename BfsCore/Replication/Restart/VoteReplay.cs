@@ -16,8 +16,8 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
     /// <summary>Numbers whose re-proposal was a null batch, which has no message to carry the flag.</summary>
     private readonly SortedSet<long> _nullReproposals = [];
 
-    /// <param name="Certificate">Proves that it prepared (BFT-PK).</param>
-    private readonly record struct Voted(Digest Digest, bool Prepared, byte[] Certificate);
+    /// <param name="Proof">The receipts so far; in BFT-PK the certificate, if it prepared.</param>
+    private readonly record struct Voted(Digest Digest, bool Prepared, byte[] Proof);
 
     /// <summary>Every view but the first is entered by a record of its own.</summary>
     public void OnBase(View view)
@@ -39,13 +39,13 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
             sets.AddPrePrepared(new ViewChangeEntry(record.Seq, first.Digest, record.View));
             reproposals.Abandon(record.Seq, first.Digest);
         }
-        _votes[seq] = new Voted(record.Digest, false, []);
+        _votes[seq] = new Voted(record.Digest, false, PrimaryReceiptIn(record));
         _ = record.Digest.IsZero && IsReproposal(record) ? _nullReproposals.Add(seq) : _nullReproposals.Remove(seq);
         return record.Digest.IsZero || oldBatches.TryKeep(record.Seq, record.Digest, record.Parts);
     }
 
     public void OnPrepared(in VoteRecord record) => _votes[record.Seq.Value] = new Voted(record.Digest, true,
-        core.Format.Signed ? record.Proof(Certificate.PreparedBytes(core.Format)) : []);
+        record.Proof(core.Format.Signed ? Certificate.PreparedBytes(core.Format) : Receipts.SizeFor(core.Format)));
 
     public bool OnOldBatch(in VoteRecord record)
     {
@@ -91,6 +91,10 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         if (core.Format.Signed)
         {
             RestoreCertificates(own);
+        }
+        else if (BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> receipts))
+        {
+            RestoreReceipts(own, receipts);
         }
         ForgetVotesOfView();
         if (record.Kind == VoteRecordKind.Left)
@@ -168,7 +172,14 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         entry.Anew |= voted.Digest.IsZero && _nullReproposals.Contains(seq.Value);
         entry.PrePrepared = true;
         entry.Prepared |= voted.Prepared;
-        entry.Certificate = voted.Certificate;
+        if (core.Format.Signed)
+        {
+            entry.Certificate = voted.Proof;
+        }
+        else
+        {
+            voted.Proof.CopyTo(entry.Receipts, 0);
+        }
         commitRule.NoteAccepted(entry);
         if (!core.View.IsPrimary)
         {
@@ -193,6 +204,28 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         {
             sets.AddPrePrepared(new ViewChangeEntry(new SeqNum(seq), voted.Digest, own.View));
         }
+    }
+
+    private void RestoreReceipts(in ViewChange own, ReadOnlySpan<byte> receipts)
+    {
+        int size = Receipts.SizeFor(core.Format);
+        for (int i = 0; i < own.PreparedCount && receipts.Length == own.PreparedCount * size; i++)
+        {
+            sets.KeepReceipts(own.Prepared(i), receipts.Slice(i * size, size));
+        }
+    }
+
+    private byte[] PrimaryReceiptIn(in VoteRecord record)
+    {
+        byte[] receipts = new byte[Receipts.SizeFor(core.Format)];
+        ReadOnlySpan<byte> parts = record.Parts;
+        if (BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> message)
+            && PrePrepare.TryParse(message, core.Format, out PrePrepare prePrepare)
+            && prePrepare.View == record.View && !core.View.IsPrimary)
+        {
+            Receipts.Collect(receipts, core.View.Primary, prePrepare.Authenticator);
+        }
+        return receipts;
     }
 
     private bool IsReproposal(in VoteRecord record)

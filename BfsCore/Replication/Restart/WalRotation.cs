@@ -72,6 +72,7 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
         {
             core.Wal.Mark(VoteRecordKind.Provisional, core.Mode.Provisional);
         }
+        core.ReceiptEra.Log();
         if (mark.Seq.Value > 0)
         {
             mark.Log();
@@ -102,7 +103,8 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
         bool heldBack = ownViewChange.IsHeldBack && certificates.CanProveLowMark;
         if ((heldBack ? ownViewChange.Write() : ownViewChange.Sent) is { } message)
         {
-            core.Wal.Messages(heldBack ? VoteRecordKind.HeldBack : VoteRecordKind.Left, [message]);
+            core.Wal.Messages(heldBack ? VoteRecordKind.HeldBack : VoteRecordKind.Left,
+                [message, ownViewChange.ReceiptsFor(message)]);
             foreach (OldBatch batch in oldBatches.All)
             {
                 core.Wal.Batch(batch);

@@ -30,9 +30,8 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
         SeqNum first = SeqNum.Max(agreed, machine.LastCommitted - (2 * core.Config.LogSize)).Next;
         for (SeqNum seq = first; seq <= SeqNum.Max(last, machine.LastCommitted); seq = seq.Next)
         {
-            // Beyond the view's own batches, a learned one may have committed in this view or a later one.
-            if (machine.TryFindCommitted(seq, out Digest own) && (seq <= last ? !Decides(newView, seq, own)
-                : sets.Names(seq, own) && claims.CountSince(seq, own, core.View.Current) < core.Quorums.Weak))
+            if (machine.TryFindCommitted(seq, out Digest own)
+                && (seq <= last ? !Decides(newView, seq, own) : IsOfEarlierView(seq, own)))
             {
                 UndoAbove(agreed);
                 return;
@@ -56,6 +55,11 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
         }
         provisional.DiscardAbove(hasStart ? start : stable);
     }
+
+    /// <summary>Beyond the view's own batches, a learned one may have committed in this view or a later one.</summary>
+    private bool IsOfEarlierView(SeqNum seq, in Digest digest) =>
+        (sets.Names(seq, digest) || (seq > core.Marks.Stable && claims.CountSince(seq, digest, default) > 0))
+        && claims.CountSince(seq, digest, core.View.Current) < core.Quorums.Weak;
 
     private static bool Decides(in NewView newView, SeqNum seq, in Digest digest)
     {

@@ -103,16 +103,16 @@ public static class NewViewDecision
     public static bool TryFindVouched(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, out Digest digest)
     {
         digest = default;
-        View latest = default;
+        long latest = 0;
         bool found = false;
         foreach (ViewChangeFacts m in s)
         {
             foreach (ViewChangeEntry q in m.PrePreparedAt(seq))
             {
-                if (Count(s, o => o.SaysPrePrepared(q)) > f && (!found || q.View > latest
-                    || (q.View == latest && string.CompareOrdinal(q.Digest.ToString(), digest.ToString()) > 0)))
+                if (Count(s, o => o.SaysPrePrepared(q)) > f && (!found || q.Rank > latest
+                    || (q.Rank == latest && string.CompareOrdinal(q.Digest.ToString(), digest.ToString()) > 0)))
                 {
-                    (found, latest, digest) = (true, q.View, q.Digest);
+                    (found, latest, digest) = (true, q.Rank, q.Digest);
                 }
             }
         }
@@ -154,7 +154,7 @@ public static class NewViewDecision
     /// </summary>
     private static bool HoldsA(IReadOnlyList<ViewChangeFacts> s, int f, ViewChangeEntry p) =>
         Count(s, m => m.StableCheckpoint < p.Seq && (!m.TryGetPrepared(p.Seq, out ViewChangeEntry other)
-            || other.View < p.View || other.Digest == p.Digest)) >= Quorum(f)
+            || other.Rank < p.Rank || other.Digest == p.Digest)) >= Quorum(f)
         && Count(s, m => m.SaysPrePrepared(p)) >= Weak(f);
 
     /// <summary>B: 2f+1 messages whose h is below the number have nothing prepared there.</summary>

@@ -76,6 +76,7 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
         byte[] message = new byte[NewView.SizeFor(named.Count, batches.Count, core.Format)];
         NewView.Write(message, core.Format, core.View.Current, checkpoint, state, core.Id, named, batches,
             proofs.SignPrePrepares(checkpoint, batches));
+        SyncEntry();
         if (!commitRule.ProposalIsFinal)
         {
             core.Outbox.Multicast(message, NewView.HeaderBytes);
@@ -142,11 +143,24 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
         }
         if (IsSupported(newView, s))
         {
+            SyncEntry();
             entry.Enter(newView, s);
         }
         else
         {
             core.Agenda.PostLeave(core.View.Current.Next, ViewChangeReason.BadNewView);
+        }
+    }
+
+    /// <summary>
+    /// Nothing leaves before the entry into a view is on disk. A NEW-VIEW has no receipts, and a replica must not forget
+    /// what a view in which it has voted dropped from its P.
+    /// </summary>
+    private void SyncEntry()
+    {
+        if (core.ReceiptKey.IsInUse || core.Config.SyncVotes)
+        {
+            core.Gate.Close();
         }
     }
 

@@ -24,7 +24,7 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
         byte[] message = Write();
         BfsAssert.That(ViewChange.TryParse(message, core.Config, out ViewChange parsed));
         store.Own.Set(parsed, message);
-        core.Voter.CastViewChange(message);
+        core.Voter.CastViewChange(message, ReceiptsFor(message));
     }
 
     public void AnnounceIfHeldBack()
@@ -67,6 +67,20 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
         ViewChange.Write(message, core.Format, core.View.Current, core.Marks.Low, core.Id, checkpoints, prepared,
             prePrepared, proofs);
         return message;
+    }
+
+    /// <summary>The receipts for each entry of a message's P, one after the other, for the log.</summary>
+    public byte[] ReceiptsFor(byte[] message)
+    {
+        bool isValid = ViewChange.TryParse(message, core.Config, out ViewChange own);
+        BfsAssert.That(isValid);
+        int size = Receipts.SizeFor(core.Format);
+        byte[] all = new byte[own.PreparedCount * size];
+        for (int i = 0; i < own.PreparedCount; i++)
+        {
+            sets.ReceiptsOf(own.Prepared(i)).CopyTo(all, i * size);
+        }
+        return all;
     }
 
     /// <summary>Only those that the log on disk leads to: what a view begins with must be on disks.</summary>

@@ -52,9 +52,9 @@ internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewCh
     public void DiscardUnnamedBatches() => oldBatches.KeepOnly(sets, SeqNum.Max(machine.LastCommitted, retained.Last));
 
     /// <summary>
-    /// In a cold restart (docs/protocol.md, "After a power failure") a prepared batch binds the new view only if it is
-    /// quorum-durable: otherwise nobody else might vouch for it, and no view could begin. Committed batches are vouched
-    /// for. In BFT-PK P is proven, and stays.
+    /// In a cold restart (docs/protocol.md, "After a power failure") a prepared batch binds the new view only if its
+    /// votes can be handed back, or it is quorum-durable: otherwise nobody else might vouch for it, and no view could
+    /// begin. In BFT-PK P is proven, and stays.
     /// </summary>
     public void WeakenForColdRestart()
     {
@@ -62,22 +62,17 @@ internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewCh
         {
             return;
         }
-        sets.WeakenAbove(core.Marks.Low);
-        foreach (ViewChangeEntry batch in retained.Batches)
-        {
-            if (batch.Seq > machine.LastCommitted && batch.Seq <= core.Marks.High)
-            {
-                AddCommitted(batch.Seq, batch.Digest);
-            }
-        }
+        sets.Weaken(p => !core.ReceiptEra.Covers(p.Seq));
+        sets.Retract(p => Receipts.Of(core.Id, sets.ReceiptsOf(p)) == 0 || !batches.Has(p.Seq, p.Digest));
     }
 
-    /// <summary>A learned batch is on this disk like any other, and clients may count on that.</summary>
+    /// <summary>A learned or retained batch is on this disk like any other, and others may count on that.</summary>
     public void AddExecutedBatches()
     {
-        for (SeqNum seq = core.Marks.Low.Next; seq <= machine.LastCommitted && !core.Format.Signed; seq = seq.Next)
+        for (SeqNum seq = core.Marks.Low.Next; seq <= core.Marks.High && !core.Format.Signed; seq = seq.Next)
         {
-            if (machine.TryFindCommitted(seq, out Digest digest))
+            if (seq <= machine.LastCommitted ? machine.TryFindCommitted(seq, out Digest digest)
+                : retained.TryFind(seq, out digest))
             {
                 AddCommitted(seq, digest);
             }
@@ -90,10 +85,19 @@ internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewCh
     /// </summary>
     private void AddCommitted(SeqNum seq, in Digest digest)
     {
-        if (batches.Has(seq, digest))
+        if (!batches.Has(seq, digest))
         {
-            sets.AddCommitted(new ViewChangeEntry(seq, digest, core.View.LastEntered),
-                durableIn: seq <= mark.Seq ? mark.View : null);
+            return;
+        }
+        var batch = new ViewChangeEntry(seq, digest, core.View.LastEntered) { IsCommitted = core.ReceiptEra.HasBegun };
+        View? durableIn = seq <= mark.Seq ? mark.View : null;
+        if (core.ReceiptEra.Covers(seq))
+        {
+            sets.AddCommittedBeside(batch, durableIn);
+        }
+        else
+        {
+            sets.AddCommitted(batch, durableIn);
         }
     }
 }

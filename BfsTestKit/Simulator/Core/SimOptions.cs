@@ -129,6 +129,8 @@ internal sealed record SimOptions
     /// <summary>BFT-PK: signatures instead of MACs (§2.3).</summary>
     public bool Signed { get; init; }
 
+    public bool SyncVotes { get; init; }
+
     /// <summary>Clients cache reads under leases.</summary>
     public bool Leases { get; init; }
 
@@ -174,6 +176,7 @@ internal sealed record SimOptions
         ReadOnlyOptimization = ReadOnlyOptimization,
         PreferredQuorums = PreferredQuorums,
         PiggybackCommits = PiggybackCommits,
+        SyncVotes = SyncVotes,
         SlotsPerClient = SlotsPerClient,
         ServiceStateBytes = stateBytes,
         ViewChangeTimeoutMillis = ViewChangeTimeoutMillis,

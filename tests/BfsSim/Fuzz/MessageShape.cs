@@ -36,7 +36,8 @@ internal readonly record struct MessageShape(int View, int Seq, int Sender, int 
         MessageTag.Request => new(-1, -1, 8, 64, 52, 1, Request.HeaderBytes, -1, Proof.Client),
         MessageTag.Reply => new(8, -1, 38, 24, 36, 1, Reply.HeaderBytes, -1, Proof.Receiver),
         MessageTag.PrePrepare => new(8, 16, 66, 24, 64, 1, PrePrepare.HeaderBytes, -1, Proof.Replicas),
-        MessageTag.Prepare or MessageTag.Commit => new(8, 16, 56, -1, -1, 0, Vote.HeaderBytes, -1, Proof.Replicas),
+        MessageTag.Prepare or MessageTag.Commit or MessageTag.Receipt =>
+            new(8, 16, 56, -1, -1, 0, Vote.HeaderBytes, -1, Proof.Replicas),
         MessageTag.Checkpoint => new(-1, 8, 48, -1, -1, 0, Checkpoint.HeaderBytes, -1, Proof.Replicas),
         MessageTag.Credit => new(-1, 8, 28, 16, 24, 2, Credit.HeaderBytes, -1, Proof.Replicas),
         MessageTag.ViewChange => new(8, 16, 24, -1, 26, 3, ViewChange.HeaderBytes, 32, Proof.Replicas),

@@ -43,7 +43,6 @@ public static partial class MutantList
             Engine("Checkpoints/CheckpointRules"), "=> votes.Count(seq, own) >= core.Quorums.Quorum",
             "=> votes.Count(seq, own) >= core.Quorums.Weak") { Stops = true, Seeds = 5000 },
         new("committed-claims", "what committed is believed to f+1 others (to one)", "pitfall 13",
-            Engine("Execution/ClaimRules"), "=> claims.TryFind(seq, core.Mode.Believable,",
-            "=> claims.TryFind(seq, 1,"),
+            Engine("Execution/ClaimRules"), "seq, core.Quorums.Weak, out digest)", "seq, 1, out digest)"),
     ];
 }

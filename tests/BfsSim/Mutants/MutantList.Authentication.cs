@@ -8,8 +8,7 @@ public static partial class MutantList
     private static readonly Mutant[] _authentication =
     [
         new("replica-mac", "MACs of replicas are checked", "§3.2.1", KeysFile,
-            "_fromReplica[from.Value] is { } key && key.Verify(header, OwnTag(authenticator));",
-            "_fromReplica[from.Value] is not null;"),
+            "|| key.Verify(header, OwnTag(authenticator)));", "|| true);"),
         new("client-mac", "MACs of clients are checked", "§3.2.2", KeysFile,
             "_fromClient[clientIndex] is { } key && key.Verify(request.Header, OwnTag(request.Authenticator))",
             "_fromClient[clientIndex] is not null"),

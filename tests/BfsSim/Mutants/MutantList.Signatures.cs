@@ -18,7 +18,7 @@ public static partial class MutantList
         new("latest-certificate", "the certificate of the highest view decides", "§2.3.5",
             Engine("ViewChange/NewViewRule"), "&& p.View.Value > view)", "&& view < 0)") { Seeds = 3000 },
         new("proof-in-log", "what proves a batch that prepared survives a restart", "pitfall 33",
-            Engine("Core/WriteAheadLog"), "entry.Seq, entry.Digest, entry.Certificate);", "entry.Seq, entry.Digest);")
+            Engine("Core/WriteAheadLog"), "entry.Receipts : entry.Certificate);", "entry.Receipts : []);")
         {
             Stops = true,
         },

@@ -29,7 +29,7 @@ public static partial class MutantList
         new("log-prepared", "what prepared is written down before the commit is sent", "pitfall 33",
             Engine("Core/Voter"), "wal.Prepared(entry);", ""),
         new("log-left", "the VIEW-CHANGE is written down before it is sent", "pitfall 33", Engine("Core/Voter"),
-            "wal.Messages(VoteRecordKind.Left, [message]);", ""),
+            "wal.Messages(VoteRecordKind.Left, [message, receipts]);", ""),
         new("log-entered", "the view that was entered is written down", "pitfall 33", Engine("ViewChange/ViewEntry"),
             "rollback.UndoCommitted(newView); Log();", "rollback.UndoCommitted(newView);"),
         new("log-committed", "what committed is written down before its checkpoint is announced", "pitfall 33",

@@ -93,9 +93,8 @@ public sealed class PowerFailureTests : IDisposable
     }
 
     [Fact]
-    public void Crash_only_replicas_need_no_operator_however_many_lost_their_power()
+    public void The_drive_needs_no_operator_however_many_replicas_lost_their_power()
     {
-        Assert.SkipUnless(TestedCluster.IsCrashOnly, "Byzantine replicas may need one; see BFS_TEST_CRASH_ONLY");
         string drive = _cluster.Start("--size", "256M").Mount();
         for (int count = 1; count <= TestedCluster.N; count++)
         {
@@ -108,20 +107,14 @@ public sealed class PowerFailureTests : IDisposable
     }
 
     [Fact]
-    public void When_two_of_four_lost_their_power_an_operator_has_one_of_them_vote()
+    public void The_drive_continues_when_two_of_four_lost_their_power_and_one_returns()
     {
         string drive = _cluster.Start("--size", "256M", "--tolerate", "byzantine").Mount();
         _cluster.Work(drive, "seq 1000 > numbers; sync numbers");
         FailPower(2, 3);
         _cluster.Bfs("replica", "start", "2").Succeeded();
-        _cluster.Bfs("replica", "start", "3").Succeeded();
-        ClusterFixture.WaitFor(() => Activities().Count(a => a == DoesNotVote) == 2);
-        CommandResult status = _cluster.Bfs("status");
-        Assert.Equal(1, status.ExitCode);
-        Assert.Contains("--vote", status.Output, StringComparison.Ordinal);
-        _cluster.Bfs("replica", "stop", "2").Succeeded();
-        _cluster.Bfs("replica", "start", "2", "--vote").Succeeded();
         _cluster.Work(drive, "seq 1000 | cmp - numbers; echo more > more; sync more");
+        _cluster.Bfs("replica", "start", "3").Succeeded();
         ClusterFixture.WaitFor(() => !Activities().Contains(DoesNotVote));
     }
 }

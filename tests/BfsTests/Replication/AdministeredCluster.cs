@@ -23,12 +23,12 @@ internal sealed class AdministeredCluster : IDisposable
     /// <param name="speaks">The version that all replicas support and use; by default the latest.</param>
     /// <param name="firstVersion">Unless it is zero, no replica announces a version.</param>
     public AdministeredCluster(int period = 16, int? speaks = null, Func<int, IService>? service = null,
-        int firstVersion = 0)
+        int firstVersion = 0, Func<ClusterConfig, ClusterConfig>? adjust = null)
     {
         Cluster = new InMemoryCluster(config =>
         {
             _newcomer = config.Clients[Spare];
-            return config with
+            return (adjust?.Invoke(config) ?? config) with
             {
                 Administrator = _administrator.PublicKey,
                 FirstVersion = firstVersion,

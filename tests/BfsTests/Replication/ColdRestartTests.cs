@@ -48,8 +48,8 @@ public sealed class ColdRestartTests
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.Pass(600_000);
         MemoryVoteLog earlier = a.Cluster.Logs[0].Copy();
-        // Replica 3 learns of the batch without voting for it; the client has the replies of all four disks.
-        a.Cluster.Filter = (to, _, m) => Tag(m) != MessageTag.OnDisk && !(to == 3 && Tag(m) == MessageTag.PrePrepare);
+        // Replica 3 learns of the batch without voting for it.
+        a.Cluster.Filter = (to, _, m) => !(to == 3 && Tag(m) == MessageTag.PrePrepare);
         Assert.Equal(2, a.Add(kind: RequestKind.Durable));
         a.FailPower(All);
         a.Cluster.Logs[0] = earlier;
@@ -66,12 +66,12 @@ public sealed class ColdRestartTests
 
     /// <summary>
     /// Replica 3 remembers that a quorum has some batches on disk. One of that quorum lied, and the view after the
-    /// power failure begins without them.
+    /// power failure begins without them, since before version 9 a cold restart keeps nothing else in P.
     /// </summary>
     [Fact]
     public void A_durability_mark_ends_with_the_batches_that_it_was_for()
     {
-        using var a = new AdministeredCluster();
+        using var a = new AdministeredCluster(speaks: 8);
         Assert.Equal(1, a.Add(kind: RequestKind.Durable));
         a.Pass(600_000);
         MemoryVoteLog earlier = a.Cluster.Logs[0].Copy();

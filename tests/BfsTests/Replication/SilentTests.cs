@@ -208,11 +208,8 @@ public sealed class SilentTests
         }
     }
 
-    /// <summary>
-    /// The others cannot tell whether its claim to have lost votes too is a lie: an operator must decide.
-    /// </summary>
     [Fact]
-    public void When_two_of_four_have_forgotten_one_can_be_told_to_vote()
+    public void Two_of_four_that_have_lost_votes_resume_after_a_grace_period()
     {
         using InMemoryCluster cluster = NewCluster();
         Invoke(cluster, 20);
@@ -220,10 +217,9 @@ public sealed class SilentTests
         cluster.Restart(3, silently: true);
         long tag = cluster.Results[0].NextTag;
         _ = cluster.Invoke(Add);
-        cluster.Pass(30_000_000);
+        cluster.Pass(3_000_000);
         Assert.False(cluster.Results[0].Completed.ContainsKey(tag));
-        cluster.Restart(2, vote: true);
-        cluster.Pass(30_000_000);
+        cluster.Pass(7_000_000);
         Assert.Equal(21, BitConverter.ToInt64(cluster.Results[0].Completed[tag]));
         Assert.All(cluster.Replicas, r => Assert.False(r.IsSilent));
     }
@@ -265,7 +261,7 @@ public sealed class SilentTests
         cluster.LoseLog(3);
         cluster.Pass(9_000_000);
         Assert.Equal((24, true), (cluster.Replicas[0].LastCommitted.Value, cluster.Replicas[3].IsSilent));
-        cluster.Pass(2_000_000);
+        cluster.Pass(3_000_000);
         Assert.Equal((48, false), (cluster.Replicas[0].LastCommitted.Value, cluster.Replicas[3].IsSilent));
     }
 

@@ -1,0 +1,35 @@
+namespace BfsCore.Replication;
+
+/// <summary>
+/// From which number on all replicas follow the durability rules of version 9 (docs/protocol.md, "Receipts"). The log
+/// keeps that, because after a power failure the state may be of the version before.
+/// </summary>
+internal sealed class ReceiptEra(ReceiptKey key, WriteAheadLog wal)
+{
+    private SeqNum? _after;
+
+    public bool HasBegun => _after is not null;
+
+    /// <summary>Whether no build of an earlier version can have answered for a batch.</summary>
+    public bool Covers(SeqNum seq) => seq > _after;
+
+    /// <summary>The version in the state after a batch that has committed.</summary>
+    public void NoteVersion(long version, SeqNum committed)
+    {
+        if (!HasBegun && key.IsInUse && version >= ProtocolFeatures.Receipts)
+        {
+            _after = committed;
+            Log();
+        }
+    }
+
+    public void Restore(SeqNum after) => _after = after;
+
+    public void Log()
+    {
+        if (_after is { } after)
+        {
+            wal.Mark(VoteRecordKind.ReceiptEra, after);
+        }
+    }
+}

@@ -1,0 +1,120 @@
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Keeps outgoing messages from overtaking the log records that they rest on. After <see cref="Close"/> it queues all
+/// messages, in order, until the log is on disk. Everything that one input has logged shares one sync.
+/// </summary>
+internal sealed class SyncGate(ClusterConfig config, INetwork network, IVoteLog log)
+{
+    /// <summary>A stalled disk must not fill the memory. Further messages are lost, as in the network.</summary>
+    private const long MaxQueuedBytes = 32L << 20;
+
+    private readonly Queue<(long Closing, Action Effect, int SizeBytes)> _queued = new();
+
+    /// <summary>The syncs in flight, each with the last closing that it covers.</summary>
+    private readonly Queue<(long Closing, long Number)> _syncs = new();
+
+    private long _queuedBytes;
+
+    /// <summary>Counts of closings: all, those with a sync requested, and those whose sync has ended.</summary>
+    private long _closed;
+    private long _requested;
+    private long _opened;
+
+    public bool IsOpen => _opened == _closed;
+
+    /// <summary>Later messages wait for all that is logged until the end of the present input.</summary>
+    public void Close()
+    {
+        if (config.Durability == Durability.Disk)
+        {
+            _closed++;
+        }
+    }
+
+    /// <summary>Runs an action once the gate opens, before the messages that are sent from now on.</summary>
+    public void WhenOpen(Action action)
+    {
+        if (IsOpen)
+        {
+            action();
+        }
+        else
+        {
+            _queued.Enqueue((_closed, action, 0));
+        }
+    }
+
+    public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message)
+    {
+        if (IsOpen)
+        {
+            network.SendToReplica(to, message);
+        }
+        else
+        {
+            QueueForReplica(to, message);
+        }
+    }
+
+    public void MulticastToReplicas(ReadOnlySpan<byte> message)
+    {
+        if (IsOpen)
+        {
+            network.MulticastToReplicas(message);
+        }
+        else
+        {
+            Queue(message, copy => network.MulticastToReplicas(copy));
+        }
+    }
+
+    public void SendToClient(ClientId to, ReadOnlySpan<byte> message)
+    {
+        if (IsOpen)
+        {
+            network.SendToClient(to, message);
+        }
+        else
+        {
+            QueueForClient(to, message);
+        }
+    }
+
+    /// <summary>At the end of each input: requests a sync if one is due, and sends what no longer waits.</summary>
+    public void Advance()
+    {
+        if (_requested < _closed)
+        {
+            _requested = _closed;
+            _syncs.Enqueue((_closed, log.RequestSync()));
+        }
+        while (_syncs.Count > 0 && _syncs.Peek().Number <= log.Synced)
+        {
+            _opened = _syncs.Dequeue().Closing;
+        }
+        while (_queued.Count > 0 && _queued.Peek().Closing <= _opened)
+        {
+            (_, Action effect, int sizeBytes) = _queued.Dequeue();
+            _queuedBytes -= sizeBytes;
+            effect();
+        }
+    }
+
+    // Methods of their own, because a method allocates its closure even on the path that does not use it.
+    private void QueueForReplica(ReplicaId to, ReadOnlySpan<byte> message) =>
+        Queue(message, copy => network.SendToReplica(to, copy));
+
+    private void QueueForClient(ClientId to, ReadOnlySpan<byte> message) =>
+        Queue(message, copy => network.SendToClient(to, copy));
+
+    private void Queue(ReadOnlySpan<byte> message, Action<byte[]> send)
+    {
+        if (_queuedBytes + message.Length <= MaxQueuedBytes)
+        {
+            byte[] copy = message.ToArray();
+            _queuedBytes += copy.Length;
+            _queued.Enqueue((_closed, () => send(copy), copy.Length));
+        }
+    }
+}

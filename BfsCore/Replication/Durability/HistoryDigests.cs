@@ -1,0 +1,36 @@
+using BfsCore.State;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Names the history that an ON-DISK is about. After a power failure, a faulty primary can begin one view with
+/// different histories at different replicas, and a mark must not rest on disks that have another.
+/// </summary>
+internal sealed class HistoryDigests(ReplicaCore core, PagedState pages, StateMachine machine)
+{
+    private readonly byte[] _digests = new byte[core.Config.CheckpointPeriod * Digest.SizeBytes];
+
+    /// <summary>
+    /// The digest of the last checkpoint at or below a committed number, and of the batches since. Zero if that
+    /// checkpoint is gone: then a later one is stable, and replaces all marks below it.
+    /// </summary>
+    public Digest Through(SeqNum seq)
+    {
+        SeqNum checkpoint = core.Marks.CheckpointAfter(seq) - core.Config.CheckpointPeriod;
+        if (!core.ReceiptKey.IsInUse || checkpoint < core.Marks.Stable || !pages.HasCheckpoint(checkpoint))
+        {
+            return default;
+        }
+        pages.CheckpointDigest(checkpoint).Write(_digests);
+        int at = Digest.SizeBytes;
+        for (SeqNum next = checkpoint.Next; next <= seq; next = next.Next, at += Digest.SizeBytes)
+        {
+            if (!machine.TryFindCommitted(next, out Digest batch))
+            {
+                return default;
+            }
+            batch.Write(_digests.AsSpan(at));
+        }
+        return ContentDigest.Of(_digests.AsSpan(0, at));
+    }
+}

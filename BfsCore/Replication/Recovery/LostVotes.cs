@@ -1,0 +1,92 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>
+/// Takes back votes that a power failure has cut from the log, from the replicas that count on them (docs/protocol.md,
+/// "Receipts"). They join Q, so the next VIEW-CHANGE backs what has prepared elsewhere.
+/// </summary>
+internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatches oldBatches, BatchReader batches,
+    BatchExecutor executor)
+{
+    /// <summary>Votes whose batch is still to come, by number: a replica must be able to supply what Q names.</summary>
+    private readonly SortedDictionary<long, ViewChangeEntry> _awaited = [];
+
+    public void OnReceipt(ReadOnlySpan<byte> message)
+    {
+        if (!core.ReceiptKey.IsInUse || !Vote.TryParse(message, MessageTag.Receipt, core.Format, out Vote returned))
+        {
+            core.Inbox.Drop(DropReason.Malformed);
+            return;
+        }
+        if (!core.Inbox.Verify(returned.Replica, returned.Header, returned.Authenticator))
+        {
+            return;
+        }
+        // After --vote a single replica is believed, whatever its P rests on: the key may have gone with the disk.
+        bool isBelieved = core.Mode.Believable < core.Quorums.Weak;
+        var vote = new ViewChangeEntry(returned.Seq, returned.Digest, returned.View)
+        {
+            IsCommitted = isBelieved && core.ReceiptEra.HasBegun,
+        };
+        ulong receipt = Receipts.Of(returned.Replica, returned.Authenticator);
+        if (!IsMissing(vote) || !(isBelieved || core.ReceiptKey.HasIssued(receipt, vote)))
+        {
+            core.Inbox.Drop(DropReason.Stale, returned.Replica);
+            return;
+        }
+        if (vote.Seq > core.Marks.Low + core.Config.LogSize && !TryRestoreLowMark(vote))
+        {
+            return;
+        }
+        if (batches.Has(vote.Seq, vote.Digest))
+        {
+            Restore(vote);
+            return;
+        }
+        foreach (long seq in _awaited.Keys.TakeWhile(seq => seq <= core.Marks.Low.Value).ToList())
+        {
+            _awaited.Remove(seq);
+        }
+        _awaited[vote.Seq.Value] = vote;
+    }
+
+    public void OnBatch(SeqNum seq, ReadOnlySpan<byte> parts)
+    {
+        if (_awaited.TryGetValue(seq.Value, out ViewChangeEntry vote) && IsMissing(vote)
+            && oldBatches.TryKeep(seq, vote.Digest, parts))
+        {
+            _awaited.Remove(seq.Value);
+            Restore(vote);
+        }
+    }
+
+    /// <summary>Before version 9, a batch that has committed here has displaced all others from Q.</summary>
+    private bool IsMissing(in ViewChangeEntry vote) => !core.View.IsActive && vote.View < core.View.Current
+        && vote.Seq > core.Marks.Low && !sets.SaysPrePrepared(vote)
+        && (core.ReceiptEra.Covers(vote.Seq) || !executor.TryFindOwn(vote.Seq, out Digest own) || own == vote.Digest);
+
+    /// <summary>
+    /// The vote was inside the water marks, so the log has lost a stable checkpoint too. A view that was entered since
+    /// may have begun before that.
+    /// </summary>
+    private bool TryRestoreLowMark(in ViewChangeEntry vote)
+    {
+        if (vote.View < core.View.LastEntered)
+        {
+            return false;
+        }
+        core.Marks.RaiseFloor(core.Marks.CheckpointAfter(vote.Seq - core.Config.LogSize - 1));
+        return true;
+    }
+
+    private void Restore(in ViewChangeEntry vote)
+    {
+        if (oldBatches.Find(vote.Seq, vote.Digest) is { } batch)
+        {
+            core.Wal.Batch(batch);
+        }
+        sets.AddPrePrepared(vote);
+        core.Counters.VotesRestored++;
+    }
+}
