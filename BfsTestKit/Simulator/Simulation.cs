@@ -202,11 +202,6 @@ internal sealed class Simulation : ISimulation
         _workload.Remaining = _faultyWorkload.Remaining = 0;
         long healed = _events.NowMicros;
         RunUntil(healed + CompletionMicros, () => AllCompleted && AllConverged);
-        if (!(AllCompleted && AllConverged) && TooManyAreMissing)
-        {
-            RepairLiars();
-            RunUntil(_events.NowMicros + CompletionMicros, () => AllCompleted && AllConverged);
-        }
         CheckLiveness();
         CheckStates();
         CheckBounds();
@@ -281,22 +276,6 @@ internal sealed class Simulation : ISimulation
                 }
             }
             return true;
-        }
-    }
-
-    /// <summary>
-    /// After a total power failure the first 2f+1 replicas resume, and later ones are non-voting for a while (§4.3.2).
-    /// Until they vote, progress needs every resumed replica, including a faulty one.
-    /// </summary>
-    private bool TooManyAreMissing => Options.PowerTakesAll
-        && _replicas.Count(r => !IsCorrect(r) || r.Replica.IsSilent) > Config.F && _replicas.Any(r => !IsCorrect(r));
-
-    private void RepairLiars()
-    {
-        Tally.Add("liars repaired as another was silent");
-        foreach (ReplicaNode liar in _replicas.Where(r => !IsCorrect(r)))
-        {
-            _faults.Repair(liar);
         }
     }
 

@@ -83,6 +83,7 @@ internal sealed class RunTotals(Func<long, string?> profileOf)
             if (_pairs.Runs > 0)
             {
                 _pairs.Write(output);
+                output.WriteLine($"{_runs[Combined.Operator.NeededName]:N0} seeds needed an operator");
             }
             output.WriteLine($"{_seeds:N0} seeds in {(DateTime.UtcNow - _start).TotalSeconds:N0} s, "
                 + $"{_times[SimResult.OperationsName]:N0} operations, {_failures.Count} failed");

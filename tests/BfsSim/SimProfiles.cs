@@ -22,9 +22,12 @@ internal static class SimProfiles
         SlowLinksName = "slow-links", CrashOnlyName = "crash-only", CrashOnlyMixName = "crash-only-mix",
         CrashOnlyReadsName = "crash-only-reads", CrashOnlyMountsName = "crash-only-mounts", BulkName = "bulk";
 
+    public const string OutagesName = "outages";
+
     /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
     public static IEnumerable<string> Names =>
-        [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName, CrashOnlyMountsName, BulkName];
+        [.. All.Keys, CombinedName, SlowLinksName, MountsName, CrashOnlyName, CrashOnlyMountsName, BulkName,
+            OutagesName];
 
     /// <param name="profile">One of <see cref="Names"/>; null for the common mix.</param>
     internal static ISimulation Create(long seed, string? profile) => profile switch
@@ -34,6 +37,8 @@ internal static class SimProfiles
         CrashOnlyName => new Combined.CombinedSimulation(seed, tolerates: FaultModel.Crashes),
         BulkName => new Combined.CombinedSimulation(seed, bulk: true,
             tolerates: seed % 5 == 0 ? FaultModel.Crashes : FaultModel.Byzantine),
+        OutagesName => new Combined.CombinedSimulation(seed, extended: false, holders: false, snapshots: false,
+            bulk: false, outages: true),
         MountsName => new Mounts.MountSimulation(seed),
         CrashOnlyMountsName => new Mounts.MountSimulation(seed, FaultModel.Crashes),
         _ => Simulate(seed, profile is null ? null : All[profile]),

@@ -18,8 +18,6 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
     private const int LongestRebootMicros = 500_000;
 
     private readonly List<ReplicaNode> _copies = [];
-    private readonly List<FaultyReplica> _liars = [];
-    private readonly bool[] _isLeftAlone = new bool[options.Replicas];
     private readonly bool[] _hasStopped = new bool[options.Replicas];
     private readonly Administrator? _administrator =
         options.ReplacesMachines ? new Administrator(config, replicas, events, network) : null;
@@ -77,26 +75,6 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
                 replica.Restart();
             }
         }
-    }
-
-    /// <summary>
-    /// An operator recovers a faulty replica. The attacker continues with the stolen keys, unless keys change only by
-    /// agreement, which it could block forever.
-    /// </summary>
-    public void Repair(ReplicaNode node)
-    {
-        _isLeftAlone[node.Address] = options.KeyRefreshMillis == 0;
-        foreach (FaultyReplica liar in _liars.Where(l => l.Address == node.Address && !l.IsLost))
-        {
-            liar.Lose();
-        }
-        network.SetStrategy(node.Address, null);
-        network.SetTwins(node.Address, null);
-        foreach (ReplicaNode process in _copies.Append(node).Where(p => p.Address == node.Address && !p.Crashed))
-        {
-            process.Crash();
-        }
-        node.Restart(recover: true);
     }
 
     private void DrawFaultyReplicas()
@@ -195,17 +173,8 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
         }
     }
 
-    private FaultyReplica LiarAt(int replica)
-    {
-        _liars.Add(new FaultyReplica(replicas[replica], config, events, random.Fork(), tally, (to, message) =>
-        {
-            if (!_isLeftAlone[replica])
-            {
-                network.Carry(replica, to, message);
-            }
-        }));
-        return _liars[^1];
-    }
+    private FaultyReplica LiarAt(int replica) => new(replicas[replica], config, events, random.Fork(), tally,
+        (to, message) => network.Carry(replica, to, message));
 
     /// <summary>Up to three ways of lying together.</summary>
     private ISendStrategy DrawStrategies(FaultyReplica self)

@@ -14,7 +14,7 @@ internal sealed class CombinedSimulation : ISimulation
 {
     private const long TimeoutMicros = 60_000_000;
 
-    /// <summary>How long an operator waits where no progress is promised.</summary>
+    /// <summary>How long blank replicas get to serve an empty state, before the operator acts.</summary>
     private const long OperatorMicros = 1_500_000;
     private const long PollMicros = 50_000;
     private const long ChainStream = 1, SnapshotStream = 2, DamageStream = 3, BulkStream = 4;
@@ -39,13 +39,19 @@ internal sealed class CombinedSimulation : ISimulation
     /// <param name="holders">False leaves out the partial delegations of every third seed.</param>
     /// <param name="snapshots">False leaves out the snapshots and resizes that the seed enables.</param>
     /// <param name="bulk">Whether clients write in bulk; null: in every fourth seed without slow links.</param>
+    /// <param name="outages">Always enables power failures, after which a replica may stay off.</param>
     public CombinedSimulation(long seed, bool slowLinks = false, bool extended = true, bool holders = true,
-        bool snapshots = true, FaultModel tolerates = FaultModel.Byzantine, bool? bulk = null)
+        bool snapshots = true, FaultModel tolerates = FaultModel.Byzantine, bool? bulk = null,
+        bool outages = false)
     {
         (_seed, _random) = (seed, new SimRandom((ulong)seed));
         _hasHolders = holders && seed % 3 == 0;
         _hasBulk = bulk ?? (seed % 4 == 1 && !slowLinks);
         _enabled = FeatureSet.Draw(_random.Fork());
+        if (outages)
+        {
+            _enabled.FocusOnOutages();
+        }
         _isCrashOnly = tolerates == FaultModel.Crashes;
         if (_isCrashOnly)
         {
@@ -106,10 +112,9 @@ internal sealed class CombinedSimulation : ISimulation
         _nemesis.End();
         long healed = _world.Events.NowMicros;
         AwaitProgress();
-        // After a reboot of all, logged batches run again only once a view has begun. And a replacement that was
-        // confirmed last may have left too few replicas that vote.
-        Prober.Invoke(RequestKind.Ordered);
-        AwaitWithOperator(() => Prober.IsIdle);
+        // A replacement that was confirmed last has taken a replica that voted.
+        Probe();
+        Array.ForEach(_world.LyingClients, client => client.Crash());
         foreach (Machine machine in Present.Where(m => m.Has(Flaws.Lies | Flaws.LyingDisk)))
         {
             _fleet.Recover(machine);
@@ -169,7 +174,7 @@ internal sealed class CombinedSimulation : ISimulation
             ViewChangeTimeoutMillis = _random.Choose(100, 300),
             KeyRefreshMillis = _random.Choose(0, 1_000, 4_000),
             TellVersions = true,
-            Leases = false,
+            SyncVotes = _seed % 7 == 2,
             HealMicros = micros,
         };
     }
@@ -244,36 +249,7 @@ internal sealed class CombinedSimulation : ISimulation
             }
             return _world.Admin.IsIdle && Array.TrueForAll(_world.Clients, c => c.IsIdle || !c.IsMember);
         }
-        AwaitWithOperator(Done);
-    }
-
-    private void AwaitWithOperator(Func<bool> done)
-    {
-        if (_fleet.MayNeedOperator && !_world.Run(OperatorMicros, done) && !_fleet.CanRestartCold)
-        {
-            RebootAll();
-        }
-        // docs/models.md, "Limits of progress": a view begins once the absent replica takes part.
-        Machine[] deniers = Array.FindAll(_world.Machines, m => m.HasDenied && m.Has(Flaws.Gone));
-        if (deniers.Length > 0 && !_world.Run(TimeoutMicros, done))
-        {
-            _world.Tally.Add("returns of a replica that denied its log");
-            Array.ForEach(deniers, m => m.Flaws &= ~Flaws.Gone);
-            Array.ForEach(deniers, _fleet.Start);
-        }
-        Await(done, "operations did not complete");
-    }
-
-    /// <summary>An operator has the liars recovered and reboots all machines, so that they restart together.</summary>
-    private void RebootAll()
-    {
-        _world.Tally.Add("reboots by an operator");
-        foreach (Machine machine in Present.Where(m => m.Has(Flaws.Lies)))
-        {
-            _fleet.Recover(machine);
-        }
-        _fleet.FailPower(_world.Machines);
-        Array.ForEach(_world.Machines, _fleet.Start);
+        Await(Done, "operations did not complete");
     }
 
     /// <summary>A replica notices that it is behind, or has diverged, only while there is work.</summary>
@@ -350,11 +326,13 @@ internal sealed class CombinedSimulation : ISimulation
     }
 
     /// <summary>
-    /// Beyond the budget: nothing need complete, but blank replicas must not serve an empty state.
+    /// Beyond the budget: blank replicas must not serve an empty state, and the operator gets the drive going again.
     /// </summary>
     private void LoseMostDisks()
     {
         _keepsBudget = false;
+        _world.Promises.AllowUndoing();
+        _world.Executions.AllowUndoing();
         Machine survivor = _random.Choose([.. Present]);
         foreach (Machine machine in _world.Machines.Where(m => m != survivor))
         {
@@ -364,6 +342,10 @@ internal sealed class CombinedSimulation : ISimulation
         Prober.Invoke(RequestKind.Ordered);
         _world.Run(OperatorMicros, () => Prober.IsIdle);
         _world.Tally.Add("all disks but one lost");
+        new Operator(_world, _fleet).ContinueFromLastState();
+        // Blank replicas wait a minute for one that is down.
+        _world.Run(TimeoutMicros, () => Prober.IsIdle);
+        Await(() => Prober.IsIdle, "no operation completed after --vote");
     }
 
     private void Await(Func<bool> done, string failure) => NoProgressException.Require(_world.Run(TimeoutMicros, done),
@@ -381,6 +363,7 @@ internal sealed class CombinedSimulation : ISimulation
         {
             _world.Occurred.Add(Feature.PartialDelegation);
         }
+        tally.Add("votes restored by receipts", _world.Machines.Sum(m => m.Replica.Counters.VotesRestored));
         tally.Add("messages", _world.Network.Sent);
         tally.Add("events", _world.Events.Happened);
         tally.Add("virtual ms", _world.Events.NowMicros / 1000);
@@ -399,7 +382,7 @@ internal sealed class CombinedSimulation : ISimulation
             StableCheckpoint = _world.Executions.HighestStable,
             Tally = tally,
             Occurred = _world.Occurred,
-            HasEveryFeature = !_isCrashOnly,
+            HasEveryFeature = !_isCrashOnly && !_enabled.IsFocused,
         };
     }
 }

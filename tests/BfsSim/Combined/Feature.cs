@@ -79,6 +79,8 @@ internal sealed class FeatureSet
 
     public IEnumerable<Feature> Members => All.Where(Has);
 
+    public bool IsFocused { get; private set; }
+
     public bool HasExtended => _bits >> (int)FirstExtended != 0;
 
     public bool HasSnapshots => _bits >> (int)Feature.Snapshot != 0;
@@ -123,6 +125,15 @@ internal sealed class FeatureSet
         {
             Add(feature);
         }
+    }
+
+    /// <summary>Enables power failures, and leaves only what decides whether the replicas continue after one.</summary>
+    public void FocusOnOutages()
+    {
+        IsFocused = true;
+        Remove(Feature.LyingClient, Feature.FullDisk, Feature.AddedClient, Feature.RevokedClient, Feature.ClockJump,
+            Feature.AbsentClient);
+        Array.ForEach([Feature.PartialPowerFailure, Feature.MissingReplica, Feature.RackFailure], Add);
     }
 
     public bool Has(Feature feature) => (_bits >> (int)feature & 1) != 0;

@@ -15,20 +15,6 @@ internal sealed class Fleet(World world, SimRandom random)
     private readonly FaultyReplica?[] _liars = new FaultyReplica?[world.Machines.Length];
     private readonly SeqNum[] _savedWhenFull = new SeqNum[world.Machines.Length];
 
-    /// <summary>The last power failure spared a replica that voted (docs/models.md, "Limits of progress").</summary>
-    private bool _someKeptVotes;
-
-    /// <summary>
-    /// The protocol promises no progress without an operator: more than f replicas may be silent or refuse to vote, and
-    /// too few to restart together (docs/protocol.md, "After a power failure").
-    /// </summary>
-    public bool MayNeedOperator { get; private set; }
-
-    /// <summary>A cold restart needs no operator: 2f+1 sound replicas report that they lost their votes.</summary>
-    public bool CanRestartCold => !Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring))
-        && !(_someKeptVotes && Array.Exists(_machines, m => m.Has(Flaws.Gone)))
-        && _machines.Count(m => m.Flaws == Flaws.None && m.IsUp && m.Replica.MayHaveLostVotes) >= world.Config.Quorum;
-
     /// <summary>Whether one more flaw at this machine leaves 2f+1 that vote.</summary>
     public bool Tolerates(Machine victim) => _machines.Count(m => m != victim && m.IsImpaired) < world.Config.F;
 
@@ -53,7 +39,7 @@ internal sealed class Fleet(World world, SimRandom random)
                 Restart(machine);
                 continue;
             }
-            machine.Forgot &= machine.Replica.IsSilent;
+            machine.Forgot &= machine.Replica.MayHaveLostVotes;
             machine.RecoveryPending &= machine.Replica.Recovery.Phase != RecoveryPhase.Recovered;
             Flaws over = (machine.Node.Disk.IsBlank ? Flaws.None : Flaws.Blank)
                 | (machine.RecoveryPending ? Flaws.None : Flaws.Tainted)
@@ -93,7 +79,6 @@ internal sealed class Fleet(World world, SimRandom random)
             world.Note($"stop of {machine}");
             machine.MustReplay = machine.Flaws == Flaws.None && IsComplete(machine)
                 ? machine.Replica.LastCommitted : default;
-            machine.IsSynced = cleanly;
             (cleanly ? machine.Node.Stop : (Action)machine.Node.Crash)();
         }
     }
@@ -104,12 +89,16 @@ internal sealed class Fleet(World world, SimRandom random)
         {
             return;
         }
-        machine.IsSynced = false;
-        machine.HasDenied |= machine.Has(Flaws.LyingDisk) && machine.Forgot && _someKeptVotes;
         machine.Node.Restart(machine.RecoveryPending);
         world.Note($"start of {machine}");
         SimulationException.Require(!machine.IsUp || machine.Replica.LastCommitted >= machine.MustReplay,
             $"{machine} had committed {machine.MustReplay} before its process ended");
+    }
+
+    public void RestartToVote(Machine machine)
+    {
+        Stop(machine, cleanly: true);
+        machine.Node.Restart(machine.RecoveryPending, votesAnyway: true);
     }
 
     /// <returns>Whether more than f replicas may have forgotten their votes.</returns>
@@ -132,12 +121,11 @@ internal sealed class Fleet(World world, SimRandom random)
         {
             return false;
         }
-        world.Promises.AllowUndoing();
-        world.Executions.AllowUndoing();
-        Machine[] spared = [.. _machines.Where(m => !m.Has(Flaws.Gone) && (!victims.Contains(m) || m.IsSynced))];
-        MayNeedOperator = world.Config.Tolerates == FaultModel.Byzantine
-            && (spared.Length > 0 || Array.Exists(_machines, m => m.Has(Flaws.Lies | Flaws.Retiring)));
-        _someKeptVotes = Array.Exists(spared, m => !m.Replica.IsSilent);
+        if (!world.SyncsEveryVote)
+        {
+            world.Promises.AllowUndoing();
+            world.Executions.AllowUndoing();
+        }
         return true;
     }
 

@@ -117,6 +117,10 @@ internal sealed class LedgerClient : SimNode, IClientHandler
         _world.Note($"{call} is invoked: {kind}");
         _outstanding.Add(call.Number, (call, completed));
         Tick(Now);
+        if (_world.Options.Leases)
+        {
+            _client.Lease.Use(Now.MonotonicMicros);
+        }
         _client.TryInvoke(LedgerService.Wrap(operation, call.Number), kind, call.Number);
         WakeUpSoon();
         return true;

@@ -38,14 +38,8 @@ internal sealed class Machine(ReplicaNode node)
     public bool IsUp => !Node.Crashed;
     public Flaws Flaws { get; set; }
 
-    /// <summary>It lost power, and has not voted since.</summary>
+    /// <summary>It lost power, and the votes that it may have lost still matter.</summary>
     public bool Forgot { get; set; }
-
-    /// <summary>It restarted without what its disk had confirmed, while a replica with power relied on that.</summary>
-    public bool HasDenied { get; set; }
-
-    /// <summary>It is down after a clean stop, so a power failure makes it forget nothing.</summary>
-    public bool IsSynced { get; set; }
 
     /// <summary>Its monitor starts it for a recovery until one has ended.</summary>
     public bool RecoveryPending { get; set; }

@@ -61,8 +61,8 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
     }
 
     /// <summary>
-    /// Ends the faults: the network heals, clocks agree, disks have space, and machines run. Liars keep lying, and a
-    /// lost machine stays lost.
+    /// Ends the faults: the network heals, clocks agree, disks have space, and machines run. Replicas and clients
+    /// keep lying, and a lost machine stays lost.
     /// </summary>
     public void End()
     {
@@ -75,10 +75,6 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
             CorrectClock(machine);
             FreeDisk(machine);
             fleet.Start(machine);
-        }
-        foreach (ClientNode client in world.LyingClients)
-        {
-            client.Crash();
         }
     }
 
@@ -494,7 +490,8 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
     {
         var self = new FaultyClient(client, world.Config, world.Events, random.Fork(), world.Tally,
             (to, message) => world.Network.Carry(client.Address, to, message));
-        ISendStrategy strategy = random.Choose([.. StrategyLibrary.ForClients])(self);
+        ISendStrategy strategy = world.Options.Leases && random.PerMille(200) ? new LeaseHoarder(self)
+            : random.Choose([.. StrategyLibrary.ForClients])(self);
         world.Note($"{client.Client.Id} lies: {strategy.GetType().Name}");
         world.Network.SetStrategy(client.Address, world.WithBulkLies(self, strategy));
         client.Start();

@@ -102,6 +102,10 @@ internal sealed class World : IDisposable
     /// <summary>Whether replicas and new members have <see cref="NumberedKey"/>s, which can sign changes.</summary>
     public bool HasRealKeys { get; }
 
+    /// <summary>No power failure may undo anything. Before version 9, a cold restart does so all the same.</summary>
+    public bool SyncsEveryVote => Options.SyncVotes && Promises.Durable.Version >= ProtocolFeatures.Receipts
+        && !Occurred.Has(Feature.VersionSwitch);
+
     /// <summary>The founding members.</summary>
     public ClusterConfig Config { get; }
     public EventQueue Events { get; } = new();

@@ -23,6 +23,7 @@ public static partial class MutantList
         .. SnapshotMutants.All.Select(m => m with { Profile = SimProfiles.CombinedName }),
         .. BulkMutants.All.Select(m => m with { Profile = SimProfiles.BulkName }),
         .. CrashOnlyMutants.All.Select(m => m with { Profile = SimProfiles.CrashOnlyName }),
+        .. OutageMutants.All.Select(m => m with { Profile = SimProfiles.OutagesName, Stops = true }),
         .. HostMutants.All.Select(m => m with { Profile = SoakHunt.Profile, Seeds = 5 }),
         .. _restarts.Select(m => m with { Profile = SimProfiles.RestartsName }),
         .. _mounts.Select(m => m with { Profile = SimProfiles.MountsName, Stops = true }),

@@ -8,9 +8,6 @@ namespace BfsSoak.Faults;
 /// <param name="snapshots">Null if no fault of the run uses them.</param>
 internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapshots? snapshots)
 {
-    /// <summary>The manual has the operator use --vote after this time.</summary>
-    private const int VoteAfterSeconds = 60;
-
     private const int CalmMillis = 500;
 
     private readonly Injector _injector = new(run, cluster, clients, snapshots);
@@ -125,38 +122,11 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
     private void Settle(Episode episode)
     {
         double repaired = run.History.Seconds;
-        int[] unpowered = episode.Injections.FirstOrDefault(i => i.Fault == Fault.Power)?.Targets ?? [];
-        // A replica that is still blank cannot take part in a cold restart, nor one that had saved all its votes.
-        IEnumerable<int> apart = episode.Injections
-            .Where(i => i.Fault.ErasesVotes() || i.Fault is Fault.Stop or Fault.Second or Fault.Rescue)
-            .SelectMany(i => i.Targets);
-        if (!cluster.Shape.IsCrashOnly && episode.Forgetful.Length > cluster.Shape.F
-            && unpowered.Except(apart).Count() < cluster.Shape.Quorum)
-        {
-            VoteIfStuck(unpowered, repaired);
-        }
         run.Await("all replicas to catch up", cluster.CaughtUp());
         clients.Remount();
         clients.AwaitProgress("after the repair");
         cluster.Inspect();
         run.History.Add("soak", Step.Calm);
         run.Say($"  healthy {run.History.Seconds - repaired:F1} s after the repair");
-    }
-
-    /// <summary>The manual's remedy for a power failure of more than f replicas, but not of a quorum.</summary>
-    private void VoteIfStuck(int[] unpowered, double repaired)
-    {
-        bool Works() => clients.Working.SelectMany(m => m.Writers).Any(w => run.Observer.HasSyncedSince(w, repaired));
-        run.Await("the drive", () =>
-            Works() || run.History.Seconds > repaired + VoteAfterSeconds ? null : $"{cluster.Status}");
-        if (!Works())
-        {
-            run.Say($"  the drive still hangs after {VoteAfterSeconds} s: restarting with --vote");
-            Run.InParallel(unpowered.Select(id => cluster.Replicas[id]), replica =>
-            {
-                replica.Stop();
-                replica.Start("--vote");
-            });
-        }
     }
 }

@@ -1,0 +1,26 @@
+namespace BfsSim.Mutants;
+
+/// <summary>What lets 2f+1 correct replicas continue after any power failure. Without it, the drive stops.</summary>
+internal static class OutageMutants
+{
+    private const string Restart = "protocol.md, After a power failure", Receipts = "protocol.md, Receipts";
+
+    public static Mutant[] All { get; } =
+    [
+        new("stall-restart", "a replica that lost votes restarts cold if the others do not get on without it", Restart,
+            Engine("Recovery/RejoinRules"), "others.MostMayHaveLostVotes || IsStalled(others);",
+            "others.MostMayHaveLostVotes || (IsStalled(others) && core.N == 0);"),
+        new("receipts", "a lost vote is handed back to its replica", Receipts, Engine("Recovery/LostVotes"),
+            "sets.AddPrePrepared(vote);", ""),
+        new("receipts-logged", "the receipts of a prepared batch survive a restart", Receipts,
+            Engine("Restart/VoteReplay"), "voted.Proof.CopyTo(entry.Receipts, 0);", ""),
+        new("restart-keeps-p", "a cold restart keeps P, so that no view begins before a stable checkpoint", Receipts,
+            Engine("ViewChange/VoteHistory"), "sets.Weaken(p => !core.ReceiptEra.Covers(p.Seq));",
+            "sets.WeakenAbove(core.Marks.Low);"),
+        new("vote-believes", "after --vote, blank replicas back the P of the survivor", Restart,
+            Engine("Recovery/LostVotes"), "!(isBelieved || core.ReceiptKey.HasIssued(receipt, vote))",
+            "!core.ReceiptKey.HasIssued(receipt, vote)"),
+    ];
+
+    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+}
