@@ -125,7 +125,10 @@ public sealed class ViewChangeSets(int f)
     /// <param name="durableIn">The view in which the batch was known to be quorum-durable; null if none.</param>
     internal void AddCommitted(in ViewChangeEntry batch, View? durableIn)
     {
-        AddCommitted(batch, binds: false);
+        // A receipt may have restored the same batch with a later view.
+        Digest digest = batch.Digest;
+        _prePrepared[batch.Seq.Value] = [_prePrepared.GetValueOrDefault(batch.Seq.Value, [])
+            .Where(q => q.Digest == digest).Append(batch).MaxBy(q => q.Rank)];
         if (_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known) && known.Digest == batch.Digest
             && !(known.View < durableIn))
         {

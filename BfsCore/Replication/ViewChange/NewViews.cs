@@ -153,8 +153,8 @@ internal sealed class NewViews(ReplicaCore core, OldBatches oldBatches, DecidedB
     }
 
     /// <summary>
-    /// Nothing leaves before the entry into a view is on disk. A NEW-VIEW has no receipts, and a replica must not forget
-    /// what a view in which it has voted dropped from its P.
+    /// Nothing leaves before the entry into a view is on disk. A NEW-VIEW has no receipts, and a replica must not
+    /// forget what a view in which it has voted dropped from its P.
     /// </summary>
     private void SyncEntry()
     {
