@@ -72,6 +72,7 @@ public sealed class PrimaryWatch(int n)
     private long _roundTripMicros;
     private ulong _slowPrimaries;
     private int _slowWindows;
+    private long _goodWindows;
     private long _deficitMicros;
     private View _view;
     private long _enteredMicros;
@@ -189,12 +190,18 @@ public sealed class PrimaryWatch(int n)
         if (throughput < dueThroughput)
         {
             _deficitMicros += windowMicros * (dueThroughput - throughput) / dueThroughput;
+            _goodWindows = 0;
             return ++_slowWindows >= SlowWindows && _deficitMicros >= MaxDeficitMicros;
         }
         _deficitMicros = Math.Max(0, _deficitMicros - (windowMicros / PayoffPart));
         if (_deficitMicros == 0)
         {
-            (_slowPrimaries, _slowWindows) = (0, 0);
+            _slowWindows = 0;
+        }
+        if (++_goodWindows >= PayoffPart)
+        {
+            // This primary is better than the slow ones, so the search has succeeded.
+            _slowPrimaries = 0;
         }
         return false;
     }

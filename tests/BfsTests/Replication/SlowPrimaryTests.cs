@@ -253,7 +253,8 @@ public sealed class SlowPrimaryTests
         {
             changes += Views(watch, ref now, 2, 20_000, Clients) + Views(watch, ref now, 1, 1_000, 0);
         }
-        Assert.NotEqual(0, changes);
+        // The next primary is no better, which ends the search.
+        Assert.Equal(1, changes);
     }
 
     [Fact]
