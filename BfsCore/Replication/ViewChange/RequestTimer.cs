@@ -38,23 +38,18 @@ internal sealed class RequestTimer(ReplicaCore core, StateMachine machine, Pendi
         {
             Start();
         }
+        if (core.Timeouts.IsPartitioned)
+        {
+            ExcusePartition();
+        }
         if (core.NowMicros < DeadlineMicros)
         {
             return false;
         }
         bool isOverdue = Review();
         (_reviewedMicros, DeadlineMicros) = (core.NowMicros, core.NowMicros + IntervalMicros);
-        if (!isOverdue || excuses.IsLagging)
-        {
-            // The most advanced correct backup never lags.
-            return false;
-        }
-        if (core.Timeouts.TryBlamePrimary(core.NowMicros))
-        {
-            return true;
-        }
-        ExcusePartition();
-        return false;
+        // The most advanced correct backup never lags.
+        return isOverdue && !excuses.IsLagging && core.Timeouts.TryBlamePrimary(core.NowMicros);
     }
 
     private void Start()
