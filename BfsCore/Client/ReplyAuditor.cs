@@ -16,19 +16,19 @@ internal sealed class ReplyAuditor(ClientContext client, ClientAccusations accus
     /// <summary>How many of a slot's last certificates are retained, for replies that arrive after them.</summary>
     private const int Depth = 4;
 
-    /// <summary>
-    /// A new cluster that loses power before it has synced anything uses the first view again. No reboot is this fast.
-    /// </summary>
-    private const long FirstViewMicros = 3_000_000;
+    /// <summary>No reboot is this fast, so no power failure lies between a request and a reply that soon.</summary>
+    private const long PromptMicros = 3_000_000;
+
+    /// <summary>A view that has answered reads for so long has begun, even if this client orders nothing.</summary>
+    private const long ViewStartMicros = 1_000_000;
 
     private readonly ClientClock _clock = client.Clock;
     private readonly int _quorum = client.Config.Quorum;
     private readonly Outcome[] _outcomes = new Outcome[client.Slots.All.Length * Depth];
     private readonly ForgeryFilter _forgeries = new(client.Config.N);
 
-    /// <summary>By replica, the last view in which it has executed tentatively, and since when that is known.</summary>
-    private readonly (View View, long SinceMicros)[] _entered =
-        [.. Enumerable.Repeat((default(View), long.MinValue), client.Config.N)];
+    /// <summary>The latest view of a certificate, and since when that view counts as begun.</summary>
+    private (View View, long SinceMicros) _begun = (default, long.MinValue);
 
     public void OnNewKeys() => _forgeries.OnNewKeys();
 
@@ -55,10 +55,6 @@ internal sealed class ReplyAuditor(ClientContext client, ClientAccusations accus
             return;
         }
         bool isTentative = (reply.Flags & ReplyFlags.Tentative) != 0;
-        if (isTentative && reply.View > _entered[reply.Replica.Value].View && client.Keys.IsAuthentic(reply))
-        {
-            _entered[reply.Replica.Value] = (reply.View, _clock.Micros);
-        }
         ref Outcome outcome = ref OutcomeOf(reply.Slot, reply.Timestamp);
         if (outcome.Timestamp == reply.Timestamp && outcome.Agreed.Digest != reply.Digest
             && client.Keys.IsAuthentic(reply))
@@ -77,6 +73,7 @@ internal sealed class ReplyAuditor(ClientContext client, ClientAccusations accus
         }
         ref Outcome outcome = ref OutcomeOf(slot.Index, slot.Timestamp);
         outcome = new Outcome(slot.Timestamp, slot.SummaryOf(member), slot.ReadOnly, slot.SentMicros);
+        NoteView(outcome.Agreed.View, slot.ReadOnly);
         for (ulong others = slot.Answered & ~certificate; others != 0; others &= others - 1)
         {
             int replica = BitOperations.TrailingZeroCount(others);
@@ -84,12 +81,20 @@ internal sealed class ReplyAuditor(ClientContext client, ClientAccusations accus
         }
     }
 
+    private void NoteView(View view, bool isRead)
+    {
+        long sinceMicros = _clock.Micros + (isRead ? ViewStartMicros : 0);
+        if (view > _begun.View || (view == _begun.View && sinceMicros < _begun.SinceMicros))
+        {
+            _begun = (view, sinceMicros);
+        }
+    }
+
     private void Judge(ref Outcome outcome, ReplicaId replica, in ReplySummary reply)
     {
         if (reply.Digest != outcome.Agreed.Digest && reply.View == outcome.Agreed.View
             && (!outcome.IsRead || reply.State == outcome.Agreed.State)
-            && (reply.View.Value > 0 || _clock.Micros - outcome.SentMicros < FirstViewMicros)
-            && HadEntered(replica, reply, outcome.SentMicros) && (outcome.Accused >> replica.Value & 1) == 0)
+            && IsOfSameHistory(reply, outcome.SentMicros) && (outcome.Accused >> replica.Value & 1) == 0)
         {
             outcome.Accused |= 1UL << replica.Value;
             accusations.Add(replica, Offense.WrongAnswer);
@@ -97,11 +102,19 @@ internal sealed class ReplyAuditor(ClientContext client, ClientAccusations accus
     }
 
     /// <summary>
-    /// A replica names a view as soon as it has left the previous one. Until it enters that view, it may still answer
-    /// from batches that the others have lost in a power failure. It executes tentatively only after entering.
+    /// Whether no power failure can explain a difference within one view. After one, a new cluster may use its first
+    /// view again, and a replica that lags may execute a later view's batches. Replicas before version 9 also name a
+    /// view that they are still changing to, so the start of a view is left out.
     /// </summary>
-    private bool HadEntered(ReplicaId replica, in ReplySummary reply, long sentMicros) => reply.IsTentative
-        || (_entered[replica.Value].View >= reply.View && _entered[replica.Value].SinceMicros < sentMicros);
+    private bool IsOfSameHistory(in ReplySummary reply, long sentMicros)
+    {
+        bool isPrompt = _clock.Micros - sentMicros < PromptMicros;
+        if (reply.IsTentative)
+        {
+            return isPrompt || reply.View.Value > 0;
+        }
+        return isPrompt && reply.View == _begun.View && sentMicros >= _begun.SinceMicros;
+    }
 
     private ref Outcome OutcomeOf(int slot, ulong timestamp) =>
         ref _outcomes[(slot * Depth) + (int)(timestamp % Depth)];

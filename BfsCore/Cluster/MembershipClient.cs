@@ -30,6 +30,7 @@ public static class MembershipClient
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan FollowTimeout = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan SwitchTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan ReserveTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     internal static long NowNanos => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1_000_000;
@@ -113,6 +114,10 @@ public static class MembershipClient
                     MayStillHappen = true,
                 };
             }
+            if (made is null && change.Kind == ChangeKind.Size && Stopwatch.GetElapsedTime(start) > ReserveTimeout)
+            {
+                await RequireRoomAsync(config).ConfigureAwait(false);
+            }
             if (Stopwatch.GetElapsedTime(start) > patience)
             {
                 throw new MembershipException($"the replicas have not agreed on it within {patience.TotalSeconds:0} s; "
@@ -122,6 +127,22 @@ public static class MembershipClient
                 };
             }
             await Task.Delay(PollInterval).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Ends the wait for a size if no quorum is left without the replicas that cannot grow.</summary>
+    private static async Task RequireRoomAsync(ClusterConfig config)
+    {
+        HealthReport?[] reports = await Task.WhenAll(config.Replicas.Select(replica =>
+            HealthProtocol.AskAsync(replica, config.N, HealthProtocol.NoProbe, AnswerTimeout))).ConfigureAwait(false);
+        int[] unable = [.. Enumerable.Range(0, config.N).Where(id => reports[id] is { CannotGrow: true })];
+        if (unable.Length > config.N - config.Quorum)
+        {
+            throw new MembershipException($"the drive keeps its size: replicas {string.Join(", ", unable)} cannot hold "
+                + $"the new one, and {config.Quorum} of the {config.N} must")
+            {
+                MayStillHappen = true,
+            };
         }
     }
 

@@ -35,6 +35,6 @@ internal sealed class HealthQuery(ReplicaId id, int n, UdpTransport transport, R
             _peers[i] = new PeerReport(health.SilenceMicros(peer), health.KeyCounter(peer),
                 restarts?.IsRestarting(peer) ?? false);
         }
-        return new HealthReport(health.CanProbe, health.WaitedMicros, health.Usage, _peers);
+        return new HealthReport(health.CanProbe, health.WaitedMicros, health.Usage, _peers, health.CannotGrow);
     }
 }

@@ -88,6 +88,8 @@ internal sealed class LyingNetwork(INetwork network, ClusterConfig config, ILogg
     private ReadOnlySpan<byte> Falsify(ReadOnlySpan<byte> message) => TagOf(message) switch
     {
         MessageTag.Commit when Tells(Lies.Votes) => Authenticate(Invert(message, 24..56), Vote.HeaderBytes),
+        MessageTag.Prepare when Tells(Lies.Votes) && config.Tolerates == FaultModel.Crashes =>
+            Authenticate(Invert(message, 24..56), Vote.HeaderBytes),
         MessageTag.Checkpoint when Tells(Lies.Checkpoints) =>
             Authenticate(Invert(message, 16..48), Checkpoint.HeaderBytes),
         MessageTag.Data when Tells(Lies.Pages) => Invert(message, Data.HeaderBytes..),

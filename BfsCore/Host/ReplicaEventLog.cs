@@ -59,7 +59,7 @@ internal sealed class ReplicaEventLog(ClusterConfig config, ILogger logger) : IR
         logger.LogError("the state at checkpoint {Checkpoint} differs from the other replicas'", checkpoint);
 
     public void GrowthRefused(string reason) =>
-        Write(Kind.Size, LogLevel.Error, $"this replica does not propose the new size: {reason}");
+        Write(Kind.Size, LogLevel.Error, $"this replica cannot hold the new size, and does not vote for it: {reason}");
 
     public void ClientSuspected(ClientId client, bool asPrimary) =>
         Write(Kind.Client, asPrimary ? LogLevel.Warning : LogLevel.Information, asPrimary

@@ -12,8 +12,9 @@ internal readonly record struct PeerReport(long SilenceMicros, ulong KeyCounter,
 /// <param name="CanProbe">It can have a request of its own ordered.</param>
 /// <param name="WaitedMicros">For how long that request has waited while nothing committed.</param>
 /// <param name="Peers">By replica.</param>
+/// <param name="CannotGrow">It has just failed to make room for a new size.</param>
 internal sealed record HealthReport(bool CanProbe, long WaitedMicros, ServiceUsage? Usage,
-    IReadOnlyList<PeerReport> Peers);
+    IReadOnlyList<PeerReport> Peers, bool CannotGrow = false);
 
 /// <summary>
 /// The unauthenticated query for a <see cref="HealthReport"/>. It may ask for a probe: a request that changes nothing,
@@ -21,8 +22,9 @@ internal sealed record HealthReport(bool CanProbe, long WaitedMicros, ServiceUsa
 /// size and the header of <see cref="MonitorProtocol"/>, with kinds 32 and 33. Earlier builds do not answer.
 ///
 ///     query    16 last committed batch i64, or -1 for no probe
-///     answer   16 id u32   20 canProbe u8   21 hasUsage u8   24 waited i64   32 the five figures of the usage, i64
-///              72 restarting replicas, one bit each, u64   80 for each replica: silence i64, key counter u64
+///     answer   16 id u32   20 canProbe u8   21 hasUsage u8   22 cannotGrow u8   24 waited i64
+///              32 the five figures of the usage, i64   72 restarting replicas, one bit each, u64
+///              80 for each replica: silence i64, key counter u64
 /// </summary>
 internal static class HealthProtocol
 {
@@ -56,6 +58,7 @@ internal static class HealthProtocol
         MonitorProtocol.WriteHeader(message, Answer, message.Length, nonce);
         U32(message, 16, (uint)id.Value);
         message[20] = report.CanProbe ? (byte)1 : (byte)0;
+        message[22] = report.CannotGrow ? (byte)1 : (byte)0;
         I64(message, 24, report.WaitedMicros);
         if (report.Usage is { } usage)
         {
@@ -96,7 +99,7 @@ internal static class HealthProtocol
             Inodes = I64(message, 56),
             FreeInodes = I64(message, 64),
         };
-        return new HealthReport(message[20] != 0, I64(message, 24), usage, peers);
+        return new HealthReport(message[20] != 0, I64(message, 24), usage, peers, CannotGrow: message[22] != 0);
     }
 
     private static void WriteQuery(Span<byte> message, ulong nonce, long probeAt)

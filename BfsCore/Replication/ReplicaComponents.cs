@@ -45,7 +45,8 @@ internal sealed class ReplicaComponents
         AwaitingKeys = new(core, Authenticator);
         Bodies = new(core, machine);
         ICommitRule commitRule = Choose<ICommitRule>(new ThreePhases(core, machine), new TwoPhases(core, machine));
-        Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies, commitRule);
+        Reservations = new(core, machine, Members);
+        Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies, commitRule, Reservations);
         Proposer = new(core, machine, pending, Authenticator, time, Agreement, pacer);
         var reproposals = new Reproposals(core, machine, pending, Authenticator, sets, oldBatches, Proposer,
             commitRule);
@@ -72,9 +73,11 @@ internal sealed class ReplicaComponents
         Recoveries = new(core, machine, systemRequests, Proposer);
         Space = new(core, machine, leases, systemRequests, Proposer);
         Versions = new(core, machine, Members, systemRequests, supported);
-        MemberChanges = new(core, machine, Members, leases, pending, systemRequests, Recoveries);
+        var statements = new ReservationStatements(core, Reservations, systemRequests);
+        MemberChanges = new(core, machine, Members, leases, pending, systemRequests, Recoveries, Reservations,
+            statements);
         Confirmation = new(core, machine, Members, pending, disk, Durable, Versions);
-        var system = new SystemOperations(core, machine, [Recoveries, Space, MemberChanges, Versions]);
+        var system = new SystemOperations(core, machine, [Recoveries, Space, MemberChanges, statements, Versions]);
 
         // Clients
         var ordered = new OrderedRequests(core, machine, leases, pending, Authenticator, relay, replies, Durable);
@@ -173,6 +176,7 @@ internal sealed class ReplicaComponents
     public Credits Credits { get; }
     public CreditSender CreditSender { get; }
     public MissingBodies Bodies { get; }
+    public Reservations Reservations { get; }
     public Agreement Agreement { get; }
     public Proposer Proposer { get; }
     public DecidedBatches Decided { get; }

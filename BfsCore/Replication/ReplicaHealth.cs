@@ -9,6 +9,9 @@ internal readonly struct ReplicaHealth(ReplicaComponents parts)
     /// <summary>Whether it can have a request of its own ordered.</summary>
     public bool CanProbe => parts.Space.CanProbe;
 
+    /// <inheritdoc cref="Reservations.HasRefused"/>
+    public bool CannotGrow => parts.Reservations.HasRefused;
+
     /// <inheritdoc cref="SpaceOperation.WaitedMicros"/>
     public long WaitedMicros => parts.Space.WaitedMicros;
 

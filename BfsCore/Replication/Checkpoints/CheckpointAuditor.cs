@@ -24,7 +24,7 @@ internal sealed class CheckpointAuditor(ReplicaCore core, CheckpointVotes votes)
         // log above the start of the view.
         bool isBeyondDoubt = core.View.IsActive
             && (core.View.Current.Value == 0 || seq > core.View.DecidedThrough + (2 * core.Config.LogSize))
-            && core.EntryInView(seq) is { } entry && entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum;
+            && core.EntryInView(seq) is { Committed: true };
         _stable = isBeyondDoubt ? (seq, digest, core.NowMicros) : default;
         _accused = isBeyondDoubt ? votes.Dissenters(seq, digest) : 0;
         core.Observations.AddAll(_accused, Offense.WrongCheckpoint);

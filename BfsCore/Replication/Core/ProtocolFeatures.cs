@@ -29,4 +29,7 @@ internal static class ProtocolFeatures
 
     /// <summary>All votes carry receipts, which their MACs cover.</summary>
     public const int Receipts = 9;
+
+    /// <summary>A size takes effect only with a quorum's statements that it has room for it.</summary>
+    public const int Reservations = 9;
 }

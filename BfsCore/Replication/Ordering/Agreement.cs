@@ -6,7 +6,8 @@ namespace BfsCore.Replication;
 /// Agreement on a batch (§2.3.3, §3.2.2): accepts PRE-PREPAREs and counts votes. The rule says when they suffice.
 /// </summary>
 internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestAuthenticator authenticator,
-    BatchReader batches, AgreedTime time, RequestsAwaitingKeys awaitingKeys, MissingBodies bodies, ICommitRule rule)
+    BatchReader batches, AgreedTime time, RequestsAwaitingKeys awaitingKeys, MissingBodies bodies, ICommitRule rule,
+    Reservations reservations)
 {
     /// <summary>
     /// A batch that is voted for must fit one message in a later view, with this room for signed copies of its
@@ -61,6 +62,10 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             return;
         }
         Receipts.Collect(entry.Receipts, vote.Replica, vote.Authenticator);
+        if (entry.HasPrePrepare && vote.Digest != entry.Digest)
+        {
+            rule.NoteOtherPrepare(entry, vote.Replica);
+        }
         PrepareIfAuthentic(entry);
         Advance(entry);
     }
@@ -304,7 +309,8 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         if (!core.View.Accepts(entry.View) || !entry.HasPrePrepare || entry.PrePrepared || core.View.IsPrimary
             || !entry.Complete || !(entry.ItemsAuthentic || IsVouchedFor(entry))
             || BatchMessage.HeaderBytes + entry.WholeBytes + SpareBytes
-                > (entry.HasBulk ? BulkLimits.MaxMessageBytes : Limits.MaxMessageBytes))
+                > (entry.HasBulk ? BulkLimits.MaxMessageBytes : Limits.MaxMessageBytes)
+            || !reservations.MayVoteFor(entry))
         {
             return;
         }

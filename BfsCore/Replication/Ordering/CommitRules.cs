@@ -1,3 +1,5 @@
+using BfsCore.Messages;
+
 namespace BfsCore.Replication;
 
 /// <summary>When the votes for a batch commit it.</summary>
@@ -14,6 +16,9 @@ internal interface ICommitRule
 
     /// <summary>Completes the certificates that an entry's votes allow.</summary>
     void Advance(LogEntry entry);
+
+    /// <summary>A backup's first PREPARE for an entry names another batch than the entry has.</summary>
+    void NoteOtherPrepare(LogEntry entry, ReplicaId voter);
 }
 
 /// <summary>PBFT's three phases (§2.3.3): PREPAREs rule out another batch, and COMMITs make that known.</summary>
@@ -48,6 +53,11 @@ internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICom
             core.Observations.CheckCommits(entry);
         }
     }
+
+    /// <summary>It proves nothing: the primary may have proposed two batches, and the COMMITs are checked.</summary>
+    public void NoteOtherPrepare(LogEntry entry, ReplicaId voter)
+    {
+    }
 }
 
 /// <summary>
@@ -80,6 +90,15 @@ internal sealed class TwoPhases(ReplicaCore core, StateMachine machine) : ICommi
                 || entry.Commits.Count(entry.Digest) > 0))
         {
             entry.Prepared = entry.Committed = true;
+        }
+    }
+
+    /// <summary>Only the primary knows that no other batch was proposed.</summary>
+    public void NoteOtherPrepare(LogEntry entry, ReplicaId voter)
+    {
+        if (core.View.IsPrimary && core.Mode.IsVoting)
+        {
+            core.Observations.OnEquivocation(voter, MessageTag.Prepare, entry.View, entry.Seq);
         }
     }
 }

@@ -14,7 +14,8 @@ internal sealed class ReplySender(ReplicaCore core, StateMachine machine)
     public void Send(int client, int slot, ulong session, ulong timestamp, ReplyFlags flags, in Digest digest,
         SeqNum state = default, ReadOnlySpan<byte> result = default)
     {
-        View view = (flags & ReplyFlags.Tentative) != 0 ? machine.TentativeView : core.View.Current;
+        // The next view may begin without batches that this state has, so a reply in its name would pass for a lie.
+        View view = (flags & ReplyFlags.Tentative) != 0 ? machine.TentativeView : core.View.LastEntered;
         byte[] buffer = core.Outbox.Buffer;
         int size = Reply.Write(buffer, core.Format, flags, view, session, timestamp, core.Config.Clients[client].Id,
             slot, core.Id, digest, state, result);

@@ -1,5 +1,4 @@
 using BfsCore.Messages;
-using BfsCore.State;
 
 namespace BfsCore.Replication;
 
@@ -8,7 +7,8 @@ namespace BfsCore.Replication;
 /// ordered, and the first request that executes puts it into the state.
 /// </summary>
 internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Members members, LeaseTable leases,
-    PendingRequests pending, SystemRequests requests, RecoveryOperation recoveries) : ISystemOperation
+    PendingRequests pending, SystemRequests requests, RecoveryOperation recoveries, Reservations reservations,
+    ReservationStatements statements) : ISystemOperation
 {
     private const long RetryMicros = 200_000;
 
@@ -16,15 +16,15 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
     private const int ChecksPerPeriod = 16;
     private const long CheckPeriodMicros = 100_000;
 
-    /// <summary>Anybody can repeat a signed change, and an attempt to grow syncs files.</summary>
-    private const long GrowthRetryMicros = 5_000_000;
+    /// <summary>A size is proposed for so long after a command has sent it, not until days later.</summary>
+    private const long SizeProposalMicros = 5_000_000;
 
     private readonly AnswerBudget _checks = new(1, ChecksPerPeriod, ChecksPerPeriod, CheckPeriodMicros);
 
     /// <summary>What a command has sent, until it is executed.</summary>
     private MemberChange? _proposed;
     private (ulong Counter, byte[] Message) _request;
-    private (Digest Change, long UntilMicros) _refusedGrowth;
+    private long _proposedMicros;
 
     public long DeadlineMicros { get; private set; } = long.MaxValue;
 
@@ -92,9 +92,11 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
     {
         if (_proposed is null && core.View.IsActive && requests.MayWrite && FindUndone() is { } undone)
         {
-            Propose(undone, core.NowMicros + RetryMicros);
+            ProposeAgain(undone);
         }
-        if (core.NowMicros < DeadlineMicros)
+        bool isReserved = _proposed is { Kind: ChangeKind.Size } size && _request.Counter == 0
+            && statements.HasQuorum(size.SizeBytes);
+        if (core.NowMicros < DeadlineMicros && !isReserved)
         {
             return null;
         }
@@ -104,7 +106,7 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
             AskForMissing();
             return null;
         }
-        if (_proposed is not { } change || !IsNext(change) || HasExpired(change))
+        if (_proposed is not { } change || !IsNext(change) || HasExpired(change) || HasLapsed(change))
         {
             (_proposed, DeadlineMicros) = (null, long.MaxValue);
             return null;
@@ -112,20 +114,27 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         // The same request is repeated, as backups time it; unless a later one of this replica was executed first.
         if (machine.Replies.Compare(core.RequesterOf(core.Id), 0, 0, _request.Counter) <= 0)
         {
-            _request = requests.Write(MemberRequest.Write(change.Bytes.Span));
+            byte[]? operation =
+                NeedsReservations(change) ? statements.Announce(change) : MemberRequest.Write(change.Bytes.Span);
+            if (operation is null)
+            {
+                return null;
+            }
+            _request = requests.Write(operation);
         }
         return _request.Message;
     }
 
-    public bool Matches(ReadOnlySpan<byte> operation) => MemberRequest.TryParse(operation, out _);
+    public bool Matches(ReadOnlySpan<byte> operation) =>
+        MemberRequest.TryParse(operation, out _) || ResizeRequest.TryParse(operation, core.Format, out _);
 
     /// <summary>
     /// Ignores expiry. The replicas' times differ, and a primary that dropped a request which a backup waits for would
-    /// be suspected; so an expired acceptance is ordered, and does nothing.
+    /// be suspected; so an expired acceptance or size is ordered, and does nothing.
     /// </summary>
     public void Admit(in Request request, ReplicaId from)
     {
-        if (ReadNext(request) is null)
+        if (ReadNext(request) is null || !reservations.MayVoteFor(request, core.Clock.Now.WallNanos))
         {
             core.Inbox.Drop(DropReason.Stale, from);
             return;
@@ -136,7 +145,8 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
     public void Execute(in Request request, ReplicaId from, SeqNum seq, long timeNanos)
     {
         if (ReadNext(request) is not { } change
-            || (change.Kind == ChangeKind.Acceptance && change.HasExpired(timeNanos)))
+            || (change.Kind == ChangeKind.Acceptance && change.HasExpired(timeNanos))
+            || (NeedsReservations(change) && !HasReservations(request, change, timeNanos)))
         {
             return;
         }
@@ -177,39 +187,35 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         {
             core.Inbox.Drop(DropReason.BadSignature);
         }
-        else if (change.Kind != ChangeKind.Size || TryReserve(change))
+        else if (change.Kind != ChangeKind.Size || reservations.TryReserve(change.SizeBytes))
         {
             Propose(change, core.NowMicros);
         }
     }
 
-    /// <summary>A size that no replica can hold would stop them for good, so each grows before it proposes.</summary>
-    private bool TryReserve(MemberChange change)
+    private void Propose(MemberChange change, long dueMicros) =>
+        (_proposed, _request, _proposedMicros, DeadlineMicros) = (change, (0, []), core.NowMicros, dueMicros);
+
+    /// <summary>No command sends an undone change, so this replica asks the others for their reservations.</summary>
+    private void ProposeAgain(MemberChange undone)
     {
-        if (_refusedGrowth.Change == change.Digest && core.NowMicros < _refusedGrowth.UntilMicros)
+        Propose(undone, core.NowMicros + RetryMicros);
+        if (NeedsReservations(undone))
         {
-            return false;
+            byte[] buffer = core.Outbox.Buffer;
+            core.Outbox.Forward(buffer.AsSpan(0, MemberMessage.Write(buffer, null, 0, default, undone.Bytes.Span)));
         }
-        string problem = "this service's state keeps its size";
-        try
-        {
-            if (core.Host.ServiceGrows)
-            {
-                machine.Reserve(change.SizeBytes);
-                return true;
-            }
-        }
-        catch (StateGrowthException e)
-        {
-            problem = e.Message;
-        }
-        _refusedGrowth = (change.Digest, core.NowMicros + GrowthRetryMicros);
-        core.Events.GrowthRefused(problem);
-        return false;
     }
 
-    private void Propose(MemberChange change, long dueMicros) =>
-        (_proposed, _request, DeadlineMicros) = (change, (0, []), dueMicros);
+    private bool NeedsReservations(MemberChange change) =>
+        change.Kind == ChangeKind.Size && machine.Replies.Version >= ProtocolFeatures.Reservations;
+
+    private bool HasLapsed(MemberChange change) =>
+        NeedsReservations(change) && core.NowMicros - _proposedMicros > SizeProposalMicros;
+
+    private bool HasReservations(in Request request, MemberChange change, long timeNanos) =>
+        ResizeRequest.TryParse(request.Operation, core.Format, out ResizeRequest resize)
+        && (AcceptsInstead is not null || reservations.HasQuorum(resize, change.SizeBytes, timeNanos));
 
     /// <summary>The log holds every change that its replay needs, whatever becomes of the host's files.</summary>
     private void Learn(MemberChange change)
@@ -266,9 +272,19 @@ internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Me
         change.RefusalIn(members.InForce, nowNanos: long.MinValue) is null;
 
     private MemberChange? ReadNext(in Request request) =>
-        MemberRequest.TryParse(request.Operation, out ReadOnlySpan<byte> bytes)
-        && MemberChange.TryParse(bytes, out MemberChange change)
+        MemberChange.TryParse(ChangeIn(request.Operation), out MemberChange change)
         && (AcceptsInstead?.Invoke(change) ?? (IsNext(change) && IsAuthorized(change))) ? change : null;
+
+    /// <returns>Nothing if the version in force does not know the operation.</returns>
+    private ReadOnlySpan<byte> ChangeIn(ReadOnlySpan<byte> operation)
+    {
+        if (MemberRequest.TryParse(operation, out ReadOnlySpan<byte> change))
+        {
+            return change;
+        }
+        return ResizeRequest.TryParse(operation, core.Format, out ResizeRequest resize)
+            && machine.IsWhole && machine.Replies.Version >= ProtocolFeatures.Reservations ? resize.Change : default;
+    }
 
     /// <summary>Other replicas requested the same change; a correct primary will not order those requests.</summary>
     private void RemoveWaitingRequests()

@@ -20,8 +20,7 @@ public sealed class EvidenceTests : IDisposable
 
     private static readonly byte[] s_add = [(byte)'a', 0, 0], s_read = [(byte)'r', 0, 0];
 
-    private readonly InMemoryCluster _cluster = new InMemoryCluster(
-        c => c with { CheckpointPeriod = 4, LogSize = 8, WindowSize = 1, PreferredQuorums = false }).Start();
+    private InMemoryCluster _cluster = NewCluster(FaultModel.Byzantine);
 
     public void Dispose() => _cluster.Dispose();
 
@@ -106,9 +105,9 @@ public sealed class EvidenceTests : IDisposable
         Assert.Empty(Charges(trustsMount: true));
     }
 
-    /// <summary>It may have kept its power, and still hold batches that the new view has dropped.</summary>
+    /// <summary>A replica of an earlier release may still hold batches that the new view has dropped.</summary>
     [Fact]
-    public void A_committed_reply_counts_only_once_its_sender_is_known_to_have_entered_the_view()
+    public void A_committed_reply_counts_only_once_the_view_is_known_to_have_begun()
     {
         _cluster.Replicas.ForEach(r => r.LeaveView());
         _cluster.Pass(Second);
@@ -120,6 +119,60 @@ public sealed class EvidenceTests : IDisposable
         _cluster.Pass(Second);
         Invoke(2, readOnly: true);
         Assert.Equal(["replica 3 gave 3 wrong answers: confirmed"], Charges(trustsMount: true));
+    }
+
+    [Theory]
+    [InlineData(FaultModel.Byzantine, false)]
+    [InlineData(FaultModel.Byzantine, true)]
+    [InlineData(FaultModel.Crashes, false)]
+    [InlineData(FaultModel.Crashes, true)]
+    public void A_liar_that_never_replies_tentatively_is_named_after_a_view_change(FaultModel faults, bool readOnly)
+    {
+        ChangeViewIn(faults);
+        Invoke(1, readOnly: true);
+        _cluster.Pass(Second);
+        AlterReplies(2, reply => reply[2] &= unchecked((byte)~(byte)ReplyFlags.Tentative));
+        Invoke(3, readOnly);
+
+        Assert.Equal(["replica 2 gave 3 wrong answers: confirmed"], Charges(trustsMount: true));
+    }
+
+    /// <summary>The next view may begin without batches that its state has.</summary>
+    [Fact]
+    public void A_replica_replies_in_the_name_of_no_view_that_it_has_not_entered()
+    {
+        _cluster.Filter = (to, _, m) => to != 3 || !Is(m, MessageTag.NewView);
+        _cluster.Replicas.ForEach(r => r.LeaveView());
+        _cluster.Pass(10_000);
+        var views = new SortedDictionary<int, long>();
+        _cluster.Filter = (to, from, m) =>
+        {
+            if (Reply.TryParse(m, _cluster.Config.Format, out Reply reply))
+            {
+                views[from] = reply.View.Value;
+            }
+            return to != 3 || !Is(m, MessageTag.NewView);
+        };
+        Invoke(1, readOnly: true);
+
+        Assert.Equal(1, _cluster.Replicas[3].View.Value);
+        Assert.Equal([1, 1, 1, 0], views.Values);
+    }
+
+    [Theory]
+    [InlineData(nameof(Lies.Votes), @"cast \d+ conflicting votes")]
+    [InlineData(nameof(Lies.Checkpoints), @"announced \d+ wrong checkpoints?")]
+    public void A_crash_only_cluster_names_wrong_votes_and_checkpoints_after_a_view_change(string lie, string charge)
+    {
+        ChangeViewIn(FaultModel.Crashes);
+        MakeLie(2, Enum.Parse<Lies>(lie));
+        Func<int, int, byte[], bool> falsify = _cluster.Filter;
+        // Its notices of stable checkpoints would be believed.
+        _cluster.Filter = (to, from, m) =>
+            !(from == 2 && Checkpoint.TryParseNotice(m, _cluster.Config.Format, out _)) && falsify(to, from, m);
+        Invoke(28);
+
+        Assert.Matches($"^replica 2 {charge}: confirmed$", Assert.Single(Charges()));
     }
 
     [Theory]
@@ -305,6 +358,19 @@ public sealed class EvidenceTests : IDisposable
             method => Assert.Equal(typeof(LyingNetwork), method.DeclaringType));
     }
 
+    private static InMemoryCluster NewCluster(FaultModel faults) => new InMemoryCluster(
+        c => c with { Tolerates = faults, CheckpointPeriod = 4, LogSize = 8, WindowSize = 1, PreferredQuorums = false },
+        faults.MinReplicas(), speaks: faults == FaultModel.Crashes ? ProtocolVersion.Latest : 1).Start();
+
+    private void ChangeViewIn(FaultModel faults)
+    {
+        _cluster.Dispose();
+        _cluster = NewCluster(faults);
+        _cluster.Replicas.ForEach(r => r.LeaveView());
+        _cluster.Pass(Second);
+        Assert.All(_cluster.Replicas, r => Assert.Equal((1, true), (r.View.Value, r.ViewActive)));
+    }
+
     private static bool Is(byte[] message, MessageTag tag) => message[0] == (byte)tag;
 
     private void Invoke(int times, bool readOnly = false)
@@ -327,7 +393,8 @@ public sealed class EvidenceTests : IDisposable
     private Verdict Judge(bool trustsMount = false)
     {
         MountTestimony[] mounts = trustsMount ? [new(new ClientId(Client), "/", _cluster.Clients[0].Accusations)] : [];
-        return new(_cluster.Config, [.. Enumerable.Range(0, 4).Select(Testimony)], mounts, _cluster.Now.WallNanos);
+        return new(_cluster.Config, [.. Enumerable.Range(0, _cluster.Config.N).Select(Testimony)], mounts,
+            _cluster.Now.WallNanos);
     }
 
     private string[] Charges(bool trustsMount = false) => [.. Judge(trustsMount).Charges.Select(charge =>

@@ -163,6 +163,86 @@ public sealed class ResizeTests : IDisposable
         AssertAgreed(Deeper, "+");
     }
 
+    [Theory]
+    [InlineData(2, 3)]
+    [InlineData(0, 1)]
+    public void A_size_that_no_quorum_can_hold_changes_nothing_and_ends_no_view(int first, int second)
+    {
+        LimitGrowth(first, second);
+        MemberChange change = Make(ChangeOf.Size(Deeper));
+        Assert.Equal([true, true], [_a.Replicas[first].Health.CannotGrow, _a.Replicas[second].Health.CannotGrow]);
+        _a.Pass(6 * SecondMicros, 100_000);
+        _a.Work(1);
+        Assert.All(_a.Replicas, replica => Assert.Equal(0, replica.View.Value));
+
+        // The proposal has lapsed.
+        _a.Cluster.Pages.ForEach(pages => pages.Grower = null);
+        _a.Pass(6 * SecondMicros, 100_000);
+        AssertAgreed(Founding, "");
+        _a.Send(change);
+        AssertAgreed(Deeper, "+");
+    }
+
+    [Fact]
+    public void A_backup_without_room_does_not_vote_for_a_size()
+    {
+        LimitGrowth(3);
+        int votes = 0;
+        _a.Cluster.Filter = (to, from, message) =>
+        {
+            MessageTag tag = AdministeredCluster.Tag(message);
+            votes += from == 3 && tag == MessageTag.Prepare ? 1 : 0;
+            // It would learn the batch, and exit.
+            return to != 3 || tag != MessageTag.Committed;
+        };
+        Make(ChangeOf.Size(Deeper));
+
+        Assert.Equal([Deeper, Deeper, Deeper, Founding], _services.Select(service => service.SizeBytes));
+        Assert.Equal(0, votes);
+    }
+
+    [Fact]
+    public void The_drive_continues_if_a_replica_fails_after_its_reservation()
+    {
+        LimitGrowth(3);
+        _a.Cluster.Filter = (_, from, message) => from != 2 || AdministeredCluster.Tag(message) == MessageTag.Request;
+        Make(ChangeOf.Size(Deeper));
+        _a.Cluster.Ended.Add(2);
+
+        Assert.NotNull(_a.Add(timeoutMicros: 120 * SecondMicros));
+        Assert.All(_services, service => Assert.Equal(Founding, service.SizeBytes));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public void A_liar_cannot_stand_in_for_the_reservations_of_others(int copies)
+    {
+        MemberChange change = _a.SignNext(ChangeOf.Size(Deeper));
+        byte[] statement = new byte[ReservationStatement.SizeBytes];
+        ReservationStatement.Write(statement, Deeper, _a.Cluster.Now.WallNanos);
+        byte[] request = SignedByReplica1(copies == 0 ? MemberRequest.Write(change.Bytes.Span)
+            : ResizeRequest.Write([.. Enumerable.Range(0, copies).Select(_ => SignedByReplica1(statement))],
+                change.Bytes.Span));
+        SeqNum before = _a.Replicas[0].LastCommitted;
+        _a.Cluster.Inject(0, 1, request);
+        _a.Pass(SecondMicros);
+
+        Assert.True(_a.Replicas[0].LastCommitted > before);
+        AssertAgreed(Founding, "");
+    }
+
+    [Fact]
+    public void Version_8_executes_a_size_without_reservations()
+    {
+        using var earlier = new AdministeredCluster(speaks: 8);
+        earlier.Cluster.Filter = (_, from, message) =>
+            from == 0 || AdministeredCluster.Tag(message) != MessageTag.Request;
+        earlier.Send(earlier.SignNext(ChangeOf.Size(Little)));
+
+        Assert.All(earlier.Replicas, replica => Assert.Equal(Little, replica.MembersInForce.SizeBytes));
+    }
+
     [Fact]
     public void A_service_that_is_no_drive_keeps_its_size()
     {
@@ -177,6 +257,19 @@ public sealed class ResizeTests : IDisposable
         _a.Changes.Add(_a.SignNext(draft));
         _a.Send(_a.Changes[^1]);
         return _a.Changes[^1];
+    }
+
+    private void LimitGrowth(params int[] replicas) => Array.ForEach(replicas,
+        replica => _a.Cluster.Pages[replica].Grower = _ => throw new StateGrowthException("the disk is full"));
+
+    private byte[] SignedByReplica1(byte[] operation)
+    {
+        byte[] request = new byte[Request.SizeFor(operation.Length, _a.Founding.Format) + Request.SignatureBytes];
+        int size = Request.Write(request, _a.Founding.Format, new ClientId(1), 0, readOnly: false, 0,
+            _a.Replicas[1].Keys.NextCounter(), Request.AllReplicas, RequestFlags.None, operation);
+        Request.MarkSigned(request, size);
+        _a.Replicas[1].Keys.SignRequest(request);
+        return request;
     }
 
     private void ResizeAtReplica3Only()
