@@ -1,6 +1,7 @@
 using System.Globalization;
 using BfsCore;
 using BfsCore.Messages;
+using BfsCore.Replication;
 using BfsSim.Nodes;
 
 namespace BfsSim.Combined;
@@ -32,7 +33,7 @@ internal sealed class ChainNemesis(World world, Fleet fleet, Nemesis nemesis, Fe
 
     /// <summary>Before version 8 only a single administrator can change anything.</summary>
     public static Administrators DrawFounders(int firstVersion, SimRandom random) =>
-        firstVersion == ProtocolVersion.Latest && random.PerMille(600)
+        firstVersion >= ProtocolFeatures.ExtendedChanges && random.PerMille(600)
             ? new Administrators([.. Enumerable.Range(AdministratorKeys, 3).Select(Named)], 2)
             : Administrators.Single(NumberedKey.Of(AdministratorKeys).PublicKey);
 

@@ -15,12 +15,6 @@ namespace BfsTests.Mounted;
 [Collection("Operating")]
 public sealed class UpgradeTests : IDisposable
 {
-    /// <summary>
-    /// A build of the version before the present one. When <see cref="ProtocolVersion.Latest"/> goes up, name a commit
-    /// before that here, and replace <see cref="GenerationsFollowClock"/> by something that has changed.
-    /// </summary>
-    private const string Before = "8c01875";
-
     /// <summary>A version that no build supports yet.</summary>
     private static readonly int Later = ProtocolVersion.Latest + 1;
 
@@ -28,11 +22,18 @@ public sealed class UpgradeTests : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
-    [Fact]
-    public void Replicas_of_the_version_before_are_replaced_one_after_the_other_while_a_program_writes()
+    /// <summary>When <see cref="ProtocolVersion.Latest"/> goes up, add the last release before that.</summary>
+    [Theory]
+    [InlineData("8c01875", 7)]
+    [InlineData("e3d3de78", 8)]
+    public void Replicas_of_a_release_are_replaced_one_after_the_other_while_a_program_writes(string release,
+        int version)
     {
-        BuildBefore();
-        RequireRefusalOfACrashOnlyCluster();
+        Build(release);
+        if (version < 8)
+        {
+            RequireRefusalOfACrashOnlyCluster();
+        }
         Earlier("cluster", "init", "--size", "64M", "--port", $"{_cluster.Port}");
         _cluster.SetWatchdog(0);
         Earlier("cluster", "start");
@@ -42,7 +43,7 @@ public sealed class UpgradeTests : IDisposable
         WriteLarge(drive, atMegabytes: 0);
         for (int replica = 0; replica < 4; replica++)
         {
-            Assert.NotEqual(ProtocolVersion.Latest, Version());
+            Assert.InRange(Version() ?? version, 0, version);
             Earlier("replica", "stop", $"{replica}");
             _cluster.Bfs("replica", "start", $"{replica}").Succeeded();
             _cluster.Bfs("status", "--wait", "120").Succeeded();
@@ -51,7 +52,12 @@ public sealed class UpgradeTests : IDisposable
                 // Two of each, and mounts of both: all have the same state.
                 _cluster.Bfs("mount", elsewhere, "-o", Environment.IsPrivilegedProcess ? "allow_other" : "rw")
                     .Succeeded();
-                Assert.False(GenerationsFollowClock(elsewhere));
+                Assert.Equal(version >= 8, GenerationsFollowClock(elsewhere));
+                if (version >= 8)
+                {
+                    // Without reservations, which two of the replicas do not know.
+                    _cluster.Bfs("cluster", "resize", "96M").Succeeded();
+                }
                 WriteLarge(elsewhere, atMegabytes: 3);
                 _cluster.PassCheckpoint(elsewhere);
             }
@@ -61,6 +67,7 @@ public sealed class UpgradeTests : IDisposable
             r => Assert.Equal(ProtocolVersion.Latest, r.GetProperty("speaksVersion").GetInt32()));
         // Inodes that were reserved before keep their generations.
         ClusterFixture.WaitFor(() => GenerationsFollowClock(elsewhere));
+        _cluster.Bfs("cluster", "resize", "128M").Succeeded();
         WriteLarge(elsewhere, atMegabytes: 1);
         Assert.True(File.Exists(Path.Combine(_cluster.Files.Replica(new ReplicaId(0)), ImageRegions.Name)));
         _cluster.PassCheckpoint(elsewhere);
@@ -151,15 +158,15 @@ public sealed class UpgradeTests : IDisposable
     private void Earlier(params string[] arguments) =>
         _cluster.Run(Path.Combine(_cluster.PathOf("before"), "bfs"), arguments).Succeeded();
 
-    private void BuildBefore()
+    private void Build(string release)
     {
         string sources = Directory.CreateDirectory(_cluster.PathOf("before")).FullName;
-        if (_cluster.Run("git", "-C", ClusterFixture.Project, "cat-file", "-e", Before + "^{tree}").ExitCode != 0)
+        if (_cluster.Run("git", "-C", ClusterFixture.Project, "cat-file", "-e", release + "^{tree}").ExitCode != 0)
         {
-            Assert.Skip($"the version before ({Before}) is not in the project's history here: git fetch --unshallow");
+            Assert.Skip($"release {release} is not in the project's history here: git fetch --unshallow");
         }
         _cluster.Work(sources, $"""
-            git -C '{ClusterFixture.Project}' archive {Before} | tar x
+            git -C '{ClusterFixture.Project}' archive {release} | tar x
             dotnet build scripts/run.slnf -c Release -v quiet -p:RunAnalyzers=false -p:CompileAhead=false -nodeReuse:false
             touch BfsClient/bin/Release/.built
             """);

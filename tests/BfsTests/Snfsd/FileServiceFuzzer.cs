@@ -53,7 +53,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         _snapshots = hasSnapshots ? new SnapshotWorkload(_random.Fork()) : null;
         // Snapshots reserve about 3 MB.
         _sizeBytes = _foundingBytes = (_operations.Pick(1L, 1, 3, 3, 24) + (hasSnapshots ? 4 : 0)) << 20;
-        _version = _operations.Pick(7, 8, 8);
+        _version = _operations.Pick(7, 8, ProtocolVersion.Latest);
         long zone = _operations.Pick(Zone.DefaultBlocks, Zone.DefaultBlocks, _sizeBytes / Volume.BlockBytes / 5);
         var config = new ClusterConfig
         {
@@ -94,7 +94,7 @@ internal sealed class FileServiceFuzzer : IDisposable
         _calls.SetAttr(FileHandle.Root, SetAttrMask.Mode, 0x1ff);
         for (int step = 0; step < steps; step++)
         {
-            _version = step == steps / 2 ? 8 : _version;
+            _version = step == steps / 2 ? ProtocolVersion.Latest : _version;
             ChangeCircumstances();
             if (HasBackgroundWork && _random.PerMille(_snapshots is null ? 60 : 200))
             {
