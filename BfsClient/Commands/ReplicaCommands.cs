@@ -21,7 +21,8 @@ internal static class ReplicaCommands
         };
         LogLevelOption logLevel = new();
         Command start = Verb("start", "Start one of this machine's replicas in the background, and wait until it "
-            + "answers. It continues from its saved state and fetches what it missed.",
+            + "answers. It continues from its saved state and fetches what it missed. After a lost disk it starts "
+            + "blank and fetches everything.",
             (directory, config, id, parsed) =>
             {
                 logLevel.Export(parsed);
@@ -128,6 +129,7 @@ internal static class ReplicaCommands
         {
             throw new CommandException($"replica {id.Value} runs already ({LinuxProcess.Describe(pid)})");
         }
+        processes.AcceptLostState(id, Output.Say);
         if (processes.Start([id], keepGoing: false, Output.Say, vote).Count > 0)
         {
             Output.Say($"started replica {id.Value} ({LinuxProcess.Describe(processes.PidOf(id))})");

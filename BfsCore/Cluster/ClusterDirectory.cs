@@ -70,6 +70,9 @@ public sealed class ClusterDirectory(string path)
     /// <summary>Exists from the restore of an old state until the replica resumes voting.</summary>
     internal string RestoredMark(ReplicaId id) => In($"replica-{id.Value}", "restored");
 
+    /// <summary>Says that the replica has had a state; outside its directory, which may be on another disk.</summary>
+    internal string StartedMark(ReplicaId id) => In("started", $"{id.Value}");
+
     /// <summary>Damaged pages and program files, kept for analysis, and states that were set aside.</summary>
     public string Evidence(ReplicaId id) => In($"replica-{id.Value}", "evidence");
 

@@ -87,7 +87,7 @@ public sealed class FileCounter
         {
             return (ulong)DateTimeOffset.UtcNow.ToUnixTimeSeconds() << BitsPerSecond;
         }
-        byte[] content = SmallFile.Read(path, FileBytes) ?? [];
+        byte[] content = SmallFile.TryRead(path, FileBytes) ?? [];
         if (content.Length != FileBytes
             || BinaryPrimitives.ReadUInt64LittleEndian(content) != ~BinaryPrimitives.ReadUInt64LittleEndian(
                 content.AsSpan(8)))

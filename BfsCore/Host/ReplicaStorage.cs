@@ -67,12 +67,6 @@ internal sealed class ReplicaStorage : IDisposable
 
     /// <param name="recovers">Verifies the whole image at once (§5.3.3), not each page at its first use.</param>
     /// <param name="post">Runs an action on the replica's thread, from any thread.</param>
-    public ReplicaStorage(ClusterDirectory directory, ClusterConfig config, ReplicaId id, bool recovers, ILogger logger,
-        Action<Action> post)
-        : this(StorageHost.Of(directory, config, id), config, recovers, logger, post)
-    {
-    }
-
     public ReplicaStorage(StorageHost host, ClusterConfig config, bool recovers, ILogger logger, Action<Action> post)
     {
         (_system, _recovers, _logger, _post) = (host.System, recovers, logger, post);
@@ -96,7 +90,8 @@ internal sealed class ReplicaStorage : IDisposable
                 _log = config.Mode == ClusterMode.NoRep ? null
                     : new BulkLog(_system, host.Directory, host.Bulk, _votes!, replay, _file, post);
             }
-            _space = new SpaceWatch(host, _file, _votes);
+            _space = new SpaceWatch(host, _file, _votes, ReplyTable.SizeFor(config));
+            _space.KeepLogReserve();
         }
         catch
         {
@@ -112,6 +107,11 @@ internal sealed class ReplicaStorage : IDisposable
         }
     }
 
+    /// <summary>Like the constructor, but spends the log's spare file if the disk is too full for a start.</summary>
+    public static ReplicaStorage Open(StorageHost host, ClusterConfig config, bool recovers, ILogger logger,
+        Action<Action> post) => VoteLogFile.WithSpareSpace(host.System, host.Directory,
+            () => new ReplicaStorage(host, config, recovers, logger, post));
+
     private BulkReplay OpenLog(string directory, ClusterConfig config, SeqNum image)
     {
         if (VoteLogRepair.Rejoin(_system, directory, image))
@@ -119,6 +119,7 @@ internal sealed class ReplicaStorage : IDisposable
             _logger.LogWarning("the vote log began above the image; the batches in between were in its other file");
         }
         _votes = VoteLogFile.Open(_system, directory);
+        _votes.MakeRoomForStart();
         _votes.Durability = config.Durability;
         _toleratesLiars = config.Tolerates == FaultModel.Byzantine;
         _votes.SyncEnded = () => _post(() => { });
@@ -188,7 +189,14 @@ internal sealed class ReplicaStorage : IDisposable
         _logger.LogInformation("replayed {Bytes} bytes of log: view {View}, executed up to {Executed}", _votes.Bytes,
             replica.View.Value, replica.LastExecuted.Value);
         _votes.Adopt();
-        RestartLog();
+        try
+        {
+            RestartLog();
+        }
+        catch (IOException e) when (DurableFile.IsDiskFull(e))
+        {
+            _logger.LogWarning("{Message}; the replica continues with its present log", e.Message);
+        }
         // Before the first vote: the previous clean stop must not appear to be the latest event.
         _log!.Sync();
         _idle.Saved(replica.LastExecuted.Value);

@@ -91,6 +91,7 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         (_id, _service, _logger, _channel) = (id, service, logger, channel);
         _config = ClusterFile.Read(directory.ClusterFile);
         ReplicaStartException.RequireReplica(directory, _config, id);
+        ExpectedState.Require(directory, _config, id);
         Directory.CreateDirectory(directory.Replica(id));
         _lock = ProcessLock.TryTake(directory.PidFile(id)) ?? throw new ReplicaStartException(
             $"replica {id.Value} runs already as process {ProcessLock.HolderOf(directory.PidFile(id))} "
@@ -105,7 +106,9 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
             bool neverRan = !File.Exists(Path.Combine(directory.Replica(id), "state.meta"));
             // Multicast reaches all replicas, so links could not be cut.
             _transport = UdpTransport.ForReplica(_testFaults ? _config with { MulticastGroup = null } : _config, id);
-            _storage = ReadState(() => new ReplicaStorage(directory, _config, id, start.Recovers, logger, _loop.Post));
+            _storage = ReadState(() => ReplicaStorage.Open(StorageHost.Of(directory, _config, id), _config,
+                start.Recovers, logger, _loop.Post));
+            ExpectedState.Note(directory, _config, id, logger);
             stateConfig.Record(_config, logger);
             if (_config.Mode == ClusterMode.NoRep)
             {
@@ -351,10 +354,10 @@ internal sealed partial class RunningReplica : IHashedMessageHandler, ILoopClien
         _ => false,
     };
 
-    /// <summary>A new cluster lacks most features until all replicas have announced their versions.</summary>
+    /// <summary>A new cluster lacks features until all replicas have announced their versions.</summary>
     private void AnnounceFirstVersion(int times)
     {
-        if (times > 0 && _replica is { VersionInForce: 0 })
+        if (times > 0 && _replica?.VersionInForce == _config.FirstVersion && _config.FirstVersion < _speaks)
         {
             _replica.TellVersion();
             _loop.AddTimer(Second / 10, () => AnnounceFirstVersion(times - 1));

@@ -20,7 +20,7 @@ internal static class ServiceMark
         string path = Path.Combine(directory, FileName);
         bool isMarked = File.Exists(path);
         string? found = !isMarked ? null
-            : SmallFile.Read(path, MaxFileBytes) is { } bytes ? Encoding.UTF8.GetString(bytes).Trim()
+            : SmallFile.TryRead(path, MaxFileBytes) is { } bytes ? Encoding.UTF8.GetString(bytes).Trim()
             : "an unknown service";
         if (found == name)
         {

@@ -1,4 +1,5 @@
 using BfsCore.Hosting.Storage;
+using BfsCore.State;
 
 namespace BfsCore.Hosting.Replicas;
 
@@ -7,7 +8,8 @@ namespace BfsCore.Hosting.Replicas;
 /// journal shrink with the free space, so they never keep the image from growing.
 /// </summary>
 /// <param name="votes">Null if there is no log.</param>
-internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? votes)
+/// <param name="libraryBytes">The start of the state, which is not the service's.</param>
+internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? votes, long libraryBytes)
 {
     /// <summary>Left for the replica's other files, such as replica.log.</summary>
     private const long MarginBytes = 4 << 20;
@@ -30,6 +32,12 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     private long? _usedOnDisk;
     private long? _usedBySave;
     private long _placedBytes;
+
+    /// <summary>What the library's pages take of the image; null until it is measured after a save.</summary>
+    private long? _libraryOnDisk;
+
+    /// <summary>What is in use and takes no space yet: pages of zeros are holes until they are written.</summary>
+    private long _claimedBytes;
 
     /// <summary>This replica's share of the free disk space.</summary>
     public long FreeBytes { get; private set; } = host.FreeBytes();
@@ -54,12 +62,12 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
 
     /// <summary>How much the service may use, as far as this disk is concerned.</summary>
     public long LimitBytes => (_usedOnDisk ?? 0) + Math.Max(0, FreeBytes - MarginBytes) + (votes?.ExcessBytes ?? 0)
-        + file.JournalExcessBytes + _placedBytes;
+        + file.JournalExcessBytes + _placedBytes - _claimedBytes;
 
     /// <param name="used">The service's current usage.</param>
     public void BeginSave(long? used) => _usedBySave = used;
 
-    public void EndSave() => _usedOnDisk = _usedBySave;
+    public void EndSave() => (_usedOnDisk, _libraryOnDisk) = (_usedBySave, null);
 
     /// <summary>Call every second and after each save, but not during one.</summary>
     /// <param name="used">The service's current usage.</param>
@@ -67,10 +75,18 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
     public void Update(long used, long placedBytes)
     {
         _placedBytes = placedBytes;
-        file.KeepReserve();
+        // This process has not saved yet, and what it replayed from the log may need space.
+        _usedOnDisk ??= used - file.UnsavedBytes;
+        KeepLogReserve();
+        // What a start has freed is for the log too, which cannot take it back from the journal.
+        if (votes is not { ExcessBytes: < 0 })
+        {
+            file.KeepReserve();
+        }
         try
         {
             FreeBytes = host.FreeBytes();
+            _claimedBytes = MeasureClaim(_usedOnDisk.Value + placedBytes);
         }
         catch (IOException)
         {
@@ -81,7 +97,32 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
         {
             votes.KeptBytes = Math.Clamp(FreeBytes / 4, VoteLogFile.ReserveBytes, VoteLogFile.MaxRetainedBytes);
         }
-        // This process has not saved yet, and what it replayed from the log may need space.
-        _usedOnDisk ??= used - file.UnsavedBytes;
+    }
+
+    /// <summary>Restores what a start on a full disk has spent, once that leaves enough for the image.</summary>
+    public void KeepLogReserve()
+    {
+        if (FreeBytes > 2 * VoteLogFile.ReserveBytes)
+        {
+            votes?.KeepReserve();
+        }
+    }
+
+    /// <param name="expectedBytes">What the service's pages would take of the image if none were zero.</param>
+    private long MeasureClaim(long expectedBytes)
+    {
+        if (host.ImageBytes() is not { } imageBytes)
+        {
+            return 0;
+        }
+        long holes = expectedBytes - imageBytes;
+        // Finding the library's share may wait for the disk, and matters only when space is short.
+        if (FreeBytes - Math.Max(0, holes) < libraryBytes + StateFile.LargeBytes)
+        {
+            holes += _libraryOnDisk ??= file.DataBytesBelow(libraryBytes);
+        }
+        holes = Math.Max(0, holes);
+        // Their digests are holes too.
+        return holes + (holes / PagedState.PageBytes * Digest.SizeBytes);
     }
 }

@@ -1,3 +1,5 @@
+using BfsCore.Hosting.Replicas;
+
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>Where a replica's files are.</summary>
@@ -8,7 +10,13 @@ internal sealed record StorageHost(IStorageSystem System, string Directory, Func
 {
     public BulkOptions Bulk { get; init; } = new();
 
+    /// <summary>What the image takes of the disk; null if that is unknown.</summary>
+    public Func<long?> ImageBytes { get; init; } = () => null;
+
     /// <summary>The replica's directory on this machine.</summary>
     public static StorageHost Of(ClusterDirectory directory, ClusterConfig config, ReplicaId id) =>
-        new(SystemStorage.Instance, directory.Replica(id), () => new HostSpace(directory, config, id).FreeBytes);
+        new(SystemStorage.Instance, directory.Replica(id), () => new HostSpace(directory, config, id).FreeBytes)
+        {
+            ImageBytes = () => new StateFiles(directory.Replica(id)).ImageBytes,
+        };
 }

@@ -154,6 +154,17 @@ internal static unsafe partial class LibC
         return Status(currentDirectory, path, 0, 0, status) == 0 ? *(ulong*)(status + deviceAt) : 0;
     }
 
+    /// <summary>What a file takes of its disk; null if that is unknown.</summary>
+    public static long? AllocatedBytes(string path)
+    {
+        const int currentDirectory = -100, blocksAt = 48, statusBytes = 256, blockBytes = 512;
+        const uint wantsBlocks = 0x400;
+        byte* status = stackalloc byte[statusBytes];
+        bool isKnown = Status(currentDirectory, path, 0, wantsBlocks, status) == 0
+            && (*(uint*)status & wantsBlocks) != 0;
+        return isKnown ? *(long*)(status + blocksAt) * blockBytes : null;
+    }
+
     /// <summary>The id of the mount that a path is on, as in mountinfo; zero if it is unknown.</summary>
     public static ulong MountOf(string path)
     {

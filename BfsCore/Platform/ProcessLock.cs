@@ -44,8 +44,15 @@ public sealed class ProcessLock : IDisposable
             return null;
         }
         RandomAccess.SetLength(file, 0);
-        RandomAccess.Write(file, System.Text.Encoding.ASCII.GetBytes(
-            Environment.ProcessId.ToString(CultureInfo.InvariantCulture) + "\n"), 0);
+        try
+        {
+            RandomAccess.Write(file, System.Text.Encoding.ASCII.GetBytes(
+                Environment.ProcessId.ToString(CultureInfo.InvariantCulture) + "\n"), 0);
+        }
+        catch (IOException)
+        {
+            // The lock holds without the text, and a full disk must not prevent a start.
+        }
         return new ProcessLock(file);
     }
 

@@ -24,6 +24,20 @@ internal static class SmallFile
         return count <= length ? bytes[..count] : null;
     }
 
+    /// <summary>Like <see cref="Read"/>, but also null if the disk cannot read it.</summary>
+    /// <exception cref="UnauthorizedAccessException">It may not be read.</exception>
+    public static byte[]? TryRead(string path, int maxBytes)
+    {
+        try
+        {
+            return Read(path, maxBytes);
+        }
+        catch (IOException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Opens any file for reading, without waiting, and on Linux without a lock.</summary>
     public static SafeFileHandle Open(string path) =>
         // Opening a FIFO waits for a writer otherwise. If that fails, .NET fails too, with the usual exception.

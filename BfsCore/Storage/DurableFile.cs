@@ -80,7 +80,8 @@ public static class DurableFile
     }
 
     /// <summary>ENOSPC or EDQUOT. On Linux, HResult is the errno.</summary>
-    internal static bool IsDiskFull(IOException error) => error.HResult is 28 or 122;
+    internal static bool IsDiskFull(IOException error) =>
+        error.HResult is 28 or 122 || (error.InnerException is IOException cause && IsDiskFull(cause));
 
     /// <summary>Makes names that were created, renamed or removed in a directory durable.</summary>
     public static void SyncDirectory(string directory)

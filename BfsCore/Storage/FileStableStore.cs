@@ -129,14 +129,22 @@ public sealed class FileStableStore : IStableStore
 
     private IStorageFile Open() => _system.Open(_path, OpenMode.Update);
 
+    /// <summary>An unreadable block stays zero, so that its copy counts as damaged.</summary>
     private byte[] ReadAll()
     {
         using IStorageFile file = _system.Open(_path, OpenMode.Read);
         var content = new byte[file.Length];
-        int filled = 0;
-        while (filled < content.Length && file.ReadSome(filled, content.AsSpan(filled)) is > 0 and var read)
+        for (int at = 0; at < content.Length; at += Alignment)
         {
-            filled += read;
+            Span<byte> block = content.AsSpan(at, Math.Min(Alignment, content.Length - at));
+            try
+            {
+                file.ReadExactly(at, block);
+            }
+            catch (IOException)
+            {
+                block.Clear();
+            }
         }
         return content;
     }

@@ -83,8 +83,14 @@ internal sealed class StateDisk : IStateDisk
         }
         using IStorageFile file = _system.Open(MetaPath, OpenMode.Read);
         var bytes = new byte[(int)Math.Min(file.Length, MetaMaxBytes)];
-        int n = file.ReadSome(0, bytes);
-        return bytes[..n];
+        try
+        {
+            return bytes[..file.ReadSome(0, bytes)];
+        }
+        catch (IOException)
+        {
+            return new byte[bytes.Length];
+        }
     }
 
     public void ReplaceMeta(ReadOnlySpan<byte> meta) => DurableFile.Replace(_system, MetaPath, meta);

@@ -79,11 +79,14 @@ public sealed partial class StateFile
     /// Retries a write on a full disk, each time after freeing more of the journal's unused blocks. Freeing all at once
     /// would let whatever filled the disk take the rest.
     /// </summary>
-    /// <param name="journal">Is never truncated.</param>
+    /// <param name="journal">Is never truncated; as a last resort it loses the pages that the image has.</param>
     /// <param name="write">Must be idempotent.</param>
-    private void SpendReserve(StateJournal? journal, Action write)
+    private void SpendReserve(StateJournal? journal, Action write) =>
+        SpendReserve(_disk, journal, write, onSpent: () => _hasReserve = false);
+
+    private static void SpendReserve(IStateDisk disk, StateJournal? journal, Action write, Action? onSpent = null)
     {
-        for (long bytes = MinSpentBytes; ; bytes *= 4)
+        for (long bytes = MinSpentBytes; ;)
         {
             try
             {
@@ -92,14 +95,28 @@ public sealed partial class StateFile
             }
             catch (IOException e) when (DurableFile.IsDiskFull(e))
             {
-                long kept = _disk.Length(StatePart.Journal), needed = journal?.CountBytes() ?? 0;
-                if (kept <= needed)
+                long kept = disk.Length(StatePart.Journal), needed = journal?.CountBytes() ?? 0;
+                if (kept > needed)
+                {
+                    onSpent?.Invoke();
+                    disk.Resize(StatePart.Journal, Math.Max(needed, kept - bytes));
+                    bytes *= 4;
+                }
+                else if (journal?.TryFreeApplied(disk) != true)
                 {
                     throw;
                 }
-                _hasReserve = false;
-                _disk.Resize(StatePart.Journal, Math.Max(needed, kept - bytes));
             }
+        }
+    }
+
+    /// <summary>Replaces state.meta after a journal was applied, or when there is none.</summary>
+    private void CommitMeta(StateJournal? journal, StateMeta meta)
+    {
+        SpendReserve(journal, () => WriteMeta(meta));
+        if (journal is { HasHoles: true })
+        {
+            TruncateJournal();
         }
     }
 

@@ -128,7 +128,7 @@ public sealed unsafe partial class StateFile
                 save.JournalIsDurable = true;
                 SpendReserve(journal, () => journal.Apply(_disk, _meta.Used));
             }
-            SpendReserve(save.Journal, () => WriteMeta(save.Target));
+            CommitMeta(save.Journal, save.Target);
             if (IsShared)
             {
                 InvalidateJournalDurably();
@@ -253,7 +253,7 @@ public sealed unsafe partial class StateFile
         if (_pending is { } pending)
         {
             SpendReserve(pending, () => pending.Apply(_disk, _meta.Used));
-            SpendReserve(pending, () => WriteMeta(pending.Target));
+            CommitMeta(pending, pending.Target);
             _meta = pending.Target;
             _pending = null;
         }

@@ -177,9 +177,10 @@ public sealed unsafe partial class StateFile : IDisposable
             // Growing was interrupted before it replaced state.meta.
             disk.Resize(StatePart.Digests, layout.SizeBytes);
         }
-        if (problem == null && found != null)
+        StateJournal? journal = problem == null && found != null ? ReadJournal(disk)?.For(found.Value) : null;
+        if (journal != null)
         {
-            found = Replay(disk, found.Value);
+            found = Replay(disk, journal, found!.Value);
         }
         StateMeta meta = (found ?? UnknownContent(layout)) with { Cluster = options.Cluster };
         // Even if the length is right: the first start may have been killed before it synced.
@@ -221,7 +222,7 @@ public sealed unsafe partial class StateFile : IDisposable
             {
                 file.State.ClearStray(page);
             }
-            file.Load(problem, isNew: found == null, options.ComparedBytes);
+            file.Load(problem, isNew: found == null, options.ComparedBytes, journal);
         }
         catch
         {
@@ -260,6 +261,17 @@ public sealed unsafe partial class StateFile : IDisposable
             }
         }
         return MayPlace;
+    }
+
+    /// <summary>How much of the image below an offset is no hole.</summary>
+    internal long DataBytesBelow(long limit)
+    {
+        long bytes = 0, from = 0;
+        while (from < limit && _disk.TryNextData(StatePart.Image, from, out long start, out from) && start < limit)
+        {
+            bytes += Math.Min(from, limit) - start;
+        }
+        return bytes;
     }
 
     /// <summary>Frees the memory; what was not saved is lost.</summary>
@@ -362,27 +374,39 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <summary>
-    /// Completes a save whose journal is complete. An older journal was applied already and is ignored.
+    /// An unreadable journal counts as incomplete, like a damaged one. If it was partly applied, the digests show that.
     /// </summary>
-    private static StateMeta Replay(IStateDisk disk, StateMeta meta)
+    private static StateJournal? ReadJournal(IStateDisk disk)
     {
-        if (StateJournal.Read(disk)?.For(meta) is not { } journal)
+        try
         {
-            return meta;
+            return StateJournal.Read(disk);
         }
+        catch (IOException)
+        {
+            // Changing part of a bad sector would have to read it.
+            disk.Resize(StatePart.Journal, 0);
+            return null;
+        }
+    }
+
+    /// <summary>Completes a save whose journal is complete.</summary>
+    private static StateMeta Replay(IStateDisk disk, StateJournal journal, StateMeta meta)
+    {
         // The previous process may have crashed before it synced the journal.
         disk.Sync(StatePart.Journal);
         // Digests without a root were rejected or are half built: an update could give them the right one.
         var digests = new DigestFile(disk, meta.Layout);
         try
         {
-            journal.Apply(disk, meta.Used, skipsDigests: digests.Exists && digests.Root.IsZero);
+            bool skipsDigests = digests.Exists && digests.Root.IsZero;
+            SpendReserve(disk, journal, () => journal.Apply(disk, meta.Used, skipsDigests));
         }
         catch (IOException e) when (digests.Exists && !DurableFile.IsDiskFull(e))
         {
             // The digests may have a bad sector, and can be rebuilt. Any other failure repeats itself.
             digests.Invalidate();
-            journal.Apply(disk, meta.Used, skipsDigests: true);
+            SpendReserve(disk, journal, () => journal.Apply(disk, meta.Used, skipsDigests: true));
         }
         bool alreadyApplied = journal.Target.Checkpoint == meta.Checkpoint && journal.Target.Root == meta.Root;
         return alreadyApplied ? meta : journal.Target with { Cluster = meta.Cluster };
@@ -426,7 +450,8 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <param name="comparedBytes">See <see cref="StateFileOptions.ComparedBytes"/>.</param>
-    private void Load(string? problem, bool isNew, long comparedBytes)
+    /// <param name="replayed">The journal that this start has applied.</param>
+    private void Load(string? problem, bool isNew, long comparedBytes, StateJournal? replayed)
     {
         _image.ExpectRandomAccess();
         if (problem == null && !State.Compare(0, comparedBytes / PagedState.PageBytes))
@@ -439,7 +464,7 @@ public sealed unsafe partial class StateFile : IDisposable
             _meta = _meta with { CleanStop = false, Used = State.EndOfUse(_meta.Checkpoint) };
             State.ExpectZerosFrom(_meta.Used);
             _image.ExpectHoleFrom(_meta.Used);
-            WriteMeta(_meta);
+            CommitMeta(replayed, _meta);
             StateJournal.Invalidate(_disk, JournalBytes);
             // Otherwise a stale header would match again when the same checkpoint is saved once more, before its new
             // pages are durable.

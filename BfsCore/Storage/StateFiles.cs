@@ -17,6 +17,16 @@ internal sealed class StateFiles(string directory)
     public bool HasImage =>
         File.Exists(Path.Combine(directory, "state.meta")) || File.Exists(Path.Combine(directory, "state.image"));
 
+    /// <summary>What the image's files take of the disk; null if that is unknown.</summary>
+    public long? ImageBytes
+    {
+        get
+        {
+            long?[] sizes = [.. Directory.GetFiles(directory, "state.image*").Select(LibC.AllocatedBytes)];
+            return sizes.Contains(null) ? null : sizes.Sum();
+        }
+    }
+
     /// <summary>The checkpoint that the image claims to hold; null if state.meta is missing or damaged.</summary>
     public SeqNum? Checkpoint => StateMeta.Decode(ReadMeta())?.Checkpoint;
 
@@ -68,5 +78,5 @@ internal sealed class StateFiles(string directory)
     }
 
     private byte[] ReadMeta() => Path.Combine(directory, "state.meta") is var path && File.Exists(path)
-        ? SmallFile.Read(path, MaxMetaBytes) ?? [] : [];
+        ? SmallFile.TryRead(path, MaxMetaBytes) ?? [] : [];
 }

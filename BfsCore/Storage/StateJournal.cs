@@ -10,7 +10,8 @@ namespace BfsCore.Hosting.Storage;
 /// reaches the image, so an interrupted save is either replayed or has not begun. Layout: header (one page), table
 /// (page index u64 and 32-byte digest for each page, padded to whole pages), then the non-zero pages. Digests cover
 /// everything, so an incomplete journal is rejected. The header is the commit record. If an index has its highest bit
-/// set, the image holds that page already, as bulk data, and the journal has only its digest.
+/// set, the image holds that page already, as bulk data, and the journal has only its digest. A page that has reached
+/// the image may be a hole in the journal, so that a full disk need not hold both copies.
 /// </summary>
 internal sealed class StateJournal
 {
@@ -31,11 +32,14 @@ internal sealed class StateJournal
 
     private readonly byte[] _table;
 
-    private StateJournal(StateMeta target, byte[] table)
-    {
-        Target = target;
-        _table = table;
-    }
+    /// <summary>The entries whose content has left the journal, and is in the image.</summary>
+    private readonly HashSet<int> _moved;
+
+    /// <summary>The last <see cref="Apply"/> has written so many entries, and no sync has failed since.</summary>
+    private int _applied;
+
+    private StateJournal(StateMeta target, byte[] table, HashSet<int> moved) =>
+        (Target, _table, _moved) = (target, table, moved);
 
     /// <summary>What the image will be once the journal is applied.</summary>
     public StateMeta Target { get; }
@@ -43,19 +47,22 @@ internal sealed class StateJournal
     /// <summary>The number of pages.</summary>
     public int Count => _table.Length / EntryBytes;
 
+    /// <summary>The file lacks blocks, so it cannot serve as a reserve.</summary>
+    public bool HasHoles => _moved.Count > 0;
+
     /// <summary>Its size in the file.</summary>
     public long CountBytes() =>
         ContentStart + (Enumerable.Range(0, Count).LongCount(HasContent) * PageBytes);
 
     public long PageAt(int entry) => IndexOf(entry) & ~PlacedBit;
 
-    /// <summary>The pages, ascending, each with the offset of its content unless it is zero or placed.</summary>
+    /// <summary>The pages, ascending, each with the offset of its content unless it is zero or in the image.</summary>
     public IEnumerable<(long Page, Digest Digest, long? Offset)> Entries()
     {
         long offset = ContentStart;
         for (int entry = 0; entry < Count; entry++)
         {
-            yield return (PageAt(entry), DigestOf(entry), HasContent(entry) ? offset : null);
+            yield return (PageAt(entry), DigestOf(entry), HasContent(entry) && !_moved.Contains(entry) ? offset : null);
             offset += HasContent(entry) ? PageBytes : 0;
         }
     }
@@ -75,12 +82,13 @@ internal sealed class StateJournal
     /// </summary>
     /// <param name="placed">Belong to it wherever they lie; see <see cref="PlacedPages.Released"/>.</param>
     public static StateJournal Of(PagedState state, StateMeta target, long end,
-        Dictionary<long, Digest>? placed = null) => new(target, TableOf(state, target.Checkpoint, end, placed ?? []));
+        Dictionary<long, Digest>? placed = null) =>
+        new(target, TableOf(state, target.Checkpoint, end, placed ?? []), moved: []);
 
     /// <summary>This journal, if it applies to an image; the image may have grown since it was written.</summary>
     public StateJournal? For(StateMeta image) =>
         Target.Pages >= image.FoundingPages && Target.Pages <= image.Pages && Target.Checkpoint >= image.Checkpoint
-            ? new StateJournal(Target.In(image.Layout), _table) : null;
+            ? new StateJournal(Target.In(image.Layout), _table, _moved) : null;
 
     /// <summary>Commits the save: from here on, the next start replays the journal.</summary>
     public void Complete(IStateDisk disk)
@@ -107,11 +115,13 @@ internal sealed class StateJournal
     }
 
     /// <summary>The journal on disk, if it is complete; otherwise null.</summary>
-    public static StateJournal? Read(IStateDisk disk) =>
-        Read(disk.Length(StatePart.Journal), (offset, bytes) => disk.Read(StatePart.Journal, offset, bytes));
+    public static StateJournal? Read(IStateDisk disk) => Read(disk.Length(StatePart.Journal),
+        (offset, bytes) => disk.Read(StatePart.Journal, offset, bytes),
+        (offset, bytes) => disk.Read(StatePart.Image, offset, bytes));
 
     /// <param name="read">Fills a span from an offset of the file.</param>
-    public static StateJournal? Read(long length, Action<long, Span<byte>> read)
+    /// <param name="readImage">The same for the image.</param>
+    public static StateJournal? Read(long length, Action<long, Span<byte>> read, Action<long, Span<byte>> readImage)
     {
         if (length < HeaderBytes)
         {
@@ -133,9 +143,9 @@ internal sealed class StateJournal
         var target = new StateMeta(
             pages, new SeqNum(BinaryPrimitives.ReadInt64LittleEndian(header.AsSpan(24))),
                 Digest.Read(header.AsSpan(32)), false, used);
-        var journal = new StateJournal(target, table);
+        var journal = new StateJournal(target, table, moved: []);
         bool complete = SHA256.HashData(table).AsSpan().SequenceEqual(header.AsSpan(72, 32))
-            && journal.ContentIsValid(read, length);
+            && journal.TryFindContent(read, readImage, length);
         return complete ? journal : null;
     }
 
@@ -153,7 +163,8 @@ internal sealed class StateJournal
         using PageSet? families = hasDigests ? digests.FamiliesIn(usedBefore, Target.Used) : null;
         using IMemoryOwner<byte> chunk = RentChunk();
         long content = ContentStart;
-        for (int first = 0; first < Count;)
+        _applied = 0;
+        for (int first = 0; first < Count; _applied = first)
         {
             bool zero = DigestOf(first).IsZero;
             int run = RunLength(first, zero);
@@ -161,6 +172,10 @@ internal sealed class StateJournal
             if (zero)
             {
                 disk.Punch(StatePart.Image, offset, (long)run * PageBytes);
+            }
+            else if (_moved.Contains(first))
+            {
+                content += run * PageBytes;
             }
             else if (HasContent(first))
             {
@@ -175,12 +190,38 @@ internal sealed class StateJournal
             }
             first += run;
         }
-        disk.Sync(StatePart.Image);
+        SyncImage(disk);
         if (hasDigests)
         {
             digests.Update(families!);
             disk.Sync(StatePart.Digests);
         }
+    }
+
+    /// <summary>On a full disk: frees the content that <see cref="Apply"/> has written to the image.</summary>
+    /// <returns>False if there is none.</returns>
+    public bool TryFreeApplied(IStateDisk disk)
+    {
+        int[] applied = [.. Enumerable.Range(0, _applied).Where(HasContent)];
+        if (_moved.IsSupersetOf(applied))
+        {
+            return false;
+        }
+        SyncImage(disk);
+        _moved.UnionWith(applied);
+        disk.Punch(StatePart.Journal, ContentStart, (long)applied.Length * PageBytes);
+        // Freed blocks may be available only after a sync.
+        disk.Sync(StatePart.Journal);
+        return true;
+    }
+
+    /// <summary>If it fails, the pages must be written again: the next sync would not report them.</summary>
+    private void SyncImage(IStateDisk disk)
+    {
+        int applied = _applied;
+        _applied = 0;
+        disk.Sync(StatePart.Image);
+        _applied = applied;
     }
 
     /// <param name="run">The number of adjacent entries, which are all zero or all non-zero.</param>
@@ -273,7 +314,8 @@ internal sealed class StateJournal
             && FormatOf(header) is OldFormat or Format;
     }
 
-    private bool ContentIsValid(Action<long, Span<byte>> read, long length)
+    /// <summary>Whether each page is intact in the journal, or else in the image.</summary>
+    private bool TryFindContent(Action<long, Span<byte>> read, Action<long, Span<byte>> readImage, long length)
     {
         var page = new byte[PageBytes];
         long offset = ContentStart;
@@ -292,25 +334,42 @@ internal sealed class StateJournal
             {
                 return false;
             }
-            read(offset, page);
-            if (PartitionTree.PageDigest(page) != DigestOf(entry))
+            if (!Holds(read, offset, DigestOf(entry)))
             {
-                return false;
+                if (!Holds(readImage, PageAt(entry) * PageBytes, DigestOf(entry)))
+                {
+                    return false;
+                }
+                _moved.Add(entry);
             }
             offset += PageBytes;
         }
         return true;
+
+        bool Holds(Action<long, Span<byte>> file, long at, Digest digest)
+        {
+            try
+            {
+                file(at, page);
+                return PartitionTree.PageDigest(page) == digest;
+            }
+            catch (IOException)
+            {
+                return false;
+            }
+        }
     }
 
     /// <summary>
-    /// The length of a run of adjacent pages, all zero, all placed or all neither, within one chunk. Holes are bounded
-    /// too: punching one may issue a discard, which stalls the log's syncs.
+    /// The length of a run of adjacent pages, all zero, all placed, all moved or all neither, within one chunk. Holes
+    /// are bounded too: punching one may issue a discard, which stalls the log's syncs.
     /// </summary>
     private int RunLength(int first, bool zero)
     {
         int run = 1;
         while (first + run < Count && (PageAt(first) + run) % ChunkPages != 0
-            && IndexOf(first + run) == IndexOf(first) + run && DigestOf(first + run).IsZero == zero)
+            && IndexOf(first + run) == IndexOf(first) + run && DigestOf(first + run).IsZero == zero
+            && _moved.Contains(first + run) == _moved.Contains(first))
         {
             run++;
         }

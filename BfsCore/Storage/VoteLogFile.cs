@@ -111,6 +111,62 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
         }
     }
 
+    /// <summary>
+    /// Runs a step of a replica's start. If the disk is too full for it, frees the log's spare file and runs it again.
+    /// </summary>
+    /// <param name="step">Must leave the log closed if it fails.</param>
+    internal static T WithSpareSpace<T>(IStorageSystem system, string directory, Func<T> step)
+    {
+        try
+        {
+            return step();
+        }
+        catch (IOException e) when (DurableFile.IsDiskFull(e) && system.Exists(PathOf(directory, 1)))
+        {
+            using VoteLogFile log = Open(system, directory);
+            if (!log.TryFreeSpare())
+            {
+                throw;
+            }
+        }
+        return step();
+    }
+
+    /// <summary>A log that has filled its file would end the replica again at its first vote.</summary>
+    internal void MakeRoomForStart()
+    {
+        VoteLogPart current = _parts[_current];
+        if (!current.TryMakeRoom() && TryFreeSpare())
+        {
+            _ = current.TryMakeRoom();
+        }
+    }
+
+    /// <summary>Preallocates what the files lack of their reserve, if the disk has space.</summary>
+    internal void KeepReserve() => Array.ForEach(_parts, part => part.TryGrow(ReserveBytes));
+
+    /// <summary>Truncates the file of the previous generation, unless that may still be needed.</summary>
+    private bool TryFreeSpare()
+    {
+        (VoteLogPart current, VoteLogPart spare) = (_parts[_current], _parts[1 - _current]);
+        // A later generation is torn, and VoteLogRepair may need the one just before.
+        bool isNeeded = _rotatingInto is not null || _current != _previous || HasLostRecords || current.IsTorn
+            || (spare.Header.Generation > 0 && spare.Header.Generation + 1 >= current.Generation);
+        if (isNeeded || spare.IsSmallest)
+        {
+            return false;
+        }
+        if (current.Generation != Volatile.Read(ref _syncedGeneration))
+        {
+            SyncAsFound();
+        }
+        spare.Invalidate();
+        spare.Begin(generation: 0);
+        spare.Truncate(0);
+        spare.Sync();
+        return true;
+    }
+
     private static string PathOf(string directory, int part) => Path.Combine(directory, $"votes.{part}");
 
     private void FindEnd()
@@ -174,7 +230,22 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     public bool MayBegin => Durability == Durability.Memory
         || _parts[_current].Generation == Volatile.Read(ref _syncedGeneration);
 
-    public Span<byte> Reserve(int bytes) => _parts[_current].Reserve(bytes);
+    public Span<byte> Reserve(int bytes)
+    {
+        try
+        {
+            return _parts[_current].Reserve(bytes);
+        }
+        catch (IOException e) when (DurableFile.IsDiskFull(e) && _parts.Any(part => part.Length < ReserveBytes))
+        {
+            // A start has spent the reserve. What is left of it may have gone to the other file with a rotation.
+            if (!TryFreeSpare())
+            {
+                throw;
+            }
+        }
+        return _parts[_current].Reserve(bytes);
+    }
 
     public void Append()
     {

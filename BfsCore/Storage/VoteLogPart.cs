@@ -35,6 +35,7 @@ internal sealed class VoteLogPart : IDisposable
     private int _tailPageAt;
     private int _reserved;
     private long _retainedBytes;
+    private bool _isHeaderUnreadable;
 
     // How far this process has written the file in any generation, and the log's end at the last sync.
     private long _writtenTo;
@@ -65,6 +66,9 @@ internal sealed class VoteLogPart : IDisposable
 
     public long End => _next.Offset;
 
+    /// <summary>Truncating frees nothing.</summary>
+    public bool IsSmallest => Length <= StepBytes;
+
     /// <summary>A power failure cut the generation's initial records.</summary>
     public bool IsTorn => End < Header.InitialEnd;
 
@@ -72,7 +76,7 @@ internal sealed class VoteLogPart : IDisposable
     public long Bytes => End - HeaderBytes;
 
     /// <summary>Opens or creates a file.</summary>
-    /// <param name="reserve">Bytes to preallocate; fewer if the disk is full.</param>
+    /// <param name="reserve">Bytes to preallocate for a new file; fewer if the disk is full.</param>
     public static VoteLogPart Open(IStorageSystem system, string path, long reserve)
     {
         bool inPlace = system.PrepareForOverwriting(path);
@@ -80,9 +84,15 @@ internal sealed class VoteLogPart : IDisposable
         var part = new VoteLogPart(file) { IsWrittenInPlace = inPlace };
         try
         {
-            part.Grow(Math.Max(StepBytes, part.Length));
-            part.TryGrow(reserve);
+            bool isNew = part.Length == 0;
+            // An allocation that failed may have left part of a step.
+            part.Grow(Math.Max(StepBytes, part.Length / StepBytes * StepBytes));
+            if (isNew)
+            {
+                part.TryGrow(reserve);
+            }
             part.TryRead(() => part.Header = VoteLogHeader.Read(file));
+            part._isHeaderUnreadable = part.IsDamaged;
             part.Generation = part.Header.Generation;
             return part;
         }
@@ -94,18 +104,22 @@ internal sealed class VoteLogPart : IDisposable
     }
 
     /// <summary>Finds the last record.</summary>
-    public void FindEnd() => TryRead(() =>
+    public void FindEnd()
     {
         _next = VoteLogPosition.First(Generation);
         var records = new VoteLogReader(_file, _next, Length);
-        while (Generation > 0 && records.MoveNext())
+        TryRead(() =>
         {
-            _next = records.Position;
-            HasBulkRecords |= records.Current[0] >= (byte)BulkRecordKind.Stub;
-        }
+            while (Generation > 0 && records.MoveNext())
+            {
+                _next = records.Position;
+                HasBulkRecords |= records.Current[0] >= (byte)BulkRecordKind.Stub;
+            }
+        });
+        // Also if the next page is unreadable: the next record rewrites this one.
         int begun = (int)(End % PageBytes);
-        records.Get(End - begun, begun).CopyTo(_pages);
-    });
+        TryRead(() => records.Get(End - begun, begun).CopyTo(_pages));
+    }
 
     /// <summary>
     /// Whether damage hides records after <see cref="FindEnd"/>: the log was longer at its clean stop, or an intact
@@ -205,6 +219,12 @@ internal sealed class VoteLogPart : IDisposable
 
     private void WriteHeader(in VoteLogHeader header)
     {
+        if (_isHeaderUnreadable)
+        {
+            // Changing part of a bad sector would have to read it.
+            WriteZeros(0, HeaderBytes);
+            _isHeaderUnreadable = false;
+        }
         header.Write(_file);
         Header = header;
     }
@@ -267,11 +287,23 @@ internal sealed class VoteLogPart : IDisposable
         }
     }
 
-    private void TryGrow(long bytes)
+    /// <returns>Whether the file has room for the votes of some checkpoints.</returns>
+    public bool TryMakeRoom()
+    {
+        long wanted = End + (StepBytes / 2);
+        TryGrow(wanted);
+        return Length >= wanted;
+    }
+
+    /// <summary>Preallocates up to a length, if the disk has space.</summary>
+    public void TryGrow(long bytes)
     {
         try
         {
-            Grow(Math.Max(bytes, Length));
+            if (bytes > Length)
+            {
+                Grow(bytes);
+            }
         }
         catch (IOException)
         {
@@ -294,9 +326,14 @@ internal sealed class VoteLogPart : IDisposable
         }
         catch (IOException e)
         {
+            if (_file.Length > Length)
+            {
+                // Others may need what a part of the step has taken.
+                _file.Resize(Length);
+            }
             throw new StateFileException($"cannot extend the vote log: {e.Message}: make room on the disk", e);
         }
-        Length = length;
+        Length = Math.Max(Length, length);
     }
 
     private void WriteZeros(long at, long end)

@@ -144,12 +144,25 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
         foreach ((string name, string digest) in manifest.Files)
         {
             var file = new FileInfo(Path.Combine(directory, name));
-            if (file.LinkTarget is null && (!file.Exists || ProgramManifest.DigestOf(file.FullName) != digest))
+            if (file.LinkTarget is null && !HasDigest(file.FullName, digest))
             {
                 differences.Add((name, file.Exists ? "changed" : "missing"));
             }
         }
         return differences;
+    }
+
+    /// <summary>False for a file that is missing or unreadable too.</summary>
+    private static bool HasDigest(string path, string digest)
+    {
+        try
+        {
+            return File.Exists(path) && ProgramManifest.DigestOf(path) == digest;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
     }
 
     /// <summary>Restores a damaged file of the read-only copy from the replica's own, if that is intact.</summary>
@@ -161,7 +174,7 @@ public sealed class InstalledProgram(ClusterDirectory directory, ReplicaId id,
             return;
         }
         string source = Path.Combine(ProgramDirectory, name);
-        if (!File.Exists(source) || ProgramManifest.DigestOf(source) != manifest.Files[name])
+        if (!HasDigest(source, manifest.Files[name]))
         {
             throw new IOException(
                 $"{Path.Combine(MonitorDirectory, name)} is {problem}, and so is the replica's own copy: "

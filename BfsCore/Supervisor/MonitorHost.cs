@@ -27,6 +27,7 @@ internal sealed class MonitorHost : IDisposable
     {
         (_socketPath, _logger) = (directory.MonitorSocket(id), logger);
         ReplicaStartException.RequireReplica(directory, config, id);
+        ExpectedState.Require(directory, config, id);
         Directory.CreateDirectory(directory.Replica(id));
         File.SetUnixFileMode(directory.Replica(id), OwnerOnly);
         string path = directory.MonitorLock(id);

@@ -54,10 +54,9 @@ public sealed class ProgramManifest
         return Hex(SHA256.HashData(file));
     }
 
-    /// <summary>Reads a manifest; null when there is none, or it is damaged.</summary>
-    /// <exception cref="IOException">It cannot be read.</exception>
+    /// <summary>Reads a manifest; null when there is none, or it is damaged or unreadable.</summary>
     public static ProgramManifest? TryRead(string path) =>
-        File.Exists(path) && SmallFile.Read(path, MaxFileBytes) is { } bytes
+        File.Exists(path) && SmallFile.TryRead(path, MaxFileBytes) is { } bytes
             ? TryParse(Encoding.UTF8.GetString(bytes)) : null;
 
     /// <summary>Accepts any text; null if it is not a manifest.</summary>

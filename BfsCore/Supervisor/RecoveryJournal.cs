@@ -8,6 +8,7 @@ namespace BfsCore.Hosting.Recovery;
 public static class RecoveryJournal
 {
     private const int MaxFileBytes = 256 << 20;
+    private const int BlockBytes = 4096;
 
     /// <summary>Appends a record durably, after terminating a line that a crash has torn.</summary>
     /// <exception cref="IOException">It cannot be written.</exception>
@@ -17,8 +18,7 @@ public static class RecoveryJournal
         bool isNew = !File.Exists(path);
         using (var file = new FileStream(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.Read))
         {
-            bool torn = file.Length > 0 && (file.Seek(-1, SeekOrigin.End), file.ReadByte()).Item2 != '\n';
-            file.Seek(0, SeekOrigin.End);
+            bool torn = !SeekEnd(file);
             file.Write(torn ? [(byte)'\n', .. line] : line);
             DurableFile.Flush(file);
         }
@@ -28,7 +28,7 @@ public static class RecoveryJournal
         }
     }
 
-    /// <summary>All records, oldest first. Malformed lines, such as torn ones, are skipped.</summary>
+    /// <summary>All records, oldest first. Malformed lines, such as torn or unreadable ones, are skipped.</summary>
     /// <param name="unreadable">The number of skipped lines.</param>
     /// <exception cref="IOException">The file cannot be read.</exception>
     public static IReadOnlyList<RecoveryRecord> Read(string path, out int unreadable)
@@ -44,7 +44,7 @@ public static class RecoveryJournal
             throw new IOException($"{path} is larger than {MaxFileBytes} bytes; move it away");
         }
         using var file = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-        using var reader = new StreamReader(file, Encoding.UTF8);
+        using var reader = new StreamReader(new MemoryStream(ReadBlocks(file)), Encoding.UTF8);
         while (reader.ReadLine() is { } line)
         {
             if (line.Length > 0 && RecoveryJson.TryParse<RecoveryRecord>(line) is { } record)
@@ -57,5 +57,42 @@ public static class RecoveryJournal
             }
         }
         return records;
+    }
+
+    /// <summary>Seeks to the end, or to the next block if the last one is unreadable.</summary>
+    /// <returns>Whether a line begins there.</returns>
+    private static bool SeekEnd(FileStream file)
+    {
+        file.Position = file.Length;
+        try
+        {
+            Span<byte> last = stackalloc byte[1];
+            return file.Length == 0
+                || (RandomAccess.Read(file.SafeFileHandle, last, file.Length - 1) == 1 && last[0] == '\n');
+        }
+        catch (IOException)
+        {
+            file.Position = (file.Length + BlockBytes - 1) / BlockBytes * BlockBytes;
+            return false;
+        }
+    }
+
+    /// <summary>An unreadable block becomes a malformed line.</summary>
+    private static byte[] ReadBlocks(FileStream file)
+    {
+        var content = new byte[file.Length];
+        for (int at = 0; at < content.Length; at += BlockBytes)
+        {
+            Span<byte> block = content.AsSpan(at, Math.Min(BlockBytes, content.Length - at));
+            try
+            {
+                _ = RandomAccess.Read(file.SafeFileHandle, block, at);
+            }
+            catch (IOException)
+            {
+                block[^1] = (byte)'\n';
+            }
+        }
+        return content;
     }
 }

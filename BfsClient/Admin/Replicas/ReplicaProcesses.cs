@@ -6,6 +6,7 @@ using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
+using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 using BfsCore.Logging;
 
@@ -60,6 +61,16 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
 
         bool IsUndecided() => status.IsFirstStart || (status is { Reachable: 0 } or { Blank.Count: > 0 }
             && Local.Any(id => status.Answers[id.Value] is null && PidOf(id) is not null));
+    }
+
+    /// <summary>Lets a replica start blank if the state that it had is missing, and says so.</summary>
+    public void AcceptLostState(ReplicaId id, Action<string> say)
+    {
+        if (ExpectedState.AcceptLoss(directory, config, id))
+        {
+            say($"replica {id.Value} has had a state, but {directory.Replica(id)} has none: it starts blank, as after "
+                + "a lost disk. If its disk is only not mounted, stop the replica, mount it, and start again");
+        }
     }
 
     /// <summary>The process that is this replica, <see cref="ProcessLock.UnknownHolder"/>, or null.</summary>
@@ -237,6 +248,18 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
     /// <returns>An error message; null if the replica runs.</returns>
     private async Task<string?> StartAsync(ReplicaId id, Action<string> say, bool vote)
     {
+        if (vote)
+        {
+            AcceptLostState(id, say);
+        }
+        try
+        {
+            ExpectedState.Require(directory, config, id);
+        }
+        catch (ReplicaStartException e)
+        {
+            return e.Message;
+        }
         Directory.CreateDirectory(directory.Replica(id));
         var log = new LogTail(directory.LogFile(id));
         string problem = $"replica {id.Value} did not start";
@@ -285,7 +308,9 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
                 throw new IOException(problem);
             }
         }
-        string? news = program.Install(source, manifest) switch
+        InstallResult installed = VoteLogFile.WithSpareSpace(SystemStorage.Instance, directory.Replica(id),
+            () => program.Install(source, manifest));
+        string? news = installed switch
         {
             InstallResult.Renewed => "a newer version of the program is installed",
             InstallResult.Repaired => "changed files of its recovery monitor were restored",

@@ -92,6 +92,21 @@ internal sealed class FileContent(Volume volume, BlockReclaimer reclaimer)
         return holes == 0 ? 0 : holes + (2 * BlockMap.MaxIndirect) + 1;
     }
 
+    /// <summary>Whether a range has a block that is allocated and all zeros.</summary>
+    public bool HasZeroBlock(in Inode inode, ulong offset, int length)
+    {
+        ulong end = inode.IsInline || length == 0 ? 0 : offset + (ulong)length;
+        for (ulong at = offset / Volume.BlockBytes; at * Volume.BlockBytes < end; at++)
+        {
+            if (MapOf(inode).Find(inode, (long)at) is > 0 and var block
+                && !volume.Block(block).ContainsAnyExcept((byte)0))
+            {
+                return true;
+            }
+        }
+        return false;
+    }
+
     public void Write(ref Inode inode, ulong offset, ReadOnlySpan<byte> data)
     {
         ulong end = offset + (ulong)data.Length;

@@ -175,6 +175,11 @@ internal sealed class WriteOperations(Volume volume, HandleResolver handles, Spa
         {
             return Errno.EFBIG;
         }
+        if (volume.Has(Feature.ClaimedZeros) && volume.Space.IsOvercommitted
+            && content.HasZeroBlock(inode, offset, length))
+        {
+            return Errno.ENOSPC;
+        }
         return !space.HasBlocksFor(inode, content.MaxNewBlocksFor(inode, offset, length), caller) ? Errno.ENOSPC
             : quota.IsNeeded
                 && !quota.Allows(inode.Uid, inode.Tree, 0, content.NewBlocksFor(inode, offset, length), caller)

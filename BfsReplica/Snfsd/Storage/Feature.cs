@@ -96,6 +96,9 @@ internal enum Feature
     /// <summary>Locks age from their last renewal, contended or not; see <see cref="LockClock"/>.</summary>
     LockExpiry = 9,
 
+    /// <summary>A write to a block of zeros fails if the disks have lost the space that it had claimed.</summary>
+    ClaimedZeros = 9,
+
     /// <summary>The administrators can end a client's session.</summary>
     Eviction = BfsCore.FileProtocol.EvictCommand.FirstVersion,
 }

@@ -5,6 +5,9 @@ internal sealed class VolumeSpace(Volume volume)
 {
     private const int BlockBytes = Volume.BlockBytes;
 
+    /// <summary>Less than the hosts' reserve.</summary>
+    private const long MaxExcessBytes = 16 << 20;
+
     private Zones Zones => volume.Zones;
 
     private ref readonly Superblock Super => ref volume.Super;
@@ -57,6 +60,12 @@ internal sealed class VolumeSpace(Volume volume)
     /// <summary>Bytes left under the limit once the deferred blocks are free; negative above the limit.</summary>
     public long LeftBytes => LimitBytes is { } limit
         ? limit - UsedBytes + ((BlocksBeingFreed - DiskBlocksForVersions) * BlockBytes) : long.MaxValue;
+
+    /// <summary>
+    /// The disks cannot hold what is allocated, by more than names and write-back may exceed the limit. Blocks of zeros
+    /// are holes there, and something else has taken their space.
+    /// </summary>
+    public bool IsOvercommitted => LeftBytes < -MaxExcessBytes;
 
     /// <summary>What removing all files would add to the <see cref="VersionTable"/>, if they lie together.</summary>
     private long DiskBlocksForVersions => !volume.HasSnapshots ? 0

@@ -70,6 +70,13 @@ internal sealed class ReplicaNode : SimNode, IDisposable
         set => Disk.SpaceBytes = value;
     }
 
+    /// <summary>Whether its processes agree to make room for a larger state.</summary>
+    public bool CanGrow
+    {
+        get;
+        set => Replica.ServiceGrows = field = value;
+    } = true;
+
     /// <summary>It was started to recover and has not ended that.</summary>
     public bool IsRecovering => Replica.Recovery.Phase is not (RecoveryPhase.None or RecoveryPhase.Recovered);
 
@@ -306,6 +313,7 @@ internal sealed class ReplicaNode : SimNode, IDisposable
             HoldsCheckpointsBack = storage.MustWaitForSave,
             UnsavedRoomBytes = storage.UnsavedRoomBytes,
             CreditUnitBytes = _options.CreditUnitBytes,
+            ServiceGrows = CanGrow,
             StateDistrusted = storage.OnDistrusted,
             MembersChanged = Disk.KeepMember,
             DamagedPageFound = page =>

@@ -65,8 +65,8 @@ internal sealed class DurableContent(SimFileSystem disk)
     private Lazy<SeqNum> Recovered() => new(() =>
     {
         SimFile? journal = disk.FindDurable("state.journal");
-        return SeqNum.Max(_checkpoint,
-            StateJournal.Read(journal?.Length ?? 0, Reader("state.journal"))?.Target.Checkpoint ?? default);
+        StateJournal? found = StateJournal.Read(journal?.Length ?? 0, Reader("state.journal"), Reader("state.image"));
+        return SeqNum.Max(_checkpoint, found?.Target.Checkpoint ?? default);
     });
 
     private Action<long, Span<byte>> Reader(string name) =>

@@ -153,6 +153,14 @@ internal sealed class ReplicaDisk
         }
     });
 
+    /// <summary>A sector goes bad in one of the files.</summary>
+    public void MakeUnreadable(string name, long page = 0)
+    {
+        _process?.End();
+        WasTamperedWith = true;
+        _files.Find(name)?.MakeUnreadable(page);
+    }
+
     /// <summary>A bit flips in one of the log's records.</summary>
     public void DamageLog(SimRandom random)
     {
@@ -215,9 +223,9 @@ internal sealed class ReplicaDisk
         };
     }
 
-    internal ReplicaStorage OpenStorage(SimProcess process, bool recovers, Action<Action> post) =>
-        new(new StorageHost(process, Directory, FreeBytes, SaveAfterBytes) { Bulk = new(RegionPages: 64) }, _config,
-            recovers, NullLogger.Instance, post);
+    internal ReplicaStorage OpenStorage(SimProcess process, bool recovers, Action<Action> post) => ReplicaStorage.Open(
+        new StorageHost(process, Directory, FreeBytes, SaveAfterBytes) { Bulk = new(RegionPages: 64) }, _config,
+        recovers, NullLogger.Instance, post);
 
     internal FileStableStore OpenCounters(SimProcess process) =>
         new(process, Path.Combine(Directory, "stable.store"), _config.N + _config.Clients.Count);

@@ -36,6 +36,7 @@ internal sealed class SimFile(SimFileSystem disk)
             Punch(bytes, ((long)_pages.Count * PageBytes) - bytes);
             disk.Release(Math.Max(0, _reservedBytes - bytes));
             _reservedBytes = Math.Min(_reservedBytes, bytes);
+            _unreadable.RemoveWhere(page => page * PageBytes >= bytes);
         }
         SetLength(bytes);
     }
@@ -55,6 +56,10 @@ internal sealed class SimFile(SimFileSystem disk)
         while (!bytes.IsEmpty)
         {
             int count = Math.Min(bytes.Length, PageBytes - (int)(offset % PageBytes));
+            if (count < PageBytes && _unreadable.Contains(offset / PageBytes))
+            {
+                throw BadSector();
+            }
             WriteInPage(offset, bytes[..count]);
             offset += count;
             bytes = bytes[count..];
@@ -86,7 +91,7 @@ internal sealed class SimFile(SimFileSystem disk)
             (long page, long at) = Math.DivRem(offset + done, PageBytes);
             if (_unreadable.Contains(page))
             {
-                return done > 0 ? done : throw new IOException("Input/output error", 5);
+                return done > 0 ? done : throw BadSector();
             }
             int count = Math.Min(wanted - done, PageBytes - (int)at);
             PageAt(page).Slice((int)at, count).CopyTo(bytes[done..]);
@@ -95,10 +100,10 @@ internal sealed class SimFile(SimFileSystem disk)
         return done;
     }
 
-    /// <summary>Like <see cref="Read"/>, with every unsynced change lost.</summary>
+    /// <summary>Like <see cref="Read"/>, with every unsynced change lost. A bad page ends the file.</summary>
     public int ReadDurable(long offset, Span<byte> bytes)
     {
-        int read = Read(offset, bytes);
+        int read = _unreadable.Contains(offset / PageBytes) ? 0 : Read(offset, bytes);
         for (int i = _changes.Count - 1; i >= 0; i--)
         {
             Change change = _changes[i];
@@ -161,8 +166,14 @@ internal sealed class SimFile(SimFileSystem disk)
     /// <summary>A byte changes without a write.</summary>
     public void Flip(long offset, byte bits) => WritablePage(offset / PageBytes)[offset % PageBytes] ^= bits;
 
-    /// <summary>A page cannot be read until it is written again.</summary>
-    public void MakeUnreadable(long page) => _unreadable.Add(page);
+    /// <summary>A page can be neither read nor partly written, until it is overwritten or freed.</summary>
+    public void MakeUnreadable(long page)
+    {
+        if (page * PageBytes < Length)
+        {
+            _unreadable.Add(page);
+        }
+    }
 
     /// <summary>The same content, all of it durable, on another disk.</summary>
     public SimFile CopyTo(SimFileSystem other)
@@ -171,6 +182,8 @@ internal sealed class SimFile(SimFileSystem disk)
         copy._pages.AddRange(_pages.Select(page => page?.ToArray()));
         return copy;
     }
+
+    private static IOException BadSector() => new("Input/output error", 5);
 
     private static ReadOnlySpan<byte> Before(in Change change, long from, long to) =>
         (change.Before ?? s_zeros).AsSpan((int)(from - change.Offset), (int)(to - from));

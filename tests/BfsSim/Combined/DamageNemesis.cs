@@ -19,13 +19,16 @@ internal sealed class DamageNemesis(World world, Fleet fleet, Nemesis nemesis, S
         {
             return false;
         }
-        (string what, Action damage) = random.Choose<(string, Action)>(
-            ("bad sectors in an image", () => victim.Node.Disk.Decay(random)),
-            ("a lost image", victim.Node.Disk.LoseImage),
-            ("a flipped bit in a log", () => victim.Node.Disk.DamageLog(random)));
+        // A clean stop leaves no journal.
+        (string what, Action damage, bool cleanly) = random.Choose<(string, Action, bool)>(
+            ("bad sectors in an image", () => victim.Node.Disk.Decay(random), true),
+            ("a lost image", victim.Node.Disk.LoseImage, true),
+            ("a flipped bit in a log", () => victim.Node.Disk.DamageLog(random), true),
+            ("an unreadable state.meta", () => victim.Node.Disk.MakeUnreadable("state.meta"), true),
+            ("an unreadable journal", () => victim.Node.Disk.MakeUnreadable("state.journal"), false));
         world.Note($"replica {victim.Address} has {what}");
         world.Tally.Add($"damage: {what}");
-        fleet.Restart(victim, cleanly: true);
+        fleet.Restart(victim, cleanly);
         (victim.Flaws, victim.MustReplay) = (Flaws.Damaged, default);
         damage();
         return true;

@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Messages;
+using BfsCore.Replication;
 using BfsSim.Nodes;
 using BfsSim.Services;
 
@@ -13,6 +14,7 @@ namespace BfsSim.Combined;
 internal sealed class SnapshotNemesis(World world, Nemesis nemesis, FeatureSet enabled, SimRandom random)
 {
     private const int RetryMicros = 40_000;
+    private const int RefusalMicros = 500_000;
     private const long MinuteNanos = 60_000_000_000;
 
     private readonly SnapshotWorkload _operations = new(random.Fork());
@@ -94,8 +96,27 @@ internal sealed class SnapshotNemesis(World world, Nemesis nemesis, FeatureSet e
         }
         long bytes = world.Admin.Members.SizeBytes + random.Choose(4096, 1 << 20, 5 << 20, 12 << 20);
         world.Note($"the drive is to grow to {bytes} bytes");
+        if (world.Promises.Durable.Version >= ProtocolFeatures.Reservations && random.PerMille(200))
+        {
+            RefuseForAWhile(bytes);
+        }
         nemesis.Change(ChangeOf.Size(bytes), () => nemesis.Happened(Feature.Resize));
         return true;
+    }
+
+    /// <summary>Only one replica can hold a size, which must not take effect meanwhile.</summary>
+    private void RefuseForAWhile(long bytes)
+    {
+        Machine able = random.Choose(world.Machines);
+        Array.ForEach(world.Machines, machine => machine.Node.CanGrow = machine == able);
+        world.Tally.Add("sizes that too few could hold");
+        world.Events.After(RefusalMicros, () =>
+        {
+            SimulationException.Require(
+                world.Machines.All(m => !m.IsTrusted || m.Replica.MembersInForce.SizeBytes < bytes),
+                $"the drive has grown to {bytes} bytes, which only replica {able.Address} could hold");
+            Array.ForEach(world.Machines, machine => machine.Node.CanGrow = true);
+        });
     }
 
     /// <summary>It ends with a number, like every operation of the <see cref="LedgerService"/>.</summary>

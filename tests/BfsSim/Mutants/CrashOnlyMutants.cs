@@ -18,6 +18,10 @@ internal static class CrashOnlyMutants
         {
             Survives = "a short search found no seed; CrashOnlyTests sees it",
         },
+        new("unreadable-journal", "an unreadable journal counts as incomplete", "state.md, Starting",
+            "BfsCore/Storage/StateFile.cs", "ReadJournal(disk)?.For(", "StateJournal.Read(disk)?.For("),
+        new("unreadable-meta", "an unreadable state.meta counts as damaged", "state.md, Starting",
+            "BfsCore/Storage/StateDisk.cs", "return new byte[bytes.Length];", "throw;"),
     ];
 
     private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";

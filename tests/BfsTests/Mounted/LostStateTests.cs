@@ -59,6 +59,18 @@ public sealed class LostStateTests : IDisposable
         _cluster.Work(_drive, Check);
     }
 
+    [Fact]
+    public void A_replica_with_an_empty_directory_starts_only_by_its_own_command()
+    {
+        _cluster.Start("--size", "64M").Bfs("replica", "stop", "1").Succeeded();
+        _cluster.Work(_cluster.Home, "find replica-1 -mindepth 1 -delete");
+
+        Assert.Contains("is not mounted", _cluster.Bfs("cluster", "start").Error, StringComparison.Ordinal);
+        Assert.Empty(Directory.GetFileSystemEntries(_cluster.Files.Replica(new ReplicaId(1))));
+        Assert.Contains("starts blank", _cluster.Bfs("replica", "start", "1").Succeeded().Output,
+            StringComparison.Ordinal);
+    }
+
     /// <summary>As earlier releases leave them after a mistake in cluster.json.</summary>
     [Fact]
     [Trait("Category", "Long")]

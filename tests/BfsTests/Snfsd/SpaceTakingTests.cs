@@ -50,6 +50,24 @@ public sealed class SpaceTakingTests : IDisposable
         Assert.Equal(Errno.Ok, _volume.Create(Root, "fits").Status);
     }
 
+    [Theory]
+    [InlineData(9, 16, Errno.Ok)]
+    [InlineData(9, 17, Errno.ENOSPC)]
+    [InlineData(8, 17, Errno.Ok)]
+    public void A_preallocated_block_is_written_unless_the_disks_have_lost_its_space(int version, int lackingMegabytes,
+        Errno status)
+    {
+        _volume.Version = version;
+        FileHandle file = _volume.NewFile(Root, "file");
+        Assert.Equal(Errno.Ok, _volume.Allocate(file, 0, 4 * BlockBytes, AllocateChange.KeepSize).Status);
+        Assert.Equal(Errno.Ok, _volume.Write(file, 0, [1]).Status);
+        _volume.SpaceLimit = _volume.Service.SpaceUsed - (lackingMegabytes << 20);
+
+        Assert.Equal(status, _volume.Write(file, BlockBytes, [1]).Status);
+        Assert.Equal(Errno.Ok, _volume.Write(file, 1, [1]).Status);
+        Assert.Equal(Errno.Ok, _volume.Unlink(Root, "file").Status);
+    }
+
     [Fact]
     public void Extended_attributes_and_inherited_ACLs_count_for_quotas()
     {

@@ -140,6 +140,63 @@ public sealed class ReplicaStartTests : IDisposable
             config, recovers: false, NullLogger.Instance, _ => { });
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_replica_starts_on_a_full_disk(bool stoppedCleanly)
+    {
+        SeqNum committed = RunAndStop();
+        if (!stoppedCleanly)
+        {
+            Node.Restart();
+            Node.Crash();
+        }
+        Files.FreeBytes = 0;
+        Node.Restart();
+        Assert.Equal((false, committed, false), (Node.Crashed, Node.Replica.LastCommitted, Node.Replica.IsSilent));
+    }
+
+    [Theory]
+    [InlineData("state.journal", 0)]
+    [InlineData("state.meta", 0)]
+    [InlineData("state.digests", 0)]
+    [InlineData("stable.store", 0)]
+    [InlineData("stable.store", 1)]
+    public void A_replica_starts_with_an_unreadable_file(string name, int page)
+    {
+        RunAndStop();
+        Node.Restart();
+        Files.Find("state.journal")!.Reserve(1 << 20);
+        for (int start = 0; start < 2; start++)
+        {
+            Node.Crash();
+            Node.Disk.MakeUnreadable(name, page);
+            Node.Restart();
+            Assert.Equal((false, name != "state.meta"), (Node.Crashed, Node.Replica.StateIsWhole));
+        }
+    }
+
+    [Theory]
+    [InlineData(0, 0)]
+    [InlineData(2, 1)]
+    public void A_log_continues_before_an_unreadable_page(int page, int intactRecords)
+    {
+        var machine = new SimulatedMachine(1);
+        using (VoteLogFile log = OpenLog())
+        {
+            VoteLogPowerTests.Append(log, "first");
+            VoteLogPowerTests.Append(log, new string('x', 2 * SimFile.PageBytes));
+        }
+        machine.Files.Find("votes.0")!.MakeUnreadable(page);
+
+        using VoteLogFile again = OpenLog();
+        VoteLogPowerTests.Append(again, "next");
+        Assert.True(again.HasLostRecords);
+        Assert.Equal(intactRecords + 1, VoteLogPowerTests.Read(again).Count);
+
+        VoteLogFile OpenLog() => VoteLogFile.Open(machine.Start(), SimulatedMachine.Directory);
+    }
+
     private static bool IsLog(string name) => name.StartsWith("votes.", StringComparison.Ordinal);
 
     private SeqNum RunAndStop()

@@ -75,6 +75,47 @@ public sealed class StartFailureTests : IDisposable, IControlChannel
         Assert.Throws<ClusterFileException>(() => LocalCluster.Ensure(_temp.Path));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_replica_whose_disk_is_not_mounted_waits_for_a_command(bool isLink)
+    {
+        string path = _directory.Replica(s_id);
+        Directory.Move(path, _temp.File("disk"));
+        _ = isLink ? Directory.CreateSymbolicLink(path, _temp.File("mount point")) : Directory.CreateDirectory(path);
+
+        Assert.Contains("bfs replica start 0",
+            Assert.Throws<ReplicaStartException>(() => Open(_ => new EchoService())).Message, StringComparison.Ordinal);
+        Directory.CreateDirectory(_temp.File("mount point"));
+        Assert.Throws<ReplicaStartException>(() => Open(_ => new EchoService()));
+        Assert.Empty(Directory.GetFileSystemEntries(path));
+
+        Assert.True(ExpectedState.AcceptLoss(_directory, _config, s_id));
+        Open(_ => new EchoService());
+        Assert.True(File.Exists(_directory.StartedMark(s_id)));
+    }
+
+    [Fact]
+    public void A_replica_whose_directory_was_moved_away_starts_blank()
+    {
+        Directory.Move(_directory.Replica(s_id), _temp.File("away"));
+        Open(_ => new EchoService());
+        Assert.True(File.Exists(InReplica("state.meta")));
+    }
+
+    /// <summary>Reading the start of a process's memory fails with EIO.</summary>
+    [Fact]
+    public void Unreadable_files_count_as_damaged()
+    {
+        const string Unreadable = "/proc/self/mem";
+        Assert.Null(ProgramManifest.TryRead(Unreadable));
+        Assert.Contains("damaged", Assert.Throws<ClusterFileException>(() => new FileCounter(Unreadable)).Message,
+            StringComparison.Ordinal);
+        File.Delete(InReplica("state.meta"));
+        File.CreateSymbolicLink(InReplica("state.meta"), Unreadable);
+        Assert.Null(new StateFiles(_directory.Replica(s_id)).FirstMismatch(_config));
+    }
+
     private string InReplica(string name) => Path.Combine(_directory.Replica(s_id), name);
 
     private void Open(Func<ClusterConfig, IService> create) =>

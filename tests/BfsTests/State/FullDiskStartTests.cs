@@ -1,0 +1,108 @@
+using BfsCore;
+using BfsCore.Hosting.Replicas;
+using BfsCore.Hosting.Storage;
+using BfsCore.State;
+using BfsSim.Storage;
+using BfsTests.Hosting.Files;
+
+namespace BfsTests.State;
+
+/// <summary>Pages of zeros keep their claim on the disk, and a disk that is full all the same stops no start.</summary>
+public sealed class FullDiskStartTests
+{
+    private const int PageBytes = PagedState.PageBytes, Megabyte = 1 << 20, StateBytes = 4 * Megabyte;
+
+    private readonly SimulatedMachine _machine = new(1);
+
+    [Fact]
+    public void Pages_of_zeros_do_not_raise_the_space_limit()
+    {
+        const long FreeBytes = 40 * Megabyte;
+        using var directory = new TempDirectory();
+        using StateFile file = StateFile.Open(directory.Path, StateBytes);
+        var host = new StorageHost(SystemStorage.Instance, directory.Path, () => FreeBytes)
+        {
+            ImageBytes = () => new StateFiles(directory.Path).ImageBytes,
+        };
+        var watch = new SpaceWatch(host, file, votes: null, libraryBytes: Megabyte);
+        new Random(1).NextBytes(file.State.Modify(0, 3 * Megabyte));
+        file.State.TakeCheckpoint(new SeqNum(1));
+        file.Save(new SeqNum(1));
+
+        long withoutZeros = LimitAfterSave(used: 2 * Megabyte);
+        Assert.InRange(withoutZeros, FreeBytes - (3 * Megabyte), FreeBytes - (2 * Megabyte));
+        Assert.InRange(LimitAfterSave(used: 32 * Megabyte), withoutZeros - Megabyte, withoutZeros);
+
+        long LimitAfterSave(long used)
+        {
+            watch.BeginSave(used);
+            watch.EndSave();
+            watch.Update(used, placedBytes: 0);
+            return watch.LimitBytes;
+        }
+    }
+
+    [Fact]
+    public void A_journal_that_does_not_fit_the_disk_twice_is_replayed_across_power_failures()
+    {
+        using (StateFile file = Open(_machine.Start()))
+        {
+            file.State.Modify(StateBytes - 1, 1)[0] = 1;
+            file.State.TakeCheckpoint(new SeqNum(1));
+            file.Save(new SeqNum(1));
+            file.State.Modify(0, 3 * Megabyte).Fill(2);
+            file.State.TakeCheckpoint(new SeqNum(2));
+            file.BeginSave(new SeqNum(2));
+            _machine.Files.FreeBytes = 0;
+            file.RunSave();
+            Assert.Throws<StateFileException>(file.EndSave);
+        }
+
+        bool wasInterrupted = true;
+        for (int changes = 0; wasInterrupted; changes += 3)
+        {
+            _machine.FailPower(PowerLoss.Some);
+            _machine.Files.FreeBytes = Megabyte + (16 * PageBytes);
+            SimProcess process = _machine.Start();
+            wasInterrupted = process.Interrupt(() => Open(process).Dispose(), changes);
+        }
+
+        using StateFile again = Open(_machine.Start());
+        Assert.Equal((StateFileStatus.UncleanStop, 2), (again.Status, again.SavedCheckpoint.Value));
+        Assert.False(again.State.Read(0, 3 * Megabyte).ContainsAnyExcept((byte)2));
+    }
+
+    [Fact]
+    public void A_log_that_has_filled_its_file_gets_the_space_of_the_other()
+    {
+        string record = new('x', Megabyte / 2);
+        int records = 0;
+        using (VoteLogFile log = OpenLog())
+        {
+            _machine.Files.FreeBytes = 0;
+            Assert.Throws<StateFileException>(() =>
+            {
+                for (; records < 100; records++)
+                {
+                    VoteLogPowerTests.Append(log, record);
+                }
+            });
+        }
+
+        using VoteLogFile again = OpenLog();
+        again.MakeRoomForStart();
+        VoteLogPowerTests.Append(again, record);
+        Assert.Equal(records + 1, VoteLogPowerTests.Read(again).Count);
+
+        // After a rotation, the truncated file needs the space of the first.
+        VoteLogPowerTests.Rotate(again, "first");
+        _machine.Files.FreeBytes = 0;
+        VoteLogPowerTests.Append(again, [.. Enumerable.Repeat(record, 20)]);
+        Assert.Equal(21, VoteLogPowerTests.Read(again).Count);
+    }
+
+    private static StateFile Open(SimProcess process) =>
+        StateFile.Open(process, SimulatedMachine.Directory, StateBytes, default);
+
+    private VoteLogFile OpenLog() => VoteLogFile.Open(_machine.Start(), SimulatedMachine.Directory);
+}
