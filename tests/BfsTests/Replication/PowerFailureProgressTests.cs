@@ -28,6 +28,7 @@ public sealed class PowerFailureProgressTests
         return failures;
     }
 
+    /// <summary>Combined seed 16152 had one of these cases.</summary>
     [Theory]
     [MemberData(nameof(Failures))]
     public void The_drive_continues_whichever_replicas_lose_power_under_load(int mask, int absent)
@@ -159,6 +160,27 @@ public sealed class PowerFailureProgressTests
         Assert.Equal((false, 0), (a.Replicas[3].MayHaveLostVotes, a.Replicas[3].View.Value));
     }
 
+    /// <summary>As in combined seed 500014.</summary>
+    [Fact]
+    public void The_drive_continues_when_the_power_fails_again_during_a_cold_restart_beside_a_blank_replica()
+    {
+        using var a = new AdministeredCluster();
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        Assert.Equal(2, a.Add());
+        a.FailPower(0, 2, 3);
+        a.Cluster.Filter = (_, _, m) => Tag(m) != MessageTag.ViewChangeAck;
+        a.Boot(0, 2, 3);
+        a.Pass(300_000);
+        Assert.True(a.Replicas[0] is { IsSilent: false, ViewActive: false }, a.ToString());
+        a.FailPower(0, 2);
+        a.LoseDisk(3);
+        a.Cluster.Filter = (_, _, _) => true;
+        a.Restart(1);
+        a.Boot(0, 2, 3);
+        Assert.True(a.Add() == 3, a.ToString());
+    }
+
+    /// <summary>As in combined seed 14553.</summary>
     [Fact]
     public void The_drive_continues_after_a_power_failure_during_a_replacement()
     {
@@ -174,7 +196,7 @@ public sealed class PowerFailureProgressTests
 
     /// <summary>
     /// The disk of replica 0 lies, and helps to make a checkpoint stable at replica 3 alone. After a power failure the
-    /// others meet without replica 3, and then replica 0 leaves.
+    /// others meet without replica 3, and then replica 0 leaves, as in combined seed 5848, or is replaced, as in 31190.
     /// </summary>
     [Theory]
     [InlineData(false, false)]
