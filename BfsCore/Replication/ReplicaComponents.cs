@@ -113,7 +113,7 @@ internal sealed class ReplicaComponents
         var proofs = new ViewChangeProofs(core);
         ViewChangeStore store = ViewChanges = new(core, proofs);
         IVoteHistory history = Choose<IVoteHistory>(
-            new VoteHistory(core, machine, sets, oldBatches, retained, batches, reproposals, Mark),
+            new VoteHistory(core, pages, machine, sets, oldBatches, retained, batches, reproposals, Mark),
             new AcceptedHistory(core, pages, machine, sets, oldBatches, retained, certificates, batches));
         OwnViewChange = new(core, pages, machine, sets, retained, certificates, Sync, store, history);
         ViewChangeReport = new(core);
@@ -128,7 +128,7 @@ internal sealed class ReplicaComponents
             new StableViewStart(core, pages, machine, retained, durableCheckpoints, Sync, Transfers, CatchUp,
                 rollback));
         var entry = new ViewEntry(core, machine, sets, pending, relay, Agreement, Proposer, Decided, Schedule, Sync,
-            store, pendingStatus, ViewChangeReport, rollback, start);
+            store, pendingStatus, ViewChangeReport, rollback, OwnViewChange, start);
         NewViews = new(core, oldBatches, Decided, proofs, store, pendingStatus, start, entry, commitRule,
             Choose<INewViewRule>(core.Format.Signed ? new CertificatesRule() : new ClaimsRule(config.F),
                 new LatestLogRule()));
@@ -138,11 +138,11 @@ internal sealed class ReplicaComponents
 
         // Recovery
         Keys = new(core, checkpointVotes, Authenticator, Agreement, Backlog, Schedule, Status, CatchUp.Claims, store);
-        IRejoinRule rejoinRule = Choose<IRejoinRule>(new ByzantineRejoin(core, machine, Fetch), new CrashRejoin(core));
+        IRejoinRule rejoinRule = Choose<IRejoinRule>(new ByzantineRejoin(core, Fetch), new CrashRejoin(core));
         Queries = new(core, pages, machine, sets, retained, Proposer, rejoinRule);
         var request = new OwnRecoveryRequest(core, machine, systemRequests, Router);
         Recovery = new(core, machine, sets, Agreement, Schedule, OwnViewChange, ViewExit, Queries, request, rejoinRule);
-        LostVotes = new(core, sets, oldBatches, batches, Executor);
+        LostVotes = new(core, sets, oldBatches, batches, Schedule, Executor);
         var forced = new ForcedRejoin(core, machine, retained, CatchUp);
         Rejoin = new(core, machine, Agreement, Durable, OwnViewChange, Queries, request, Recovery, forced, rejoinRule);
 
@@ -159,8 +159,8 @@ internal sealed class ReplicaComponents
         var sender = new BatchSender(core, bulk);
         ActiveStatus = new(core, reproposals, diskReports, provisional, Checkpoints, OwnViewChange, ViewExit, forced,
             new BatchRetransmitter(core, machine, oldBatches, Proposer, CatchUp, sender, bulk));
-        PendingStatus = new(core, oldBatches, batches, sets, Checkpoints, store, OwnViewChange, ViewExit, NewViews,
-            sender);
+        PendingStatus = new(core, oldBatches, batches, Checkpoints, store, OwnViewChange, ViewExit, NewViews, sender,
+            new ReceiptSender(core, sets, oldBatches, store, sender));
         StatusTimer = new(core, machine, relay, Decided, Backlog, Schedule, Status, Transfers, OwnViewChange,
             pendingStatus, Bodies);
     }

@@ -62,7 +62,7 @@ public sealed class FileStableStore : IStableStore
         if (found.Length != 2 * _copy.Length)
         {
             Write();
-            DurableFile.Replace(system, path, [.. _copy, .. _copy]);
+            DurableFile.Replace(system, path, [.. _copy, .. _copy], secret: true);
         }
         else
         {

@@ -61,12 +61,15 @@ internal sealed class Outbox(ReplicaId id, ClusterConfig config, ReplicaClock cl
     }
 
     /// <summary>As <see cref="Resend"/>, without authentication.</summary>
-    public void ForwardAgain(ReplicaId to, ReadOnlySpan<byte> message)
+    /// <returns>False if the receiver's budget is used up.</returns>
+    public bool ForwardAgain(ReplicaId to, ReadOnlySpan<byte> message)
     {
-        if (TrySpend(to, message.Length))
+        if (!TrySpend(to, message.Length))
         {
-            gate.SendToReplica(to, message);
+            return false;
         }
+        gate.SendToReplica(to, message);
+        return true;
     }
 
     /// <summary>As <see cref="Resend"/>, for a message with the layout of a vote.</summary>

@@ -64,7 +64,9 @@ internal sealed class ReplicaMode(Quorums quorums)
     public bool IsListening => IsForced && !IsVoting && !IsEstimating;
 
     /// <summary>How many others must say alike what has committed. When forced, one may be all that is left.</summary>
-    public int Believable => IsListening || (IsForced && IsAfterColdRestart) ? 1 : quorums.Weak;
+    public int Believable => BelievesAnyOne ? 1 : quorums.Weak;
+
+    public bool BelievesAnyOne => IsListening || (IsForced && IsAfterColdRestart);
 
     public void StopVoting(SeqNum through = default) =>
         (Voting, NonVotingThrough) = (IsBlank ? VotingMode.Blank : VotingMode.NonVoting, through);

@@ -111,10 +111,15 @@ public sealed class ViewChangeSets(int f)
         {
             AddPrePrepared(batch);
         }
-        if (durableIn is { } view && !(_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known)
-            && known.Digest == batch.Digest && known.View >= view))
+        if (durableIn is not { } view)
         {
-            _prepared[batch.Seq.Value] = batch with { View = view };
+            return;
+        }
+        ViewChangeEntry marked = batch with { View = view };
+        if (!_prepared.TryGetValue(batch.Seq.Value, out ViewChangeEntry known) || known.Digest != batch.Digest
+            || known.Rank < marked.Rank)
+        {
+            _prepared[batch.Seq.Value] = marked;
         }
     }
 

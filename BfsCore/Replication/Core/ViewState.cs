@@ -33,6 +33,7 @@ internal sealed class ViewState(ReplicaId id, ClusterConfig config)
 
     /// <summary>The checkpoint that the last entered view started from.</summary>
     public SeqNum Start { get; private set; }
+    public Digest StartDigest { get; private set; }
 
     /// <summary>The last number that the NEW-VIEW of the last entered view decided.</summary>
     public SeqNum DecidedThrough { get; private set; }
@@ -64,7 +65,10 @@ internal sealed class ViewState(ReplicaId id, ClusterConfig config)
     }
 
     public void TakeOver(in NewView newView) =>
-        (Start, DecidedThrough) = (newView.Checkpoint, newView.Checkpoint + newView.BatchCount);
+        (Start, StartDigest, DecidedThrough) =
+            (newView.Checkpoint, newView.CheckpointDigest, newView.Checkpoint + newView.BatchCount);
+
+    public void RestoreStart(SeqNum start, in Digest digest) => (Start, StartDigest) = (start, digest);
 
     public void RestoreLastEntered(View view, SeqNum decidedThrough = default) =>
         (LastEntered, DecidedThrough) = (view, decidedThrough);

@@ -79,7 +79,8 @@ internal enum VoteRecordKind : byte
     NonVotingThrough = 21,
 
     /// <summary>
-    /// The last view entered and the last number that it decided, in a log that begins during a view change.
+    /// The last view entered and the last number that it decided, in a log that begins during a view change. The
+    /// digest is that of the view's checkpoint, whose number may follow.
     /// </summary>
     LastEntered = 22,
 

@@ -5,7 +5,8 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>Encodes the records of the write-ahead log: see <see cref="VoteRecord"/>.</summary>
-internal sealed class VoteWriter(IVoteLog log)
+/// <param name="mayOmitBlocks">The blocks of large requests may go to an <see cref="IBulkLog"/> instead.</param>
+internal sealed class VoteWriter(IVoteLog log, bool mayOmitBlocks = true)
 {
     /// <param name="certificate">The record's proof: a BFT-PK certificate, or a signed member change.</param>
     public void Mark(VoteRecordKind kind, SeqNum seq, View view, in Digest digest,
@@ -89,7 +90,7 @@ internal sealed class VoteWriter(IVoteLog log)
     private bool TryTakeBlocks(SeqNum seq, ReadOnlySpan<byte> request, ReadOnlySpan<Digest> digests, int at)
     {
         (int start, int bytes) = BlocksOf(request);
-        return log is IBulkLog bulk && bytes >= bulk.MinBlocks * ContentDigest.BlockBytes
+        return mayOmitBlocks && log is IBulkLog bulk && bytes >= bulk.MinBlocks * ContentDigest.BlockBytes
             && bulk.TryTakeBlocks(seq, Request.DigestOf(request), request.Slice(start, bytes), digests, at + 4 + start);
     }
 

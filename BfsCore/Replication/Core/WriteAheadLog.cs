@@ -4,9 +4,11 @@ namespace BfsCore.Replication;
 /// Appends the records that a restart needs, stamped with the current view (pitfall 33). A record outlives the process
 /// at once, and a power failure after the next sync.
 /// </summary>
-internal sealed class WriteAheadLog(IVoteLog log, ViewState view, WaterMarks marks, ReplicaMode mode)
+internal sealed class WriteAheadLog(ClusterConfig config, IVoteLog log, ViewState view, WaterMarks marks,
+    ReplicaMode mode)
 {
-    private readonly VoteWriter _writer = new(log);
+    // A sync waits for the execution of blocks that were left out, and with SyncVotes execution waits for the sync.
+    private readonly VoteWriter _writer = new(log, mayOmitBlocks: !config.SyncVotes);
 
     /// <param name="proof">A certificate of BFT-PK, or a signed member change.</param>
     public void Mark(VoteRecordKind kind, SeqNum seq, in Digest digest = default, ReadOnlySpan<byte> proof = default) =>

@@ -11,9 +11,11 @@ internal sealed class DiskReports(ReplicaCore core, HistoryDigests histories, Di
     private SeqNum _requested;
 
     /// <summary>
-    /// ON-DISK counts only within a view, and its receiver counts on that view being on this disk.
+    /// ON-DISK counts only within a view, and its receiver counts on that view being on this disk, with the
+    /// checkpoint that it began from.
     /// </summary>
-    private bool MayReport => core.View.IsActive && core.Mode.IsVoting && disk.HasView;
+    private bool MayReport => core.View.IsActive && core.Mode.IsVoting && disk.HasView
+        && (disk.Own >= core.View.Start || !core.ReceiptEra.HasBegun);
 
     /// <summary>Another replica waits for disks, which this one may have no reason to.</summary>
     public void NoteRequested(SeqNum seq) => disk.Want(_requested = SeqNum.Max(_requested, seq));

@@ -28,7 +28,7 @@ internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgre
     public SeqNum Announceable => AnnouncesOnlyBound ? SeqNum.Min(bound.Through, Own) : Own;
 
     private bool AnnouncesOnlyBound =>
-        core.ReceiptEra.HasBegun && core.Config.Durability == Durability.Disk && !core.Mode.IsForced;
+        core.ReceiptEra.HasBegun && core.Config.Durability == Durability.Disk && !core.Mode.BelievesAnyOne;
 
     public void Start()
     {

@@ -14,7 +14,7 @@ internal sealed class MatchingClaims(ReplicaCore core, RetainedBatches retained)
 {
     public bool TryFind(CommittedClaims claims, SeqNum seq, out Digest digest)
     {
-        if (core.Mode.Believable < core.Quorums.Weak)
+        if (core.Mode.BelievesAnyOne)
         {
             return claims.TryFind(seq, core.Mode.Believable, out digest);
         }

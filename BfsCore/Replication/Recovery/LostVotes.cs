@@ -7,7 +7,7 @@ namespace BfsCore.Replication;
 /// "Receipts"). They join Q, so the next VIEW-CHANGE backs what has prepared elsewhere.
 /// </summary>
 internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatches oldBatches, BatchReader batches,
-    BatchExecutor executor)
+    StatusSchedule schedule, BatchExecutor executor)
 {
     /// <summary>Votes whose batch is still to come, by number: a replica must be able to supply what Q names.</summary>
     private readonly SortedDictionary<long, ViewChangeEntry> _awaited = [];
@@ -24,7 +24,7 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
             return;
         }
         // After --vote a single replica is believed, whatever its P rests on: the key may have gone with the disk.
-        bool isBelieved = core.Mode.Believable < core.Quorums.Weak;
+        bool isBelieved = core.Mode.BelievesAnyOne;
         var vote = new ViewChangeEntry(returned.Seq, returned.Digest, returned.View)
         {
             IsCommitted = isBelieved && core.ReceiptEra.HasBegun,
@@ -72,7 +72,8 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
     /// </summary>
     private bool TryRestoreLowMark(in ViewChangeEntry vote)
     {
-        if (vote.View < core.View.LastEntered)
+        bool checkpointsAreDurable = core.ReceiptEra.HasBegun && core.Config.Durability == Durability.Disk;
+        if (vote.View < core.View.LastEntered || !checkpointsAreDurable)
         {
             return false;
         }
@@ -88,5 +89,7 @@ internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatche
         }
         sets.AddPrePrepared(vote);
         core.Counters.VotesRestored++;
+        // Each status message brings as many more as the sender's budget allows.
+        schedule.Reset();
     }
 }

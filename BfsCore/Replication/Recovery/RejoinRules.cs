@@ -37,7 +37,7 @@ internal interface IRejoinRule
 /// The estimation of §4.3.2. A replica that has its disk restarts cold if 2f others have lost votes too, or if the
 /// others do not get on without it. It needs nobody's word for that: at worst it counts among the f, as it did before.
 /// </summary>
-internal sealed class ByzantineRejoin(ReplicaCore core, StateMachine machine, StateFetch fetch) : IRejoinRule
+internal sealed class ByzantineRejoin(ReplicaCore core, StateFetch fetch) : IRejoinRule
 {
     /// <summary>How long replicas that remember their votes are waited for.</summary>
     private const long GraceMicros = 4_000_000;
@@ -45,9 +45,9 @@ internal sealed class ByzantineRejoin(ReplicaCore core, StateMachine machine, St
     /// <summary>The same if a quorum says that it votes: it may be idle, and helps only every few seconds.</summary>
     private const long GraceWithQuorumMicros = StableQueries.HelpIntervalMicros + GraceMicros;
 
-    private (SeqNum Committed, long Pages) _progress;
+    private (SeqNum Stable, long Pages) _progress;
 
-    /// <summary>Since when enough replicas have answered, and nothing has committed or been fetched here.</summary>
+    /// <summary>Since when enough replicas have answered, and this one has come no closer to its bound.</summary>
     private long _stalledMicros = long.MaxValue;
 
     /// <summary>When 2f others with their disks last answered, and when 2f+1 last said that they vote.</summary>
@@ -87,7 +87,7 @@ internal sealed class ByzantineRejoin(ReplicaCore core, StateMachine machine, St
             return false;
         }
         long now = core.NowMicros;
-        (SeqNum, long) progress = (machine.LastCommitted, fetch.Pages);
+        (SeqNum, long) progress = (core.Marks.Stable, fetch.Pages);
         if (progress != _progress || _stalledMicros > now || now - _answeredMicros > GraceWithQuorumMicros)
         {
             (_progress, _stalledMicros, _quorumMicros) = (progress, now, now);

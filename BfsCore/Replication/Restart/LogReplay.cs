@@ -109,6 +109,10 @@ internal sealed class LogReplay(ReplicaCore core, PagedState pages, StateMachine
                 break;
             case VoteRecordKind.LastEntered:
                 core.View.RestoreLastEntered(record.View, record.Seq);
+                if (core.ReceiptKey.IsInUse && record.Proof(sizeof(long)) is { Length: > 0 } start)
+                {
+                    core.View.RestoreStart(new SeqNum(BitConverter.ToInt64(start)), record.Digest);
+                }
                 break;
             case VoteRecordKind.Committed:
                 _committed.Add(batch);

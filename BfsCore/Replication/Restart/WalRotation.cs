@@ -54,7 +54,8 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
         core.Wal.Mark(VoteRecordKind.Base, low, low == _base ? pages.CheckpointDigest(low) : certified, certificate);
         if (!core.View.IsActive)
         {
-            core.Wal.MarkIn(core.View.LastEntered, VoteRecordKind.LastEntered, core.View.DecidedThrough);
+            core.Wal.MarkIn(core.View.LastEntered, VoteRecordKind.LastEntered, core.View.DecidedThrough,
+                core.View.StartDigest, BitConverter.GetBytes(core.View.Start.Value));
         }
         foreach (MemberChange change in members.Known)
         {
@@ -99,12 +100,8 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
 
     private void LogView()
     {
-        // A VIEW-CHANGE that was held back is logged too, as P and Q would be lost with the old generation.
-        bool heldBack = ownViewChange.IsHeldBack && certificates.CanProveLowMark;
-        if ((heldBack ? ownViewChange.Write() : ownViewChange.Sent) is { } message)
+        if (ownViewChange.TryLog())
         {
-            core.Wal.Messages(heldBack ? VoteRecordKind.HeldBack : VoteRecordKind.Left,
-                [message, ownViewChange.ReceiptsFor(message)]);
             foreach (OldBatch batch in oldBatches.All)
             {
                 core.Wal.Batch(batch);

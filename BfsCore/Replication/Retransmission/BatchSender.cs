@@ -8,13 +8,12 @@ internal sealed class BatchSender(ReplicaCore core, BulkRetransmissions bulk)
     private readonly byte[] _message = new byte[BulkLimits.MaxMessageBytes];
 
     /// <param name="isUrgent">A view change needs it.</param>
-    public void Send(ReplicaId to, OldBatch batch, bool isUrgent = false)
+    /// <returns>False if the receiver's budget is used up.</returns>
+    public bool Send(ReplicaId to, OldBatch batch, bool isUrgent = false)
     {
         bool isBulk = batch.Bodies.Any(body => Request.TryParse(body, core.Format, out Request r) && r.IsBulk);
-        if (MaySend(to, batch.Digest, batch.WholeBytes, isBulk, isUrgent))
-        {
-            Forward(to, BatchMessage.Write(_message, batch.Seq, batch.PrePrepare, batch.Bodies), isBulk);
-        }
+        return MaySend(to, batch.Digest, batch.WholeBytes, isBulk, isUrgent)
+            && Forward(to, BatchMessage.Write(_message, batch.Seq, batch.PrePrepare, batch.Bodies), isBulk);
     }
 
     public void Send(ReplicaId to, LogEntry entry)
@@ -39,15 +38,13 @@ internal sealed class BatchSender(ReplicaCore core, BulkRetransmissions bulk)
         BatchMessage.HeaderBytes + wholeBytes <= _message.Length
         && (!isBulk || bulk.TrySpend(to, digest, wholeBytes, isUrgent));
 
-    private void Forward(ReplicaId to, int sizeBytes, bool isBulk)
+    private bool Forward(ReplicaId to, int sizeBytes, bool isBulk)
     {
-        if (isBulk)
+        if (!isBulk)
         {
-            core.Outbox.Forward(to, _message.AsSpan(0, sizeBytes));
+            return core.Outbox.ForwardAgain(to, _message.AsSpan(0, sizeBytes));
         }
-        else
-        {
-            core.Outbox.ForwardAgain(to, _message.AsSpan(0, sizeBytes));
-        }
+        core.Outbox.Forward(to, _message.AsSpan(0, sizeBytes));
+        return true;
     }
 }

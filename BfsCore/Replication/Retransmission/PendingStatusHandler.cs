@@ -4,8 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>Answers STATUS-PENDING with what its sender needs to complete a view change (§5.2).</summary>
 internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatches, BatchReader batches,
-    ViewChangeSets sets, CheckpointAgreement checkpoints, ViewChangeStore store, OwnViewChange own, ViewExit exit,
-    NewViews newViews, BatchSender sender)
+    CheckpointAgreement checkpoints, ViewChangeStore store, OwnViewChange own, ViewExit exit, NewViews newViews,
+    BatchSender sender, ReceiptSender receipts)
 {
     public void OnStatus(ReadOnlySpan<byte> message)
     {
@@ -34,27 +34,7 @@ internal sealed class PendingStatusHandler(ReplicaCore core, OldBatches oldBatch
         else if (status.View == core.View.Current)
         {
             ResendViewChange(status);
-            ReturnReceipts(from);
-        }
-    }
-
-    /// <summary>Hands back the votes that P rests on here, and that a replica's VIEW-CHANGE does not name.</summary>
-    private void ReturnReceipts(ReplicaId to)
-    {
-        if (core.View.IsActive || !core.ReceiptKey.IsInUse || !store[to.Value].IsFor(core.View.Current))
-        {
-            return;
-        }
-        ViewChangeFacts facts = store[to.Value].Facts!;
-        foreach (ViewChangeEntry prepared in sets.Prepared)
-        {
-            ulong receipt = Receipts.Of(to, sets.ReceiptsOf(prepared));
-            if ((receipt != 0 || core.Mode.IsForced) && prepared.Seq > facts.StableCheckpoint
-                && !facts.SaysPrePrepared(prepared) && core.Outbox.TryReturnReceipt(to, prepared, receipt)
-                && oldBatches.Find(prepared.Seq, prepared.Digest) is { } batch)
-            {
-                sender.Send(to, batch, isUrgent: true);
-            }
+            receipts.Send(from);
         }
     }
 

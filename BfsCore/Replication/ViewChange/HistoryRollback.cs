@@ -8,6 +8,9 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
     ViewChangeSets sets, CheckpointVotes checkpointVotes, DurabilityMark mark, LogSync sync,
     ProvisionalCheckpoint provisional, BatchExecutor executor, CommittedClaims claims)
 {
+    /// <summary>The last batch that the last view entry undid although it may be of that view; zero if none.</summary>
+    public SeqNum UndoneInDoubt { get; private set; }
+
     /// <summary>A tentative execution stays only if the new view has the same batch (§5.1.2).</summary>
     public void UndoTentative(in NewView newView)
     {
@@ -25,15 +28,27 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
     public void UndoCommitted(in NewView newView)
     {
         SeqNum agreed = AgreedThrough(newView), last = newView.Checkpoint + newView.BatchCount;
+        UndoneInDoubt = default;
         mark.LowerTo(agreed);
         // Only the last 2L commits are remembered.
         SeqNum first = SeqNum.Max(agreed, machine.LastCommitted - (2 * core.Config.LogSize)).Next;
         for (SeqNum seq = first; seq <= SeqNum.Max(last, machine.LastCommitted); seq = seq.Next)
         {
-            if (machine.TryFindCommitted(seq, out Digest own)
-                && (seq <= last ? !Decides(newView, seq, own) : IsOfEarlierView(seq, own)))
+            if (!machine.TryFindCommitted(seq, out Digest own) || (seq <= last ? Decides(newView, seq, own)
+                : claims.CountSince(seq, own, core.View.Current) >= core.Quorums.Weak))
+            {
+                continue;
+            }
+            if (seq <= last || sets.Names(seq, own))
             {
                 UndoAbove(agreed);
+                return;
+            }
+            // It was learned after the VIEW-CHANGE, perhaps from this view. If so, it is learned again.
+            if (seq > core.Marks.Stable)
+            {
+                UndoneInDoubt = machine.LastCommitted;
+                UndoAbove(SeqNum.Max(agreed, core.Marks.Stable));
                 return;
             }
         }
@@ -55,11 +70,6 @@ internal sealed class HistoryRollback(ReplicaCore core, PagedState pages, StateM
         }
         provisional.DiscardAbove(hasStart ? start : stable);
     }
-
-    /// <summary>Beyond the view's own batches, a learned one may have committed in this view or a later one.</summary>
-    private bool IsOfEarlierView(SeqNum seq, in Digest digest) =>
-        (sets.Names(seq, digest) || (seq > core.Marks.Stable && claims.CountSince(seq, digest, default) > 0))
-        && claims.CountSince(seq, digest, core.View.Current) < core.Quorums.Weak;
 
     private static bool Decides(in NewView newView, SeqNum seq, in Digest digest)
     {

@@ -22,13 +22,44 @@ public static class NewViewDecision
             foreach (ViewChangeEntry c in m.Checkpoints)
             {
                 if (c.Seq > seq && Count(s, o => o.StableCheckpoint <= c.Seq) >= Quorum(f)
-                    && Count(s, o => Names(o.Checkpoints, c)) >= Weak(f))
+                    && Count(s, o => Vouches(s, f, o, c)) >= Weak(f))
                 {
                     (seq, digest) = (c.Seq, c.Digest);
                 }
             }
         }
         return seq.Value >= 0;
+    }
+
+    private static bool Vouches(IReadOnlyList<ViewChangeFacts> s, int f, ViewChangeFacts sender, ViewChangeEntry c) =>
+        Names(sender.Checkpoints, c) && IsUnopposed(s, f, sender, c);
+
+    /// <summary>
+    /// Condition A1 for the batches that have led a sender to a checkpoint. It may have retained them from a history
+    /// that a later view discarded. Only from version 9 on does Q tell which batches they are.
+    /// </summary>
+    private static bool IsUnopposed(IReadOnlyList<ViewChangeFacts> s, int f, ViewChangeFacts sender,
+        ViewChangeEntry checkpoint) => !sender.PrePrepared.Any(q => q.IsCommitted)
+        || Count(s, m => Names(m.Checkpoints, checkpoint) || !Opposes(m, sender, checkpoint.Seq)) >= Quorum(f);
+
+    /// <summary>Whether a message binds another history between a sender's h and a number.</summary>
+    private static bool Opposes(ViewChangeFacts m, ViewChangeFacts sender, SeqNum through)
+    {
+        if (m.StableCheckpoint > through || (m.StableCheckpoint > sender.StableCheckpoint
+            && m.Checkpoints.Any(c => c.Seq == m.StableCheckpoint && !Names(sender.Checkpoints, c))))
+        {
+            return true;
+        }
+        foreach (ViewChangeEntry p in m.Prepared.Where(p => p.Seq > sender.StableCheckpoint && p.Seq <= through))
+        {
+            ViewChangeEntry own =
+                sender.PrePreparedAt(p.Seq).Where(q => q.IsCommitted).DefaultIfEmpty().MaxBy(q => q.Rank);
+            if (!own.IsCommitted || (own.Digest != p.Digest && own.Rank <= p.Rank))
+            {
+                return true;
+            }
+        }
+        return false;
     }
 
     private static bool Names(IReadOnlyList<ViewChangeEntry> checkpoints, ViewChangeEntry wanted)

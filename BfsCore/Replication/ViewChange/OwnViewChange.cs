@@ -24,7 +24,7 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
         byte[] message = Write();
         BfsAssert.That(ViewChange.TryParse(message, core.Config, out ViewChange parsed));
         store.Own.Set(parsed, message);
-        core.Voter.CastViewChange(message, ReceiptsFor(message));
+        core.Voter.CastViewChange(message, ReceiptsFor(parsed));
     }
 
     public void AnnounceIfHeldBack()
@@ -69,11 +69,37 @@ internal sealed class OwnViewChange(ReplicaCore core, PagedState pages, StateMac
         return message;
     }
 
-    /// <summary>The receipts for each entry of a message's P, one after the other, for the log.</summary>
-    public byte[] ReceiptsFor(byte[] message)
+    /// <summary>
+    /// Logs the message for the current view. One that was not sent is logged too: a replay takes P and Q from it.
+    /// </summary>
+    /// <returns>False if there is none.</returns>
+    public bool TryLog()
     {
-        bool isValid = ViewChange.TryParse(message, core.Config, out ViewChange own);
-        BfsAssert.That(isValid);
+        bool isUnsent = Sent is null && core.View.Current.Value > 0
+            && (core.ReceiptKey.IsInUse || (IsHeldBack && certificates.CanProveLowMark));
+        // After a recovery has gone back to an earlier view, the sets are no message of that view.
+        if ((isUnsent ? Write() : Sent) is not { } message
+            || !ViewChange.TryParse(message, core.Config, out ViewChange parsed))
+        {
+            return false;
+        }
+        core.Wal.Messages(isUnsent ? VoteRecordKind.HeldBack : VoteRecordKind.Left, [message, ReceiptsFor(parsed)]);
+        return true;
+    }
+
+    /// <summary>A view is about to be entered without a VIEW-CHANGE, whose record would have kept P and Q.</summary>
+    public void LogIfHeldBack()
+    {
+        if (IsHeldBack && core.ReceiptKey.IsInUse)
+        {
+            history.AddExecutedBatches();
+            _ = TryLog();
+        }
+    }
+
+    /// <summary>The receipts for each entry of a message's P, one after the other.</summary>
+    private byte[] ReceiptsFor(in ViewChange own)
+    {
         int size = Receipts.SizeFor(core.Format);
         byte[] all = new byte[own.PreparedCount * size];
         for (int i = 0; i < own.PreparedCount; i++)

@@ -8,12 +8,13 @@ namespace BfsCore.Replication;
 internal sealed class ViewEntry(ReplicaCore core, StateMachine machine, ViewChangeSets sets, PendingRequests pending,
     RequestRelay relay, Agreement agreement, Proposer proposer, DecidedBatches decided, StatusSchedule schedule,
     LogSync sync, ViewChangeStore store, ViewChangeStatus status, ViewChangeReport report, HistoryRollback rollback,
-    IViewStart start)
+    OwnViewChange own, IViewStart start)
 {
     /// <param name="s">The VIEW-CHANGEs that the decision rests on.</param>
     public void Enter(in NewView newView, List<ViewChangeFacts> s)
     {
         BfsAssert.That(!core.View.IsActive && newView.View == core.View.Current);
+        own.LogIfHeldBack();
         core.View.Enter();
         report.NoteEntered();
         core.Timeouts.Enter(core.View.Current, core.NowMicros);
@@ -36,6 +37,7 @@ internal sealed class ViewEntry(ReplicaCore core, StateMachine machine, ViewChan
         core.View.TakeOver(newView);
         SeqNum last = core.View.DecidedThrough;
         machine.ExpectNothingAbove(last);
+        machine.RaiseReadsFrom(rollback.UndoneInDoubt);
         core.DeferredReads.ExpectNothingAbove(last);
         decided.PrePrepareAll();
         status.RequestMissingBatches();

@@ -1,4 +1,5 @@
 using BfsCore.Messages;
+using BfsCore.State;
 
 namespace BfsCore.Replication;
 
@@ -22,8 +23,9 @@ internal interface IVoteHistory
 }
 
 /// <summary>The sets P and Q of §3.2.4, Figure 3-2.</summary>
-internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewChangeSets sets, OldBatches oldBatches,
-    RetainedBatches retained, BatchReader batches, Reproposals reproposals, DurabilityMark mark) : IVoteHistory
+internal sealed class VoteHistory(ReplicaCore core, PagedState pages, StateMachine machine, ViewChangeSets sets,
+    OldBatches oldBatches, RetainedBatches retained, BatchReader batches, Reproposals reproposals, DurabilityMark mark)
+    : IVoteHistory
 {
     public IReadOnlyList<ViewChangeEntry> PrePrepared => sets.PrePrepared;
 
@@ -63,13 +65,17 @@ internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewCh
             return;
         }
         sets.Weaken(p => !core.ReceiptEra.Covers(p.Seq));
-        sets.Retract(p => Receipts.Of(core.Id, sets.ReceiptsOf(p)) == 0 || !batches.Has(p.Seq, p.Digest));
+        sets.Retract(p => !batches.Has(p.Seq, p.Digest)
+            || (!p.IsCommitted && Receipts.Of(core.Id, sets.ReceiptsOf(p)) == 0));
     }
 
     /// <summary>A learned or retained batch is on this disk like any other, and others may count on that.</summary>
     public void AddExecutedBatches()
     {
-        for (SeqNum seq = core.Marks.Low.Next; seq <= core.Marks.High && !core.Format.Signed; seq = seq.Next)
+        // Batches that may be of a history which the last view has discarded keep the rank that they had before it.
+        SeqNum after = core.ReceiptEra.HasBegun && !LeadsToViewStart() ? core.View.Start : default;
+        for (SeqNum seq = SeqNum.Max(after, core.Marks.Low).Next; seq <= core.Marks.High && !core.Format.Signed;
+            seq = seq.Next)
         {
             if (seq <= machine.LastCommitted ? machine.TryFindCommitted(seq, out Digest digest)
                 : retained.TryFind(seq, out digest))
@@ -77,6 +83,13 @@ internal sealed class VoteHistory(ReplicaCore core, StateMachine machine, ViewCh
                 AddCommitted(seq, digest);
             }
         }
+    }
+
+    private bool LeadsToViewStart()
+    {
+        (SeqNum start, Digest digest) = (core.View.Start, core.View.StartDigest);
+        bool isHeld = start <= machine.LastCommitted && pages.HasCheckpoint(start);
+        return isHeld ? pages.CheckpointDigest(start) == digest : retained.LeadsTo(start, digest);
     }
 
     /// <summary>

@@ -26,8 +26,8 @@ public static partial class MutantList
                 + "choose it, and three all have h up to what they choose; takes f = 2 and two liars of one plan",
         },
         new("checkpoint-weak", "the checkpoint of a new view is named by f+1 (one suffices)", "§3.2.4",
-            Engine("ViewChange/NewViewDecision"), "Names(o.Checkpoints, c)) >= Weak(f))",
-            "Names(o.Checkpoints, c)) >= 1)") { Stops = true },
+            Engine("ViewChange/NewViewDecision"), "Vouches(s, f, o, c)) >= Weak(f))",
+            "Vouches(s, f, o, c)) >= 1)") { Stops = true },
         new("checkpoint-quorum", "2f+1 replicas have an h that is not above the new view's checkpoint",
             "§3.2.4, pitfall 17", Engine("ViewChange/NewViewDecision"), "o.StableCheckpoint <= c.Seq) >= Quorum(f)",
             "o.StableCheckpoint <= c.Seq) >= 0")

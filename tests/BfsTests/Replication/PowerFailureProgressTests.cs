@@ -160,6 +160,23 @@ public sealed class PowerFailureProgressTests
         Assert.Equal((false, 0), (a.Replicas[3].MayHaveLostVotes, a.Replicas[3].View.Value));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(15_000)]
+    public void A_late_starter_takes_the_place_of_a_liar_that_stops_voting(int keyRefreshMillis)
+    {
+        using var a = new AdministeredCluster(adjust: config => config with { KeyRefreshMillis = keyRefreshMillis });
+        Assert.Equal(1, a.Add(kind: RequestKind.Durable));
+        a.FailPower(All);
+        a.Boot(0, 1, 2);
+        Assert.Equal(2, a.Add());
+        a.Cluster.Filter = (_, from, m) => from != 0 || Tag(m) is MessageTag.NewKey or MessageTag.ReplyStable;
+        a.Boot(3);
+        a.Pass(Second);
+        Assert.True(a.Replicas[3].IsSilent);
+        Assert.True(a.Add() == 3, a.ToString());
+    }
+
     /// <summary>As in combined seed 500014.</summary>
     [Fact]
     public void The_drive_continues_when_the_power_fails_again_during_a_cold_restart_beside_a_blank_replica()

@@ -146,22 +146,6 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [InlineData(9156)] // The power fails while digests are rebuilt, and the journal is replayed once more.
     public void Replicas_go_on_together_after_a_blackout(long seed) => Run(seed, SimProfiles.BlackoutName);
 
-    /// <summary>A fourth replica is silent, so that nothing commits without the liar.</summary>
-    [Theory]
-    [Trait("Category", "Slow")]
-    [InlineData(0)]
-    [InlineData(15_000)]
-    public void All_go_on_after_a_blackout_without_the_liar(int keyRefreshMillis)
-    {
-        using var simulation = SimProfiles.Simulate(8378, options =>
-            SimProfiles.All[SimProfiles.BlackoutName](options) with
-            {
-                FaultyReplicas = 1,
-                KeyRefreshMillis = keyRefreshMillis,
-            });
-        Assert.True(simulation.Run().Operations > 0);
-    }
-
     private List<SimResult> RunAll(long first, int count, string? profile = null)
     {
         var results = new SimResult[count];

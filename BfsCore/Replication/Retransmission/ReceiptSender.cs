@@ -1,0 +1,46 @@
+using BfsCore.Messages;
+
+namespace BfsCore.Replication;
+
+/// <summary>Hands back the votes that P rests on here, and that a replica's VIEW-CHANGE does not name.</summary>
+internal sealed class ReceiptSender(ReplicaCore core, ViewChangeSets sets, OldBatches oldBatches, ViewChangeStore store,
+    BatchSender batches)
+{
+    /// <summary>
+    /// Per replica, the number at which its budget ran out. Only its next VIEW-CHANGE will tell what has arrived, so
+    /// the votes are sent in rotation.
+    /// </summary>
+    private readonly SeqNum[] _next = new SeqNum[core.N];
+
+    public void Send(ReplicaId to)
+    {
+        if (core.View.IsActive || !core.ReceiptKey.IsInUse || !store[to.Value].IsFor(core.View.Current))
+        {
+            return;
+        }
+        ViewChangeFacts facts = store[to.Value].Facts!;
+        SeqNum first = SeqNum.Max(_next[to.Value], facts.StableCheckpoint.Next);
+        _next[to.Value] = default;
+        foreach (ViewChangeEntry prepared in sets.Prepared.Where(p => p.Seq >= first && !facts.SaysPrePrepared(p)))
+        {
+            if (!TrySend(to, prepared))
+            {
+                _next[to.Value] = prepared.Seq;
+                return;
+            }
+        }
+    }
+
+    /// <summary>After --vote the others believe this replica without a receipt.</summary>
+    private bool TrySend(ReplicaId to, in ViewChangeEntry prepared)
+    {
+        ulong receipt = Receipts.Of(to, sets.ReceiptsOf(prepared));
+        if (receipt == 0 && !core.Mode.IsForced)
+        {
+            return true;
+        }
+        return core.Outbox.TryReturnReceipt(to, prepared, receipt)
+            && (oldBatches.Find(prepared.Seq, prepared.Digest) is not { } batch
+                || batches.Send(to, batch, isUrgent: true));
+    }
+}
