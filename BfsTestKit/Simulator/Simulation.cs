@@ -196,7 +196,10 @@ internal sealed class Simulation : ISimulation
             _faults.Corrupt(client, _suite.CreateClientStrategy);
             client.Start();
         }
+        ServiceLevelChecker? service = Options.Stalling is null ? null : new(_clients, _events, Tally);
+        service?.Start();
         RunUntil(Options.HealMicros, () => _workload.Remaining <= 0 && AllCompleted);
+        service?.Check();
         CheckPace();
         _faults.Heal();
         _workload.Remaining = _faultyWorkload.Remaining = 0;
@@ -330,6 +333,8 @@ internal sealed class Simulation : ISimulation
         Tally.Add("ms that clients waited", waited / 1000);
         NoProgressException.Require(Options.MaxMeanMicros == 0 || waited <= Options.MaxMeanMicros * operations,
             $"{operations} operations took {waited / 1000} ms together: more than {Options.MaxMeanMicros} us each");
+        NoProgressException.Require(!Options.KeepsView || Array.TrueForAll(_replicas, r => r.Replica.View.Value == 0),
+            $"a correct primary was deposed: {Standing()}");
     }
 
     private void CheckLiveness()

@@ -14,8 +14,8 @@ namespace BfsBench;
 
 /// <summary>
 /// A server process whose replica attacks the others from the moment that it is told to. Its engine is that of a
-/// correct one; what leaves it is kept, delayed or added to on its way. The message that begins it: tag u16, zero u16,
-/// size u32.
+/// correct one; its messages are dropped or added to, or its requests held. The message that begins it: tag u16, zero
+/// u16, size u32.
 /// </summary>
 /// <param name="inVain">Reaches nobody: what is asked for before it lies goes there.</param>
 internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState pages, UdpTransport transport,
@@ -26,25 +26,12 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
 
     private const ushort Tag = 0x7f81;
 
-    /// <summary>
-    /// A primary is replaced below half of the best throughput (<see cref="PrimaryWatch"/>). This one aims just above
-    /// that.
-    /// </summary>
-    private const double SlowShare = 0.55;
-
-    /// <summary>The window over which the baseline throughput is measured.</summary>
-    private const long CountedMicros = 1_000_000;
-
-    private readonly Queue<(long DueMicros, byte[] Message)> _late = new();
     private Replica _engine = null!;
     private GreedyReplica _greedy = null!;
+    private StallingPrimary? _stalling;
     private Instant _now;
     private bool _lies;
     private long _milli;
-    private long _countedSinceMicros;
-    private long _counted;
-    private double _perMicro;
-    private double _nextMicros;
 
     private bool IsMute => _lies && lie == Mute;
 
@@ -53,6 +40,11 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
     {
         _engine = engine;
         _greedy = new GreedyReplica(() => engine, () => pages, config, Ask, NewKeys);
+        if (lie == Slow)
+        {
+            _stalling = new StallingPrimary(StallPlan.Worst, config, () => engine,
+                (_, request) => engine.Step(request, default));
+        }
         return this;
     }
 
@@ -83,8 +75,7 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
     {
         get
         {
-            long next = _engine.NextDeadlineMicros;
-            next = _late.TryPeek(out (long DueMicros, byte[] Message) first) ? Math.Min(next, first.DueMicros) : next;
+            long next = Math.Min(_engine.NextDeadlineMicros, _stalling?.DeadlineMicros ?? long.MaxValue);
             return lie == Greedy ? Math.Min(next, (_milli + 1) * 1000) : next;
         }
     }
@@ -97,24 +88,19 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
     {
         if (message.Length >= sizeof(ushort) && BinaryPrimitives.ReadUInt16LittleEndian(message) == Tag)
         {
-            _perMicro = SlowShare * _counted / Math.Max(1, _now.MonotonicMicros - _countedSinceMicros);
+            _stalling?.Begin(_now.MonotonicMicros);
             _lies = true;
-            return;
         }
-        _engine.Step(message, source);
+        else if (_stalling?.TryHold(message, _now.MonotonicMicros) != true)
+        {
+            _engine.Step(message, source);
+        }
     }
 
     public void Tick(Instant now)
     {
         _now = now;
-        if (!_lies && now.MonotonicMicros - _countedSinceMicros >= 2 * CountedMicros)
-        {
-            (_countedSinceMicros, _counted) = (now.MonotonicMicros - CountedMicros, _counted / 2);
-        }
-        while (_late.TryPeek(out (long DueMicros, byte[] Message) first) && first.DueMicros <= now.MonotonicMicros)
-        {
-            transport.MulticastToReplicas(_late.Dequeue().Message);
-        }
+        _stalling?.Release(now.MonotonicMicros);
         if (lie == Greedy && now.MonotonicMicros / 1000 > _milli)
         {
             // Ticks missed while descheduled are skipped.
@@ -127,29 +113,15 @@ internal sealed class LyingReplica(string lie, ClusterConfig config, PagedState 
 
     public void MulticastToReplicas(ReadOnlySpan<byte> message)
     {
-        if (IsMute)
+        if (!IsMute)
         {
-            return;
+            transport.MulticastToReplicas(message);
         }
-        if (lie == Slow && PrePrepare.TryParse(message, config.Format, out PrePrepare prePrepare))
-        {
-            _counted += prePrepare.RequestCount;
-            if (_lies)
-            {
-                double due = Math.Max(_nextMicros, _now.MonotonicMicros);
-                _nextMicros = due + (prePrepare.RequestCount / Math.Max(_perMicro, 1e-6));
-                _late.Enqueue(((long)due, message.ToArray()));
-                return;
-            }
-        }
-        transport.MulticastToReplicas(message);
     }
 
     public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message)
     {
-        // A slow primary must not retransmit what it is still delaying.
-        bool isEarly = _lies && lie == Slow && PrePrepare.TryParse(message, config.Format, out _);
-        if (!IsMute && !isEarly)
+        if (!IsMute)
         {
             transport.SendToReplica(to, message);
         }

@@ -1,6 +1,7 @@
 using BfsCore;
 using BfsSim.Attacks;
 using BfsSim.Byzantine;
+using BfsSim.Checkers;
 using BfsSim.Services;
 
 namespace BfsSim;
@@ -16,6 +17,7 @@ internal static class SimProfiles
         IntruderName = "intruder", SignedName = "pk", LeasesName = "leases", PowerName = "power",
         FarSeerName = "farseer", ClocksName = "clocks",
         BlackoutName = "blackout", GreedyName = "greedy", SlowdownName = "slowdown", SlowPrimaryName = "slow-primary",
+        StallingName = "stalling", ProvokerName = "provoker",
         LateMountName = "late-mount", FullName = "full", ReplacedName = "replaced",
         RelabellerName = "relabeller", UndoneName = "undone", HopperName = "hopper", UpgradedName = "upgraded",
         NewerFilesName = "newer-files", LongLogName = "long-log", CombinedName = "combined", MountsName = "mounts",
@@ -81,6 +83,8 @@ internal static class SimProfiles
                 Liars = nameof(Mute),
             },
             [SlowPrimaryName] = HeldUp,
+            [StallingName] = options => Stalled(options, StallPlan.All[options.Operations % StallPlan.All.Count]),
+            [ProvokerName] = Provoked,
             [LateMountName] = Outdated,
             [FullName] = Full,
             [LongLogName] = options => BlackedOut(options) with
@@ -307,6 +311,54 @@ internal static class SimProfiles
         HealMicros = 13_000_000,
         MaxMeanMicros = 2_500,
     };
+
+    /// <summary>
+    /// Five minutes under a primary that stalls. The network is slow, so that they take few operations; the log is
+    /// short, so that null batches fill it.
+    /// </summary>
+    public static SimOptions Stalled(SimOptions options, StallPlan plan) => Calm(options) with
+    {
+        Stalling = plan,
+        FaultyClients = plan.Cover == Cover.None ? 0 : 1,
+        Clients = 2,
+        SlotsPerClient = 16,
+        Lanes = 1,
+        MaxBatchRequests = plan.Cover == Cover.FullBatches ? 1 : 16,
+        InlineThresholdBytes = 255,
+        TentativeExecution = true,
+        CheckpointPeriod = plan.FillsLog ? 4 : 32,
+        LogSize = plan.FillsLog ? 8 : 64,
+        SlowestDiskMicros = plan.FillsLog ? 30_000 : 0,
+        ImageSavesPerMille = 10,
+        ShortestDelayMicros = 20_000,
+        Operations = 1_000_000 + options.Operations,
+        ReadsPerMille = 0,
+        LargeValuesPerMille = 0,
+        Keys = 8,
+        MaxMeanMicros = 10_000_000,
+        HealMicros = ServiceLevelChecker.AttackBeginsMicros + 300_000_000,
+    };
+
+    /// <summary>A client tries to depose a correct primary. The others' large requests keep timeouts short.</summary>
+    private static SimOptions Provoked(SimOptions options)
+    {
+        SimOptions provoked = Calm(options) with
+        {
+            FaultyClients = 1,
+            LyingClients = nameof(Provoker),
+            KeepsView = true,
+            Clients = 1,
+            SlotsPerClient = 8,
+            Lanes = 1,
+            InlineThresholdBytes = 0,
+            MaxBatchRequests = 64,
+            Operations = 100_000,
+            ReadsPerMille = 0,
+            LargeValuesPerMille = 0,
+            HealMicros = 3_000_000,
+        };
+        return options.Operations % 3 == 0 ? provoked.CrashOnly() : provoked;
+    }
 
     /// <summary>A client of the drive wants to undo what the others do.</summary>
     private static SimOptions Outdated(SimOptions options) => Calm(options) with

@@ -6,7 +6,11 @@ namespace BfsSim.Attacks;
 /// <summary>The operations of the target service that an attack invokes.</summary>
 /// <param name="Write">Changes something.</param>
 /// <param name="Reads">Read what other clients change.</param>
-internal sealed record AttackOperations(byte[] Write, IReadOnlyList<byte[]> Reads);
+internal sealed record AttackOperations(byte[] Write, IReadOnlyList<byte[]> Reads)
+{
+    /// <summary>The write, padded to at least this size.</summary>
+    public byte[] WriteOf(int bytes) => [.. Write, .. new byte[Math.Max(0, bytes - Write.Length)]];
+}
 
 /// <summary>The environment of an attack.</summary>
 /// <param name="Session">The client's keys.</param>

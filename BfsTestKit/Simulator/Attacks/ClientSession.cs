@@ -41,14 +41,19 @@ internal sealed class ClientSession(ClientId id, ClusterConfig config, IKeyExcha
         byte[] message = new byte[BfsCore.Messages.Request.SizeFor(operation.Length, config.Format)];
         BfsCore.Messages.Request.Write(message, config.Format, Id, slot, readOnly: false, Number, timestamp, 0,
             RequestFlags.None, operation);
-        ReadOnlySpan<byte> header = message.AsSpan(0, BfsCore.Messages.Request.HeaderBytes);
-        for (int i = 0; i < config.N; i++)
-        {
-            int at = header.Length + operation.Length + (i * MessageHeader.TagBytes);
-            Span<byte> mac = message.AsSpan(at, MessageHeader.TagBytes);
-            _keys[i].Sign(header, mac);
-            mac[0] ^= (byte)(wrong >> i & 1);
-        }
+        Authenticate(message, operation.Length, wrong);
+        return message;
+    }
+
+    /// <summary>A request that backups hold the primary to. It is not marked as a retransmission.</summary>
+    public byte[] SignedRequest(int slot, ulong timestamp, ReadOnlySpan<byte> operation)
+    {
+        byte[] unsigned = Request(slot, timestamp, operation);
+        byte[] message = [.. unsigned, .. new byte[BfsCore.Messages.Request.SignatureBytes]];
+        BfsCore.Messages.Request.MarkSigned(message, unsigned.Length);
+        Authenticate(message, operation.Length, wrong: 0);
+        exchange.Sign(Id.Value, message.AsSpan(0, BfsCore.Messages.Request.HeaderBytes),
+            message.AsSpan(unsigned.Length));
         return message;
     }
 
@@ -63,5 +68,17 @@ internal sealed class ClientSession(ClientId id, ClusterConfig config, IKeyExcha
         Span<byte> mac = message.AsSpan(BfsCore.Messages.Lease.HeaderBytes);
         _keys[replica].Sign(message.AsSpan(0, BfsCore.Messages.Lease.HeaderBytes), mac);
         return message;
+    }
+
+    private void Authenticate(byte[] request, int operationBytes, ulong wrong)
+    {
+        ReadOnlySpan<byte> header = request.AsSpan(0, BfsCore.Messages.Request.HeaderBytes);
+        for (int i = 0; i < config.N; i++)
+        {
+            int at = header.Length + operationBytes + (i * MessageHeader.TagBytes);
+            Span<byte> mac = request.AsSpan(at, MessageHeader.TagBytes);
+            _keys[i].Sign(header, mac);
+            mac[0] ^= (byte)(wrong >> i & 1);
+        }
     }
 }

@@ -10,14 +10,11 @@ namespace BfsSim.Attacks;
 /// </summary>
 internal sealed class LargeToPrimary(AttackSite site) : ClientAttack(site)
 {
-    private readonly byte[] _operation = Padded(site.Operations.Write, site.Config.InlineThresholdBytes + 1);
+    private readonly byte[] _operation = site.Operations.WriteOf(site.Config.InlineThresholdBytes + 1);
     private ulong _timestamp;
 
     /// <summary>How often it sends one.</summary>
     public int EveryMillis { get; init; } = 2;
-
-    private static byte[] Padded(byte[] operation, int bytes) =>
-        [.. operation, .. new byte[Math.Max(0, bytes - operation.Length)]];
 
     public override void Act(long milli)
     {

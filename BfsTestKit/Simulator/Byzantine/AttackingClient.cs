@@ -15,7 +15,7 @@ internal sealed class AttackingClient : ISendStrategy, IListener
     private readonly ClientAttack _attack;
     private long _milli;
 
-    public AttackingClient(FaultyClient self, Func<AttackSite, ClientAttack> attack)
+    public AttackingClient(FaultyClient self, Func<AttackSite, ClientAttack> attack, long beginsMicros = 0)
     {
         byte[] write = [(byte)'p', 4, .. Encoding.ASCII.GetBytes("bad0!")];
         byte[][] reads = [.. Enumerable.Range(0, Keys)
@@ -23,7 +23,7 @@ internal sealed class AttackingClient : ISendStrategy, IListener
             .Select(key => (byte[])[(byte)'g', (byte)key.Length, .. key])];
         (_self, _attack) = (self, attack(self.SiteFor(new AttackOperations(write, reads))));
         self.After(1, _attack.Begin);
-        self.After(MillisecondMicros, Act);
+        self.After(beginsMicros + MillisecondMicros, Act);
     }
 
     private void Act()

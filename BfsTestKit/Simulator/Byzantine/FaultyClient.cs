@@ -30,6 +30,9 @@ internal sealed class FaultyClient(ClientNode node, ClusterConfig config, EventQ
     /// <summary>Where it takes the primary to be.</summary>
     public int Primary => _client.View.Primary(_format.N).Value;
 
+    /// <summary>BFT-PK, whose requests the attacks cannot write.</summary>
+    public bool Signs => _format.Signed;
+
     public int Replicas => _format.N;
 
     public bool TryRead(byte[] message, out Request request) => Request.TryParse(message, _format, out request);

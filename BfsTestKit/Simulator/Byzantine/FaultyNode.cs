@@ -10,6 +10,10 @@ internal abstract class FaultyNode(SimNode node, EventQueue events, SimRandom ra
 
     public int Address => node.Address;
 
+    public long NowMicros => events.NowMicros;
+
+    public bool IsDown => node.Crashed;
+
     /// <summary>Sends past the strategies.</summary>
     public void Send(int to, byte[] message) => send(to, message);
 

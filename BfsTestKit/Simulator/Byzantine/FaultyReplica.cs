@@ -25,6 +25,12 @@ internal sealed class FaultyReplica(ReplicaNode node, ClusterConfig config, Even
     /// <summary>Its memory.</summary>
     public PagedState Pages => node.State;
 
+    /// <inheritdoc cref="SimNode.Withhold"/>
+    public void Withhold(byte[] message) => node.Withhold(message);
+
+    /// <summary>Gives its engine a client's message.</summary>
+    public void Deliver(ClientId from, byte[] message) => node.Deliver(N + Config.ClientIndex(from), message);
+
     public void SendToOthers(byte[] message)
     {
         for (int to = 0; to < N; to++)

@@ -91,6 +91,7 @@ internal static class StrategyLibrary
         nameof(LeaseHoarder) => new LeaseHoarder(self),
         nameof(LargeToPrimary) => new AttackingClient(self, site => new LargeToPrimary(site)),
         nameof(BadMacs) => new AttackingClient(self, site => new BadMacs(site) { HopsSessions = true }),
+        nameof(Provoker) => new AttackingClient(self, site => new Provoker(site)),
         nameof(LateHolder) => new AttackingClient(self, site => new LateHolder(site)),
         nameof(Forgeries) => new AttackingClient(self, site => new Forgeries(site) { EachMilli = 1 }),
         _ => throw new ArgumentException($"no strategy of clients is called {name}", nameof(name)),

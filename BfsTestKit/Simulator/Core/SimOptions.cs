@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsSim.Attacks;
 
 namespace BfsSim;
 
@@ -147,6 +148,15 @@ internal sealed record SimOptions
 
     /// <summary>The bound on correct clients' mean latency until the network heals; 0: none.</summary>
     public long MaxMeanMicros { get; init; }
+
+    /// <summary>The operations that a correct client has in flight; null: one in each slot.</summary>
+    public int? Lanes { get; init; }
+
+    /// <summary>The first primary follows this plan, and correct clients must keep their service; null: none.</summary>
+    public StallPlan? Stalling { get; init; }
+
+    /// <summary>No replica may leave the first view.</summary>
+    public bool KeepsView { get; init; }
 
     /// <summary>The time at which the network heals; all outstanding operations must then complete.</summary>
     public required long HealMicros { get; init; }

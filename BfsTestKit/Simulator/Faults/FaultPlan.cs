@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsSim.Attacks;
 using BfsSim.Byzantine;
 using BfsSim.Checkers;
 using BfsSim.Network;
@@ -30,6 +31,11 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
     public void Draw()
     {
         DrawFaultyReplicas();
+        if (options.Stalling is { } plan)
+        {
+            agreement.MarkFaulty(new ReplicaId(0));
+            network.SetStrategy(0, new Staller(LiarAt(0), plan, ServiceLevelChecker.AttackBeginsMicros));
+        }
         for (int i = 0; i < options.Outages; i++)
         {
             DrawOutage();
@@ -202,10 +208,20 @@ internal sealed class FaultPlan(ClusterConfig config, SimOptions options, SimRan
     {
         var self = new FaultyClient(client, config, events, random.Fork(), tally,
             (to, message) => network.Carry(client.Address, to, message));
-        ISendStrategy strategy = options.LyingClients is { } name ? create(name, self)
-            : StrategyLibrary.ForClients[random.Below(StrategyLibrary.ForClients.Count)](self);
+        ISendStrategy strategy = ChooseStrategy(self, create);
         tally.Add($"strategy: {strategy.GetType().Name}");
         network.SetStrategy(client.Address, strategy);
+    }
+
+    private ISendStrategy ChooseStrategy(FaultyClient self, Func<string, FaultyClient, ISendStrategy> create)
+    {
+        if (options.Stalling is { } plan)
+        {
+            return new AttackingClient(self, site => new Accomplice(site, plan.Cover),
+                ServiceLevelChecker.AttackBeginsMicros);
+        }
+        return options.LyingClients is { } name ? create(name, self)
+            : StrategyLibrary.ForClients[random.Below(StrategyLibrary.ForClients.Count)](self);
     }
 
     /// <summary>Does something at a time unless the network has healed by then.</summary>

@@ -17,6 +17,7 @@ internal abstract class SimNode
     private readonly long _monotonicStart;
     private readonly long _wallSkewNanos;
     private bool _wakeUpScheduled;
+    private byte[]? _withheld;
     private long _timerMicros = long.MaxValue;
 
     protected SimNode(int address, EventQueue events, SimRandom random, int clockSkewMillis)
@@ -56,9 +57,14 @@ internal abstract class SimNode
         _timerMicros = long.MaxValue;
     }
 
+    /// <summary>A faulty node's listener keeps the message that is being delivered from the engine.</summary>
+    public void Withhold(byte[] message) => _withheld = message;
+
     public void Deliver(int from, byte[] message)
     {
-        if (!Crashed)
+        bool isWithheld = message == _withheld;
+        _withheld = null;
+        if (!Crashed && !isWithheld)
         {
             _inbox.Enqueue((from, message));
             WakeUpSoon();

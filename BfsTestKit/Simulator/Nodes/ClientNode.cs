@@ -54,16 +54,23 @@ internal sealed class ClientNode : SimNode, IClientHandler
 
     /// <summary>The total latency and the number of its operations, including those in flight.</summary>
     public (long Micros, int Operations) Waited =>
-        (_waitedMicros + _outstanding.Values.Sum(o => _events.NowMicros - o.BeganMicros), _answered + Outstanding);
+        (_waitedMicros + _outstanding.Values.Sum(o => _events.NowMicros - o.BeganMicros), Answered + Outstanding);
+
+    /// <summary>The longest latency of its operations, including those in flight.</summary>
+    public long LongestWaitMicros =>
+        _outstanding.Values.Select(o => _events.NowMicros - o.BeganMicros).Append(_longestMicros).Max();
+
+    /// <summary>The number of operations that the replicas have answered.</summary>
+    public int Answered { get; private set; }
 
     private long _waitedMicros;
-    private int _answered;
+    private long _longestMicros;
 
     public void Start()
     {
         Client.Start(Now);
         WakeUpSoon();
-        for (int lane = 0; lane < _options.SlotsPerClient; lane++)
+        for (int lane = 0; lane < (_options.Lanes ?? _options.SlotsPerClient); lane++)
         {
             ThinkThenInvoke();
         }
@@ -86,7 +93,8 @@ internal sealed class ClientNode : SimNode, IClientHandler
             $"result for an unknown tag {tag}");
         Accepted?.Invoke(_handled);
         _waitedMicros += _events.NowMicros - begun.BeganMicros;
-        _answered++;
+        _longestMicros = Math.Max(_longestMicros, _events.NowMicros - begun.BeganMicros);
+        Answered++;
         _cache?.Completed(begun.Entry.Operation, result, begun.Kept);
         Return(begun.Entry, result);
     }

@@ -15,6 +15,7 @@ public static partial class MutantList
         .. _execution,
         .. _state,
         .. _liars,
+        .. TimerMutants.All,
         .. _signatures.Select(m => m with { Profile = SimProfiles.SignedName }),
         .. _leases.Select(m => m with { Profile = SimProfiles.LeasesName }),
         .. _powerFailures.Select(m => m with { Profile = SimProfiles.PowerName }),

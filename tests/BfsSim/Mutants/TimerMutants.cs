@@ -1,0 +1,46 @@
+namespace BfsSim.Mutants;
+
+/// <summary>What keeps a faulty primary from stalling clients, and a faulty client from deposing a primary.</summary>
+internal static class TimerMutants
+{
+    private const string Ages = "pitfall 10", Pace = "pitfall 9", Clients = "pitfall 1";
+
+    public static IEnumerable<Mutant> All =>
+    [
+        .. OfPrimaries.Select(m => m with { Profile = SimProfiles.StallingName, Seeds = 100, Stops = true }),
+        .. OfClients.Select(m => m with { Profile = SimProfiles.ProvokerName, Seeds = 20, Stops = true }),
+    ];
+
+    private static Mutant[] OfPrimaries =>
+    [
+        new("age-limit", "the excuses for a request have a fixed total", Ages, Engine("ViewChange/RequestTimer"),
+            " || age.TotalMicros >= limit + request.TurnMicros", " || limit < 0"),
+        new("age-full-log", "a full log resets no age", Ages, Engine("ViewChange/RequestTimer"),
+            "Excuses.Set excused = excuses.Find();",
+            "Excuses.Set excused = excuses.Find(); if (excuses.IsLogFull) { ResetAges(); }"),
+        new("age-behind-first", "requests age behind the first one too", Ages, Engine("ViewChange/RequestTimer"),
+            "age.TotalMicros += elapsed;", "if (request != first) { continue; } age.TotalMicros += elapsed;"),
+        new("watch-catch-up", "a backup that catches up keeps measuring", Pace, Engine("Core/PrimaryWatch"),
+            "internal void CaughtUp() => _hasCaughtUp = true;",
+            "internal void CaughtUp() { _hasCaughtUp = true; _clients.Clear(); }"),
+        new("watch-deficit", "a fast window does not cancel the slow ones", Pace, Engine("Core/PrimaryWatch"),
+            "Math.Max(0, _deficitMicros - (windowMicros / PayoffPart))", "0"),
+        new("watch-accomplice", "an accomplice's throughput does not count", Pace, Engine("Core/PrimaryWatch"),
+            "RelativeThroughput(PerSecond(work.Small, windowMicros),",
+            "RelativeThroughput(PerSecond(_work.Small, windowMicros),"),
+        new("watch-passed-over", "batches that pass a request over do not explain its wait", Pace,
+            Engine("Execution/Complaints"), "request.Age.PassedOverMicros ??= entry.PrePreparedMicros;", ""),
+    ];
+
+    private static Mutant[] OfClients =>
+    [
+        new("signed-delay", "a client's penalty ends before the backups' timeout", Clients,
+            Engine("Clients/OrderedRequests"), "(request.Signed || proven) &&", "core.N < 0 &&"),
+        new("slot-turn", "a request takes over the turn of the one that it replaces", Clients,
+            Engine("Requests/PendingRequests"), "if (core.View.IsPrimary &&", "if (core.N < 0 &&"),
+        new("remind", "a backup relays a request before it blames the primary", Clients,
+            Engine("ViewChange/RequestTimer"), "relay.Remind(request);", "_ = relay;"),
+    ];
+
+    private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";
+}
