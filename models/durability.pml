@@ -1,146 +1,153 @@
 /*
- * Durable requests, non-voting replicas and cold restarts (docs/protocol.md, "What is on the disks"), for one sequence
- * number and two batches, A and B. docs/models.md says what is abstracted.
+ * Durable requests, receipts and cold restarts (docs/protocol.md, "Durability"), for one sequence number and two
+ * batches, A and B. docs/models.md says what is abstracted.
  *
  * Three correct replicas have state. The fourth is faulty and has none: every quorum test assumes that it says what
- * helps least, so "2f+1" is "two correct ones" and "f+1" is "one". Every primary may equivocate.
+ * helps least, so "2f+1" is "two correct ones" and "f+1" is "one". Every primary may equivocate, in NEW-VIEW too. The
+ * power fails at any replicas, in every view.
  *
  * Assertions:
  *   durable       once a client was told that A is durable, no view can begin without A, and B commits nowhere
- *   can_continue  the three correct replicas can begin a view by themselves
+ *   never_undone  until a correct replica loses its power, no view can begin without a batch that committed
+ *   can_continue  three correct replicas that have their disks resume voting, and begin a view by themselves
  */
 
 /* Bounds. */
 #ifndef VIEWS
 #define VIEWS 3     /* Views are 1 .. VIEWS; of the last one only the possible decisions are checked. */
 #endif
-#ifndef FAILURES
-#define FAILURES ALL
-#endif
-#define ALL 0       /* The power fails everywhere, at any time. */
-#define EACH_VIEW 1 /* The same, but no view ends otherwise. */
-#define SUBSETS 2   /* The power fails at any replicas. */
 #ifndef BLANKS
 #define BLANKS 0    /* Correct replicas that may lose their whole log in a power failure. */
 #endif
-#ifndef PROGRESS
-#define PROGRESS 1  /* 0: leave out can_continue. 2: demand it also where it is known to fail. */
+#ifndef LATE
+#define LATE 0      /* 1: a replica may follow views as a non-voting one before it restarts cold. */
 #endif
-/* Where some replicas keep their power, three correct ones may not suffice: see docs/models.md. */
-#define CHECKS_PROGRESS (PROGRESS == 2 || (PROGRESS == 1 && FAILURES != SUBSETS))
-#define TRACKS_DENIAL (CHECKS_PROGRESS && PROGRESS == 1)
+#ifndef OLD_VIEWS
+#define OLD_VIEWS 0 /* So many views run before protocol version 9, without receipts. */
+#endif
+#ifndef PROGRESS
+#define PROGRESS (OLD_VIEWS == 0) /* 0: leave out can_continue. */
+#endif
 
-/* Variants: the rules as they are, with a fault put back, or simplified. */
+/* Variants: the rules as they are, or with one of them removed. */
 #ifndef VARIANT
 #define VARIANT NONE
 #endif
-#define RECOVERY_IN_OLD_VIEW 1 /* A recovering replica resumes voting without a cold restart. */
-#define STALE_MARK 2           /* The mark stays when its batch goes. */
-#define BLANKS_COUNT 3         /* Blank replicas take part in a cold restart. */
-#define VIEW_AT_START 4        /* Q names a retained batch with the stored view, not the last one entered. */
-#define MARK_OF_OLD_VIEW 5     /* A mark of an earlier view suffices for the reply "quorum-durable". */
-#define REPLIES_OF_ANY_VIEW 6  /* The client adds up "quorum-durable" replies of different views. */
-#define LEARNED_NOT_NAMED 7    /* Only the VIEW-CHANGE of a cold restart names committed batches. */
-#define LEARNED_AMONG_OTHERS 8 /* Only that of a cold restart removes other batches from Q. */
-#define OLDER_P_STAYS 9        /* A mark does not raise the view of the batch's entry in P. */
-#define NO_MARK 10             /* No mark: 2f+1 replies "on my disk" suffice. */
-#define NO_MARK_VIEW 11        /* The mark has no view. */
-#define WHOLE_Q 12             /* Nothing is ever removed from Q. */
-#define NO_FAST_PATH 13        /* As WHOLE_Q, and the replies "on my disk" of all replicas do not suffice. */
+#define NO_RECEIPTS 1           /* A lost vote stays lost. */
+#define FORGED_RECEIPTS 2       /* A replica believes that it has voted, without its own tag. */
+#define PRUNES_Q 3              /* A committed batch removes the others from Q, and their receipts are refused. */
+#define WEAKENS_P 4             /* A cold restart removes from P also what has receipts. */
+#define ENTRY_NOT_SYNCED 5      /* The primary may lose its vote for a decided batch, which has no tag. */
+#define WAITS_FOR_OTHERS 6      /* A cold restart needs 2f others that have lost votes. */
+#define RESTART_IN_OLD_VIEW 7   /* A replica that has lost a vote goes on voting in the same view. */
+#define BLANKS_COUNT 8          /* Blank replicas restart cold. */
+#define LEARNED_ON_FAST_PATH 9  /* A replica replies "on my disk" for a batch that has not prepared in this view. */
+#define LEARNS_FROM_ANY_VIEW 10 /* COMMITTED counts whatever its view, and against a retained batch. */
+#define LEARNED_NOT_NAMED 11    /* Q names only the batches that the replica has voted for. */
+#define NAMED_IN_NEW_VIEW 12    /* Q names a committed batch with the view that is left for, not the last one entered. */
+#define NO_MARK 13              /* No mark: 2f+1 reports "on my disk" suffice. */
+#define DISK_NAMES_NO_BATCH 14  /* ON-DISK counts whichever batch its sender has. */
+#define SAME_RANK 15            /* Entries for committed batches rank like the votes of their view. */
+#define OLDER_P_STAYS 16        /* A mark does not raise the batch's entry in P. */
+#define MARK_OF_OLD_VIEW 17     /* A mark of an earlier view suffices for the reply "quorum-durable". */
+#define REPLIES_OF_ANY_VIEW 18  /* The client adds up "quorum-durable" replies of different views. */
+#define STALE_MARK 19           /* The mark stays when its batch goes. */
+#define OLD_Q_STAYS 20          /* Nothing is removed from Q, not even entries from before version 9. */
 #define Is(variant) (VARIANT == variant)
-#define PRUNES_Q (!Is(WHOLE_Q) && !Is(NO_FAST_PATH))
 
 #define NONE 0
 #define A 1
 #define B 2
 
 typedef Replica {
-  /* On the disk. Views are 0 where there is no entry. */
-  unsigned view : 3;
+  /* On the disk. Views and ranks are 0 where there is no entry. */
   unsigned entered : 3;  /* The last view that it entered. */
-  unsigned p : 2;        /* P: the batch that prepared last, */
-  unsigned pView : 3;    /* and in which view. */
-  unsigned qA : 3;       /* Q: the last view in which each batch pre-prepared. */
-  unsigned qB : 3;
+  unsigned p : 2;        /* The batch that prepared last, */
+  unsigned prepared : 3; /* and in which view. */
+  unsigned qA : 4;       /* Q, as far as it is certain to survive: the highest rank of each batch. */
+  unsigned qB : 4;
   unsigned batch : 2;    /* What committed: executed, or retained across a power failure. */
   unsigned mark : 3;     /* The view in which 2f+1 said that they have the batch on their disks (record Durable). */
   bit blank;
-  /* In memory. */
-  bit changing;          /* It has left for its view, and not entered it. */
-  bit executed;
   bit nonVoting;
-  bit lostVotes;         /* It took part in a cold restart and has seen no quorum commit since. */
-  bit staleMark;         /* STALE_MARK: it started with a mark. */
+  /* On the disk or lost, whichever helps least. */
+  unsigned votedA : 3;   /* The last view in which it voted for each batch, if that is above the entry in Q. */
+  unsigned votedB : 3;
+  bit untagged;          /* ENTRY_NOT_SYNCED: its last vote was a NEW-VIEW. */
   bit saidSafe           /* REPLIES_OF_ANY_VIEW: the client holds its reply "quorum-durable". */
 }
 
 Replica R[3];
+byte view = 1;
 bit acknowledged;        /* A client was told that A is durable. */
-bit denied;              /* A view went on without a marked batch, so the faulty replica has denied its claim. */
+bit lostPrepared;        /* A power failure has taken an entry of P. */
+bit mayA, mayB, mayOpen; /* What a NEW-VIEW may say: A, B or no batch. */
 
-/* Of the step under way; zero between steps. Sets have one bit for each replica. */
-byte r, view, certified, decision, failing, entrants, voters, preparers;
-bit mayA, mayB, mayOpen;
-hidden byte i, durable, can_continue;
+/* Of the current step; zero between steps. The set of failing replicas has one bit for each. */
+byte r, decision, failing;
+hidden byte rank, durable, never_undone, can_continue;
 hidden Replica spare;
 
 #define Count(f) (f(0) + f(1) + f(2))
-#define In(set, j) ((set >> j) & 1)
+#define Max(a, b) (a > b -> a : b)
+#define Other(x) (A + B - x)
+#define IsOld(v) (v <= OLD_VIEWS)
+#define Voting(j) (!R[j].nonVoting)
+#define Blank(j) R[j].blank
+
+/* Entries of P and Q are ordered by view. Within a view, one for a committed batch ranks above a vote. */
+#define VoteRank(v) (2 * (v))
+#define CommitRank(v) (2 * (v) + (!IsOld(v) && !Is(SAME_RANK)))
+#define MarkRank(j) (R[j].mark && R[j].batch && !(R[j].p && Is(OLDER_P_STAYS)) -> CommitRank(R[j].mark) : 0)
+#define PRank(j) Max(MarkRank(j), VoteRank(R[j].prepared))
+#define P(j) (MarkRank(j) -> R[j].batch : R[j].p)
 #define Q(j, x) (x == A -> R[j].qA : R[j].qB)
 
+/* The most that Q can say: no vote was lost, or the faulty replica has handed back every receipt. */
+#define LastVote(j, x) (x == A -> R[j].votedA : R[j].votedB)
+#define FullQ(j, x) (Is(FORGED_RECEIPTS) -> VoteRank(view - 1) : Max(Q(j, x), VoteRank(LastVote(j, x))))
+
 /* NewViewDecision: what a primary can justify with the correct replicas' VIEW-CHANGEs and any one of the faulty. */
-#define Sent(j, v) (R[j].view == v && R[j].changing && !R[j].nonVoting)
-#define Joined(j) Sent(j, view)
-#define Allows(j, x, v) (Joined(j) && (R[j].pView < v || R[j].p == x))
-#define A1(x, v) (Allows(0, x, v) + Allows(1, x, v) + Allows(2, x, v))
-#define Backs(j, x) (Joined(j) && Q(j, x) > 0 && A1(x, Q(j, x)) >= 2)
-#define MayChoose(x) (Backs(0, x) || Backs(1, x) || Backs(2, x))
-#define Unbound(j) (Joined(j) && !R[j].p)
+#define Allows(j, x) (Voting(j) && (PRank(j) < rank || P(j) == x))
+#define A1(x) (Allows(0, x) + Allows(1, x) + Allows(2, x))
+#define Unbound(j) (Voting(j) && !P(j))
 #define Free(j, k) (Unbound(j) && Unbound(k) && !(R[j].qA && R[k].qA) && !(R[j].qB && R[k].qB))
-#define MayOpen (Free(0, 1) || Free(0, 2) || Free(1, 2))
 
-/* The same without the faulty replica. */
-#define A2(x, v) ((Q(0, x) >= v) + (Q(1, x) >= v) + (Q(2, x) >= v))
-#define Binds(j) (R[j].p && A1(R[j].p, R[j].pView) == 3 && A2(R[j].p, R[j].pView) >= 2)
-#define Decidable (Count(Unbound) == 3 || Count(Binds) > 0)
+/* The same without the faulty replica, for the entry in P of replica r. A certificate has receipts; a mark has none. */
+#define HasReceipts (rank == VoteRank(R[r].prepared) && !IsOld(R[r].prepared) && !Is(NO_RECEIPTS))
+#define Backs(j) (Q(j, decision) >= rank || (HasReceipts && !R[j].untagged && VoteRank(LastVote(j, decision)) >= rank))
 
-/* The condition for a cold restart (Rejoin). */
-#define Blank(j) R[j].blank
-#define HasLog(j) (!R[j].blank || Is(BLANKS_COUNT))
-#define LostVotes(j) (R[j].nonVoting || R[j].lostVotes)
-#define OtherLostVotes(j) (j != r && HasLog(j) && LostVotes(j))
+/* Rejoin: a blank replica takes part only in the first start of a cluster. */
+#define Keeps(j) (!((failing >> j) & 1))
 #define History(j) (R[j].batch || R[j].p)
-#define IsColdRestart (R[r].nonVoting && ((HasLog(r) && Count(OtherLostVotes) > 0) \
-  || (Count(History) == History(r) && !(History(r) && Count(Blank) > Blank(r)))))
+#define MayRestart (Count(History) == 0 \
+  || ((!R[r].blank || Is(BLANKS_COUNT)) && (Count(Keeps) < 2 || !Is(WAITS_FOR_OTHERS))))
 
-#define NonVoting(j) R[j].nonVoting
-#define Remembers(j) (!LostVotes(j) && !R[j].executed)
-#define NotBehind(j) (j != r && !R[j].nonVoting && R[j].view >= R[r].view)
-#define Voter(j) In(voters, j)
-#define Preparer(j) In(preparers, j)
-#define Executed(j, x) (R[j].executed && R[j].batch == x)
-#define Committed(x) ((certified == x && Count(Preparer) >= 2) || Executed(0, x) || Executed(1, x) || Executed(2, x))
-#define Overruled(j) (R[j].mark && R[j].batch != certified)
-#define Dropped(j) (R[j].mark && R[j].batch != decision)
+/* The normal case. */
+#define Voted(j, x) (LastVote(j, x) == view)
+#define Certified(x) (Voted(0, x) + Voted(1, x) + Voted(2, x) >= 2)
+#define Prepared(j) (R[j].prepared == view)
+#define Tells(j, x) (R[j].batch == x && (R[j].entered >= R[r].entered || Is(LEARNS_FROM_ANY_VIEW)))
+#define Learns(x) (Tells(0, x) || Tells(1, x) || Tells(2, x))
+#define MayCommit(x) ((Certified(x) || Learns(x)) && (!R[r].batch || (R[r].batch != x && Is(LEARNS_FROM_ANY_VIEW))))
+#define Undone(j) (R[j].batch && (mayOpen || (R[j].batch == A -> mayB : mayA)))
 
 /* ON-DISK as replica r counts it, and the replies to a durable request in A. */
-#define Claims(j) (In(entrants, j) && R[j].executed && (j == r || !R[j].nonVoting))
+#define SameBatch(j) (R[j].batch == R[r].batch || IsOld(view) || Is(DISK_NAMES_NO_BATCH))
+#define Reports(j) (R[j].entered == view && R[j].batch && (j == r || Voting(j)) && SameBatch(j))
+#define Replies(j) (R[j].entered == view && R[j].batch == A && Voting(j))
 #define Marked(j) (R[j].mark == view || (R[j].mark && Is(MARK_OF_OLD_VIEW)))
-#define OnDisk(j) (Executed(j, A) && !R[j].nonVoting && R[j].view == view)
-#define Safe(j) ((OnDisk(j) && (Marked(j) || Is(NO_MARK))) || (R[j].staleMark && Preparer(j) && certified == A))
-#define SaidSafe(j) (Safe(j) || R[j].saidSafe)
+#define OnDisk(j) (Replies(j) && (Prepared(j) || Marked(j) || IsOld(view) || Is(LEARNED_ON_FAST_PATH)))
+#define SaidSafe(j) ((Replies(j) && (Marked(j) || Is(NO_MARK))) || R[j].saidSafe)
 
 /* Replicas are interchangeable: sorting them after each step leaves a sixth of the states. */
-#define Views(j) ((((R[j].view * 8 + R[j].entered) * 8 + R[j].pView) * 8 + R[j].qA) * 8 + R[j].qB)
-#define Flags(j) (((R[j].blank * 2 + R[j].changing) * 2 + R[j].executed) * 4 + R[j].nonVoting * 2 + R[j].lostVotes)
-#define Key(j) ((((Views(j) * 4 + R[j].p) * 4 + R[j].batch) * 8 + R[j].mark) * 32 + Flags(j))
+#define Votes(j) ((((R[j].entered * 5 + R[j].votedA) * 5 + R[j].votedB) * 10 + R[j].qA) * 10 + R[j].qB)
+#define Key(j) ((((Votes(j) * 5 + R[j].prepared) * 3 + R[j].batch) * 5 + R[j].mark) * 2 + R[j].nonVoting)
 
 inline copy(to, from) {
-  to.view = from.view; to.entered = from.entered; to.p = from.p; to.pView = from.pView; to.qA = from.qA;
-  to.qB = from.qB; to.batch = from.batch; to.mark = from.mark; to.blank = from.blank; to.changing = from.changing;
-  to.executed = from.executed; to.nonVoting = from.nonVoting; to.lostVotes = from.lostVotes;
-  to.staleMark = from.staleMark;
-  to.saidSafe = from.saidSafe
+  to.entered = from.entered; to.p = from.p; to.prepared = from.prepared; to.qA = from.qA; to.qB = from.qB;
+  to.batch = from.batch; to.mark = from.mark; to.blank = from.blank; to.nonVoting = from.nonVoting;
+  to.votedA = from.votedA; to.votedB = from.votedB; to.untagged = from.untagged; to.saidSafe = from.saidSafe
 }
 
 inline order(j, k) {
@@ -151,227 +158,233 @@ inline order(j, k) {
 }
 
 inline endStep() {
-  /* A replica may have to stay non-voting only if it started after the others had committed something without it. */
-  can_continue = (!CHECKS_PROGRESS || FAILURES == SUBSETS || Count(Blank) > 0 || Count(NonVoting) == 0
-    || Count(Remembers) == 0);
-  assert(can_continue);
+  skip;
+  d_step {
 #ifndef TRACE
-  order(0, 1); order(1, 2); order(0, 1);
+    order(0, 1); order(1, 2); order(0, 1);
 #endif
-  r = 0; view = 0; certified = 0; failing = 0; entrants = 0; voters = 0; preparers = 0; mayA = 0; mayB = 0; mayOpen = 0
+    r = 0; decision = NONE; failing = 0
+  }
 }
 
-/* Log replay after a power failure: the batch that committed is only retained. */
-inline losePower(j) {
-  printf("replica %d loses its power\n", j);
-  R[j].changing = 1; R[j].executed = 0; R[j].nonVoting = 1; R[j].lostVotes = 0;
-  R[j].entered = (Is(VIEW_AT_START) -> R[j].view : R[j].entered);
-  R[j].staleMark = Is(STALE_MARK) && R[j].mark
+inline addToQ(x, entry) {
+  if
+  :: x == A -> R[r].qA = Max(R[r].qA, entry); R[r].votedA = (VoteRank(R[r].votedA) > R[r].qA -> R[r].votedA : 0)
+  :: else -> R[r].qB = Max(R[r].qB, entry); R[r].votedB = (VoteRank(R[r].votedB) > R[r].qB -> R[r].votedB : 0)
+  fi
+}
+
+/* Only an entry from before version 9 is ever removed. */
+inline prune(x) {
+  if
+  :: (IsOld(FullQ(r, x) / 2) && !Is(OLD_Q_STAYS)) || Is(PRUNES_Q) ->
+     if
+     :: x == A -> R[r].qA = 0; R[r].votedA = 0
+     :: else -> R[r].qB = 0; R[r].votedB = 0
+     fi
+  :: else
+  fi
+}
+
+/* ViewChangeSets.AddCommitted. */
+inline nameBatch() {
+  if
+  :: R[r].batch && (LastVote(r, R[r].batch) || Q(r, R[r].batch) || !Is(LEARNED_NOT_NAMED)) ->
+     decision = Other(R[r].batch); prune(decision);
+     rank = CommitRank((Is(NAMED_IN_NEW_VIEW) -> view : R[r].entered)); addToQ(R[r].batch, rank)
+  :: else
+  fi
+}
+
+inline dropP() {
+  R[r].p = NONE; R[r].prepared = 0
+}
+
+inline dropBatch() {
+  R[r].batch = NONE; R[r].mark = (Is(STALE_MARK) -> R[r].mark : 0)
+}
+
+/* Rejoin and VoteHistory.WeakenForColdRestart. */
+inline restartCold() {
+  printf("replica %d restarts cold\n", r);
+  if
+  :: R[r].p && (IsOld(R[r].prepared) || Is(WEAKENS_P)) ->
+     decision = Other(R[r].p);
+     if
+     :: FullQ(r, decision) <= VoteRank(R[r].prepared) -> prune(decision)
+     :: else
+     fi;
+     dropP(); lostPrepared = 1
+  :: else
+  fi;
+  R[r].nonVoting = 0; R[r].blank = 0
 }
 
 inline loseDisk() {
   printf("replica %d loses its disk\n", r);
-  R[r].view = 1; R[r].entered = 1; R[r].p = NONE; R[r].pView = 0; R[r].qA = 0; R[r].qB = 0; R[r].batch = NONE;
-  R[r].mark = 0; R[r].blank = 1
+  dropP(); dropBatch();
+  R[r].entered = 0; R[r].qA = 0; R[r].qB = 0; R[r].votedA = 0; R[r].votedB = 0; R[r].blank = 1; lostPrepared = 1
 }
 
-/* ViewChangeSets.AddCommitted: the batch is all that Q names, and a mark puts it into P. */
-inline nameBatch() {
-  if
-  :: PRUNES_Q && (R[r].nonVoting || !Is(LEARNED_AMONG_OTHERS)) ->
-     R[r].qA = 0; R[r].qB = 0;
-     R[r].pView = (R[r].p == R[r].batch -> R[r].pView : 0); R[r].p = (R[r].pView -> R[r].p : NONE)
-  :: else
-  fi;
-  R[r].qA = (R[r].batch == A -> R[r].entered : R[r].qA);
-  R[r].qB = (R[r].batch == B -> R[r].entered : R[r].qB);
-  if
-  :: R[r].mark && (!R[r].p || (R[r].pView < R[r].mark && !Is(OLDER_P_STAYS))) ->
-     R[r].p = R[r].batch;
-     R[r].pView = (Is(NO_MARK_VIEW) -> R[r].entered : R[r].mark)
-  :: else
-  fi
-}
-
+/* Any replicas lose their power. Then each one that votes sends VIEW-CHANGE; the primary may leave out any of those. */
 inline leaveView() {
-  printf("replica %d leaves for view %d\n", r, R[r].view + 1);
-  if
-  :: R[r].executed && !Is(LEARNED_NOT_NAMED) -> nameBatch()
-  :: else
-  fi;
-  R[r].view++; R[r].changing = 1
+  for (r : 0 .. 2) {
+    if
+    :: Voting(r)
+    :: d_step { R[r].nonVoting = 1; failing = failing | (1 << r) }
+    :: d_step { Count(Blank) < BLANKS -> loseDisk(); R[r].nonVoting = 1; failing = failing | (1 << r) }
+    fi
+  }
+  for (r : 0 .. 2) {
+    if
+    :: d_step { Voting(r) -> nameBatch() }
+    :: d_step { R[r].nonVoting && MayRestart -> restartCold(); nameBatch() }
+    :: d_step { R[r].nonVoting && (LATE || !MayRestart) ->
+         printf("replica %d stays non-voting\n", r);
+         can_continue = !PROGRESS || R[r].blank || MayRestart;
+         assert(can_continue);
+         nameBatch() }
+    fi
+  }
 }
 
-/* A cold restart: Rejoin and VoteHistory.WeakenForColdRestart. */
-inline restartCold() {
-  printf("replica %d restarts cold, for view %d\n", r, R[r].view + 1);
-  if
-  :: R[r].p ->
-     R[r].qA = (PRUNES_Q && R[r].p == B && R[r].qA <= R[r].pView -> 0 : R[r].qA);
-     R[r].qB = (PRUNES_Q && R[r].p == A && R[r].qB <= R[r].pView -> 0 : R[r].qB);
-     R[r].p = NONE; R[r].pView = 0
-  :: else
-  fi;
-  if
-  :: R[r].batch -> nameBatch()
-  :: else
-  fi;
-  R[r].nonVoting = 0; R[r].blank = 0; R[r].lostVotes = 1; R[r].view++
+inline decide() {
+  can_continue = !PROGRESS || Count(Voting) < 3 || Count(Unbound) == 3;
+  for (r : 0 .. 2) {
+    durable = !(acknowledged && MayCommit(B) && !R[r].blank);
+    assert(durable);
+    rank = FullQ(r, A); mayA = mayA || (Voting(r) && rank && A1(A) >= 2);
+    rank = FullQ(r, B); mayB = mayB || (Voting(r) && rank && A1(B) >= 2);
+    rank = PRank(r); decision = P(r);
+    can_continue = can_continue || (decision && A1(decision) == 3 && Count(Backs) >= 2)
+  }
+  mayOpen = Free(0, 1) || Free(0, 2) || Free(1, 2);
+  printf("view %d may begin with batch 1: %d, with batch 2: %d, with none: %d\n", view, mayA, mayB, mayOpen);
+  durable = !(acknowledged && (mayB || mayOpen));
+  assert(durable);
+  never_undone = lostPrepared || Count(Undone) == 0;
+  assert(never_undone);
+  assert(can_continue)
 }
 
-inline dropBatch() {
-  R[r].batch = NONE; R[r].executed = 0; R[r].mark = (Is(STALE_MARK) -> R[r].mark : 0)
-}
-
-/* ViewEntry.Enter and HistoryRollback.UndoCommitted. */
+/* ViewEntry.Enter, HistoryRollback.UndoCommitted and ViewChangeSets.ReconcileWith. */
 inline enter() {
   printf("replica %d enters view %d with batch %d\n", r, view, decision);
-  denied = denied || (TRACKS_DENIAL && Count(Dropped) > 0);
-  R[r].view = view; R[r].entered = view; entrants = entrants | (1 << r);
   if
-  :: decision == R[r].batch
-  :: decision == NONE && R[r].executed && !Q(r, R[r].batch) -> R[r].mark = 0
-  :: else -> dropBatch()
-  fi
+  :: R[r].batch != decision -> dropBatch()
+  :: else
+  fi;
+  if
+  :: R[r].p != decision -> dropP()
+  :: else
+  fi;
+  R[r].entered = view
 }
 
 inline vote(x) {
-  printf("replica %d pre-prepares batch %d\n", r, x);
-  R[r].qA = (x == A -> view : R[r].qA); R[r].qB = (x == B -> view : R[r].qB);
-  voters = voters | ((x == certified) << r)
+  printf("replica %d votes for batch %d\n", r, x);
+  R[r].votedA = (x == A -> view : R[r].votedA); R[r].votedB = (x == B -> view : R[r].votedB);
+  R[r].untagged = Is(ENTRY_NOT_SYNCED) && decision != NONE
 }
 
-/* By a certificate, or by f+1 COMMITTED messages. */
-inline commit(x) {
-  printf("replica %d commits batch %d\n", r, x);
-  durable = !(acknowledged && x == B);
-  assert(durable);
-  if
-  :: R[r].batch != x -> dropBatch()
-  :: else
-  fi;
-  R[r].batch = x; R[r].executed = 1; R[r].lostVotes = R[r].lostVotes && !Preparer(r)
-}
-
-/*
- * All that happens in one view. Each replica stops after any step. For one whose power fails, that step is where its
- * log ends on the disk: it may have sent all later votes.
- */
-inline runView() {
-  if
-  :: FAILURES != EACH_VIEW -> failing = 0
-  :: FAILURES != SUBSETS -> failing = 7
-  :: FAILURES == SUBSETS -> select(failing : 1 .. 7)
-  fi;
-  /* At most one batch gets a prepared certificate in a view. */
-  if
-  :: mayA || mayOpen -> certified = A
-  :: mayB || mayOpen -> certified = B
-  fi;
-  denied = denied || (TRACKS_DENIAL && Count(Overruled) > 0);
+inline enterAndVote() {
   for (r : 0 .. 2) {
     if
-    :: voters = voters | ((Joined(r) && In(failing, r)) << r)
-    :: Joined(r) || (R[r].nonVoting && R[r].view < view) ->
+    :: skip
+    :: if
        /* An open number allows all that a decided one does, but for keeping the batch. */
-       if
        :: mayOpen -> decision = NONE
-       :: mayA && (!mayOpen || R[r].batch == A) -> decision = A
-       :: mayB && (!mayOpen || R[r].batch == B) -> decision = B
+       :: mayA && (!mayOpen || History(r) || Is(ENTRY_NOT_SYNCED)) -> decision = A
+       :: mayB && (!mayOpen || History(r)) -> decision = B
        fi;
        d_step { enter() };
        if
-       :: d_step { !R[r].nonVoting && decision != B -> vote(A); decision = NONE }
-       :: d_step { !R[r].nonVoting && decision != A -> vote(B); decision = NONE }
-       :: d_step { voters = voters | ((!R[r].nonVoting && In(failing, r)) << r); decision = NONE }
+       :: skip
+       :: d_step { Voting(r) && decision != B -> vote(A) }
+       :: d_step { Voting(r) && decision != A -> vote(B) }
+       :: d_step { Voting(r) && decision == NONE && Is(RESTART_IN_OLD_VIEW) -> vote(A); vote(B) }
        fi;
        skip
     fi
   }
-  preparers = (Count(Voter) >= 2 -> voters & failing : 0);
+  mayA = 0; mayB = 0; mayOpen = 0
+}
+
+inline logCertificate(x) {
+  printf("replica %d prepares batch %d\n", r, x);
+  R[r].p = x; R[r].prepared = view
+}
+
+inline prepare() {
   for (r : 0 .. 2) {
     if
     :: skip
-    :: d_step { Count(Voter) >= 2 && Voter(r) && !In(failing, r) ->
-         printf("replica %d prepares batch %d\n", r, certified);
-         R[r].p = certified; R[r].pView = view; preparers = preparers | (1 << r) }
+    :: d_step { Voted(r, A) && Certified(A) -> logCertificate(A) }
+    :: d_step { Voted(r, B) && Certified(B) -> logCertificate(B) }
     fi
   }
+}
+
+/* By f+1 COMMITTED messages, or by a certificate: then two have prepared, but may lose that with their power. */
+inline logCommit(x) {
+  printf("replica %d commits batch %d\n", r, x);
+  durable = !(acknowledged && x == B && !R[r].blank);
+  assert(durable);
+  lostPrepared = lostPrepared || (!Learns(x) && Count(Prepared) < 2);
+  if
+  :: R[r].p != x -> dropP()
+  :: else
+  fi;
+  dropBatch(); R[r].batch = x
+}
+
+inline commit() {
   for (r : 0 .. 2) {
     if
     :: skip
-    :: d_step { !R[r].executed && Committed(A) -> commit(A) }
-    :: d_step { !R[r].executed && Committed(B) -> commit(B) }
+    :: d_step { MayCommit(A) -> logCommit(A) }
+    :: d_step { MayCommit(B) -> logCommit(B) }
     fi
   }
+}
+
+inline markAndReply() {
   for (r : 0 .. 2) {
     if
     :: skip
-    :: d_step { !Is(NO_MARK) && Claims(r) && !Marked(r) && Count(Claims) >= 2 ->
+    :: d_step { !Is(NO_MARK) && Reports(r) && !Marked(r) && Count(Reports) >= 2 ->
          printf("replica %d writes the mark\n", r); R[r].mark = view }
     fi
   }
   skip;
   d_step {
     if
-    :: !acknowledged && (Count(SaidSafe) >= 2 || (Count(OnDisk) == 3 && !Is(NO_FAST_PATH))) ->
+    :: !acknowledged && (Count(SaidSafe) >= 2 || Count(OnDisk) == 3) ->
        printf("the client is told that batch 1 is durable\n"); acknowledged = 1
     :: else
     fi;
-    for (i : 0 .. 2) {
-      R[i].saidSafe = Is(REPLIES_OF_ANY_VIEW) && !acknowledged && SaidSafe(i);
-      R[i].changing = R[i].changing && !Joined(i);
+    for (r : 0 .. 2) {
+      R[r].saidSafe = Is(REPLIES_OF_ANY_VIEW) && !acknowledged && SaidSafe(r);
+      /* The record of a vote precedes that of its certificate in the log. */
       if
-      :: In(failing, i) -> losePower(i)
+      :: Prepared(r) -> addToQ(R[r].p, VoteRank(view))
       :: else
       fi
     }
-    if
-    :: !CHECKS_PROGRESS && !acknowledged && view == VIEWS - 1 ->
-       /* No assertion can fail any more: all such states become one, in which nothing happens. */
-       for (r : 0 .. 2) { loseDisk(); losePower(r); R[r].view = VIEWS; R[r].saidSafe = 0 }
-    :: else
-    fi;
-    endStep()
+    view++
   }
 }
 
-inline decide() {
-  view = R[r].view; mayA = MayChoose(A); mayB = MayChoose(B); mayOpen = MayOpen;
-  printf("view %d may begin with batch 1: %d, with batch 2: %d, with none: %d\n", view, mayA, mayB, mayOpen);
-  durable = !(acknowledged && (mayB || mayOpen));
-  assert(durable);
-  can_continue = !CHECKS_PROGRESS || denied || Count(Joined) < 3 || Decidable;
-  assert(can_continue)
-}
-
+/* One view in each round. A replica may stop after any step: there its log ends, or it hears nothing more. */
 active proctype Cluster() {
-  d_step { for (i : 0 .. 2) { R[i].view = 1; R[i].entered = 1; R[i].changing = 1 }; skip };
-  skip;
-end:
+  mayOpen = 1;
   do
-  :: atomic {
-       select(r : 0 .. 2);
-       if
-       /* Two correct replicas have left for the same view. */
-       :: r < 2 && Sent(r, R[r].view) && (Sent(2, R[r].view) || (r == 0 && Sent(1, R[r].view))) ->
-          d_step { decide() };
-          if
-          :: view < VIEWS && (mayA || mayB || mayOpen) -> runView()
-          :: else -> d_step { endStep() }
-          fi
-       /* A timeout. A replica that is between views goes on only if another one has come as far. */
-       :: !R[r].nonVoting && R[r].view < VIEWS && (!R[r].changing || Count(NotBehind) > 0) ->
-          d_step { leaveView(); endStep() }
-       :: IsColdRestart && R[r].view < VIEWS -> d_step { restartCold(); endStep() }
-       :: IsColdRestart && Is(RECOVERY_IN_OLD_VIEW) ->
-          d_step { printf("replica %d recovers\n", r); R[r].nonVoting = 0; R[r].changing = 0; endStep() }
-       :: r == 0 -> d_step { losePower(0); losePower(1); losePower(2); endStep() }
-       :: FAILURES == SUBSETS -> d_step { losePower(r); endStep() }
-       :: Count(NonVoting) == 3 && Count(Blank) < BLANKS -> d_step { loseDisk(); endStep() }
-       :: else -> r = 0
-       fi;
-       skip
-     }
+  :: view < VIEWS ->
+     atomic { enterAndVote(); endStep() };
+     atomic { prepare(); endStep() };
+     atomic { commit(); endStep() };
+     atomic { markAndReply(); endStep() };
+     atomic { leaveView(); skip; d_step { decide() }; endStep() }
+  :: else -> break
   od
 }

@@ -27,28 +27,31 @@ CUT
 # One check in each line: its size (--quick runs the quick ones), the model, the expected result, and the settings.
 checks() {
   cat <<'CUT'
-quick durability holds        VIEWS=3 FAILURES=EACH_VIEW
-quick durability holds        VIEWS=2 FAILURES=SUBSETS BLANKS=1
-full  durability holds        VIEWS=3
-full  durability holds        VIEWS=3 BLANKS=1 PROGRESS=0
-full  durability holds        VIEWS=3 FAILURES=SUBSETS
-full  durability holds        VIEWS=4 FAILURES=EACH_VIEW PROGRESS=0
-quick durability durable      VIEWS=2 PROGRESS=0 VARIANT=RECOVERY_IN_OLD_VIEW
-small durability can_continue VIEWS=2 VARIANT=RECOVERY_IN_OLD_VIEW
-quick durability durable      VIEWS=3 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=STALE_MARK
+quick durability holds        VIEWS=2 LATE=1 BLANKS=1
+full  durability holds        VIEWS=3 BLANKS=1
+full  durability holds        VIEWS=3 LATE=1
+full  durability holds        VIEWS=3 OLD_VIEWS=1
+full  durability holds        VIEWS=3 OLD_VIEWS=2
+quick durability can_continue VIEWS=2 VARIANT=NO_RECEIPTS
+small durability durable      VIEWS=3 VARIANT=FORGED_RECEIPTS
+quick durability can_continue VIEWS=3 VARIANT=PRUNES_Q
+small durability durable      VIEWS=2 VARIANT=WEAKENS_P
+small durability can_continue VIEWS=3 VARIANT=ENTRY_NOT_SYNCED
+small durability can_continue VIEWS=2 VARIANT=WAITS_FOR_OTHERS
+small durability never_undone VIEWS=2 PROGRESS=0 VARIANT=RESTART_IN_OLD_VIEW
 quick durability durable      VIEWS=2 BLANKS=1 PROGRESS=0 VARIANT=BLANKS_COUNT
-full  durability durable      VIEWS=4 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=VIEW_AT_START
-small durability durable      VIEWS=3 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=MARK_OF_OLD_VIEW
-small durability durable      VIEWS=3 FAILURES=EACH_VIEW PROGRESS=0 VARIANT=REPLIES_OF_ANY_VIEW
-small durability durable      VIEWS=2 FAILURES=SUBSETS VARIANT=LEARNED_NOT_NAMED
-small durability durable      VIEWS=2 FAILURES=SUBSETS VARIANT=LEARNED_AMONG_OTHERS
-full  durability durable      VIEWS=3 FAILURES=SUBSETS VARIANT=OLDER_P_STAYS
+quick durability durable      VIEWS=2 VARIANT=LEARNED_ON_FAST_PATH
+small durability durable      VIEWS=3 VARIANT=LEARNS_FROM_ANY_VIEW
+small durability can_continue VIEWS=2 VARIANT=LEARNED_NOT_NAMED
+small durability durable      VIEWS=3 VARIANT=NAMED_IN_NEW_VIEW
 small durability durable      VIEWS=2 VARIANT=NO_MARK
-full  durability can_continue VIEWS=3 VARIANT=NO_MARK_VIEW
-small durability durable      VIEWS=2 VARIANT=WHOLE_Q
-full  durability holds        VIEWS=3 PROGRESS=2 VARIANT=NO_FAST_PATH
-small durability can_continue VIEWS=3 FAILURES=EACH_VIEW PROGRESS=2
-small durability can_continue VIEWS=2 FAILURES=SUBSETS PROGRESS=2
+small durability can_continue VIEWS=3 VARIANT=DISK_NAMES_NO_BATCH
+small durability can_continue VIEWS=3 VARIANT=SAME_RANK
+small durability durable      VIEWS=3 VARIANT=OLDER_P_STAYS
+small durability durable      VIEWS=3 VARIANT=MARK_OF_OLD_VIEW
+small durability durable      VIEWS=3 VARIANT=REPLIES_OF_ANY_VIEW
+small durability can_continue VIEWS=3 VARIANT=STALE_MARK
+small durability durable      VIEWS=2 OLD_VIEWS=1 VARIANT=OLD_Q_STAYS
 quick crashes    holds        VIEWS=2
 quick crashes    one_batch    VIEWS=2 VARIANT=VOTES_AT_ONCE
 quick crashes    durable      VIEWS=2 PATIENT=1 VARIANT=VIEW_NOT_STORED

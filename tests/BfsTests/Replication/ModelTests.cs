@@ -18,8 +18,9 @@ public sealed class ModelTests : IDisposable
         Assert.Matches("(?m)^crashes .* holds$", table);
         Assert.Matches("VIEW_NOT_STORED .* violates durable", table);
         Assert.Matches("(?m)^members .* holds$", table);
-        Assert.Matches("RECOVERY_IN_OLD_VIEW .* violates durable", table);
-        Assert.Matches("STALE_MARK .* violates durable", table);
+        Assert.Matches("NO_RECEIPTS .* violates can_continue", table);
+        Assert.Matches("PRUNES_Q .* violates can_continue", table);
+        Assert.Matches("LEARNED_ON_FAST_PATH .* violates durable", table);
         Assert.Matches("BLANKS_COUNT .* violates durable", table);
         Assert.Matches("REPLAY_WITH_FOUNDERS .* violates same_state", table);
         Assert.Matches("CONFIRMED_BEFORE_DURABLE .* violates never_undone", table);
