@@ -48,7 +48,7 @@
 #define NO_MARK 13              /* No mark: 2f+1 reports "on my disk" suffice. */
 #define DISK_NAMES_NO_BATCH 14  /* ON-DISK counts whichever batch its sender has. */
 #define SAME_RANK 15            /* Entries for committed batches rank like the votes of their view. */
-#define OLDER_P_STAYS 16        /* A mark does not raise the batch's entry in P. */
+#define CERTIFICATE_STAYS 16    /* A mark does not raise the rank of a certificate of its own view. */
 #define MARK_OF_OLD_VIEW 17     /* A mark of an earlier view suffices for the reply "quorum-durable". */
 #define REPLIES_OF_ANY_VIEW 18  /* The client adds up "quorum-durable" replies of different views. */
 #define STALE_MARK 19           /* The mark stays when its batch goes. */
@@ -98,7 +98,8 @@ hidden Replica spare;
 /* Entries of P and Q are ordered by view. Within a view, one for a committed batch ranks above a vote. */
 #define VoteRank(v) (2 * (v))
 #define CommitRank(v) (2 * (v) + (!IsOld(v) && !Is(SAME_RANK)))
-#define MarkRank(j) (R[j].mark && R[j].batch && !(R[j].p && Is(OLDER_P_STAYS)) -> CommitRank(R[j].mark) : 0)
+#define KeepsRank(j) (Is(CERTIFICATE_STAYS) && R[j].prepared == R[j].mark)
+#define MarkRank(j) (R[j].mark && R[j].batch && !KeepsRank(j) -> CommitRank(R[j].mark) : 0)
 #define PRank(j) Max(MarkRank(j), VoteRank(R[j].prepared))
 #define P(j) (MarkRank(j) -> R[j].batch : R[j].p)
 #define Q(j, x) (x == A -> R[j].qA : R[j].qB)

@@ -47,7 +47,7 @@ small durability durable      VIEWS=3 VARIANT=NAMED_IN_NEW_VIEW
 small durability durable      VIEWS=2 VARIANT=NO_MARK
 small durability can_continue VIEWS=3 VARIANT=DISK_NAMES_NO_BATCH
 small durability can_continue VIEWS=3 VARIANT=SAME_RANK
-small durability durable      VIEWS=3 VARIANT=OLDER_P_STAYS
+small durability durable      VIEWS=3 VARIANT=CERTIFICATE_STAYS
 small durability durable      VIEWS=3 VARIANT=MARK_OF_OLD_VIEW
 small durability durable      VIEWS=3 VARIANT=REPLIES_OF_ANY_VIEW
 small durability can_continue VIEWS=3 VARIANT=STALE_MARK
