@@ -138,7 +138,8 @@ hidden Replica spare;
 #define Reports(j) (R[j].entered == view && R[j].batch && (j == r || Voting(j)) && SameBatch(j))
 #define Replies(j) (R[j].entered == view && R[j].batch == A && Voting(j))
 #define Marked(j) (R[j].mark == view || (R[j].mark && Is(MARK_OF_OLD_VIEW)))
-#define OnDisk(j) (Replies(j) && (Prepared(j) || Marked(j) || IsOld(view) || Is(LEARNED_ON_FAST_PATH)))
+#define InP(j) ((Prepared(j) && R[j].p == A) || Marked(j))
+#define OnDisk(j) (Replies(j) && (InP(j) || IsOld(view) || Is(LEARNED_ON_FAST_PATH)))
 #define SaidSafe(j) ((Replies(j) && (Marked(j) || Is(NO_MARK))) || R[j].saidSafe)
 
 /* Replicas are interchangeable: sorting them after each step leaves a sixth of the states. */
@@ -333,7 +334,7 @@ inline logCommit(x) {
   assert(durable);
   lostPrepared = lostPrepared || (!Learns(x) && Count(Prepared) < 2);
   if
-  :: R[r].p != x -> dropP()
+  :: R[r].p != x && IsOld(R[r].prepared) -> dropP()
   :: else
   fi;
   dropBatch(); R[r].batch = x
