@@ -75,6 +75,19 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Equal([5u, 100u], ClusterFile.Read(_directory.ClusterFile).Clients[0].AllowedGids);
     }
 
+    /// <summary>Earlier releases refuse a field that they do not know.</summary>
+    [Fact]
+    public void SyncVotes_is_written_only_if_it_is_set()
+    {
+        ClusterFounder.Create(_directory, new ClusterPlan());
+        string before = File.ReadAllText(_directory.ClusterFile);
+        Assert.DoesNotContain("syncVotes", before, StringComparison.Ordinal);
+        ClusterConfig read = ClusterFile.Read(_directory.ClusterFile);
+        Assert.False(read.SyncVotes);
+        ClusterFile.Write(_directory.ClusterFile, read);
+        Assert.Equal(before, File.ReadAllText(_directory.ClusterFile));
+    }
+
     /// <summary>The replicas, mounts and commands of one machine learn of a change at the same moment.</summary>
     [Fact]
     public void A_change_that_several_keep_at_once_is_there_for_each_of_them()
@@ -169,6 +182,7 @@ public sealed class ClusterFileTests : IDisposable
                 PreferredQuorums = false,
                 TentativeExecution = false,
                 PiggybackCommits = false,
+                SyncVotes = true,
                 OwnerUid = 1000,
                 OwnerGid = uint.MaxValue,
                 SharedRoot = true,
@@ -242,6 +256,8 @@ public sealed class ClusterFileTests : IDisposable
         { "logSize (100) must be a multiple", f => f["logSize"] = 100 },
         { "mode must be \"bft\", \"bft-pk\" or \"no-rep\"", f => f["mode"] = "pk" },
         { "serviceStateBytes must be a multiple of 4096", f => f["serviceStateBytes"] = 5_000_000 },
+        { "syncVotes must be true or false", f => f["syncVotes"] = "yes" },
+        { "syncVotes needs durability \"disk\"", f => (f["syncVotes"], f["durability"]) = (true, "memory") },
     };
 
     [Theory]
