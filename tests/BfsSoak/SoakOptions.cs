@@ -65,6 +65,9 @@ internal sealed record SoakOptions
 
     public ClusterShape Shape => IsCrashOnly ? new(Replicas ?? 3, IsCrashOnly: true) : ClusterShape.Usual;
 
+    /// <summary>One seed in five. It takes no random number, and another build may not know the setting.</summary>
+    public bool SyncVotes => Seed % 5 == 3 && OtherBuild is null;
+
     public Fault[] Faults => Kills is null ? ChosenFaults ?? ToleratedFaults
         : [.. (ChosenFaults ?? []).Append(Fault.Primary).Distinct().Order()];
 

@@ -75,7 +75,7 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         List<(Injection, ActiveFault)> active = [];
         foreach (Injection injection in episode.Injections)
         {
-            if (injection.Fault == Fault.Power && MayRollBack(episode))
+            if (injection.Fault == Fault.Power && episode.MayRollBack(cluster.Shape, run.Options.SyncVotes))
             {
                 run.History.Add("soak", Step.Rollback);
             }
@@ -93,10 +93,6 @@ internal sealed class Nemesis(Run run, Cluster cluster, Clients clients, Snapsho
         }
         return active;
     }
-
-    /// <summary>Crash-only replicas do not wait long for those that remember, if enough have their disks.</summary>
-    private bool MayRollBack(Episode episode) => cluster.Shape.F < (cluster.Shape.IsCrashOnly
-        ? episode.Injections.SelectMany(i => i.Impaired).Distinct().Count() : episode.Forgetful.Length);
 
     /// <summary>Kills the primary, restarts it when it has been replaced, and measures what clients notice.</summary>
     private ActiveFault KillPrimary()

@@ -18,6 +18,18 @@ internal sealed record Episode(Injection[] Injections, int HoldMillis)
     public int[] Forgetful => [.. Injections.Where(i => i.Fault == Fault.Power || i.Fault.ErasesVotes())
         .SelectMany(i => i.Targets).Distinct()];
 
+    /// <summary>Whether a power failure in this episode may undo operations that were not synced.</summary>
+    public bool MayRollBack(ClusterShape shape, bool syncVotes)
+    {
+        if (syncVotes && !Injections.Any(i => i.Fault.ErasesVotes() || i.Fault.Misbehaves()))
+        {
+            return false;
+        }
+        // Crash-only replicas do not wait long for those that remember, if enough have their disks.
+        int absent = shape.IsCrashOnly ? Injections.SelectMany(i => i.Impaired).Distinct().Count() : Forgetful.Length;
+        return absent > shape.F;
+    }
+
     public override string ToString() => string.Join(", ", Injections.Select(i =>
         string.Join(' ', [i.Fault.Name(), .. i.Targets.Select(id => $"{id}")]))) + $"; held {HoldMillis / 1000.0:F1} s";
 }

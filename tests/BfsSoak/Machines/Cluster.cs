@@ -86,6 +86,11 @@ internal sealed partial class Cluster : IDisposable
         }
         JsonNode config = JsonNode.Parse(File.ReadAllText(Admin.PathOf("cluster.json")))!;
         config["watchdogSeconds"] = scheduledRecoveries ? WatchdogSeconds : 0;
+        if (_run.Options.SyncVotes)
+        {
+            config["syncVotes"] = true;
+            _run.Say("the replicas sync every vote");
+        }
         SpareClients = config["spareClients"]?.GetValue<int>() ?? 0;
         File.WriteAllText(Admin.PathOf("cluster.json"),
             config.ToJsonString(new JsonSerializerOptions { WriteIndented = true }));

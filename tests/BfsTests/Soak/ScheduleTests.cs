@@ -78,6 +78,24 @@ public sealed class ScheduleTests
         Assert.Throws<FormatException>(() => SoakOptions.Parse(["--tolerate", "crashes", "--faults", "lie"]));
     }
 
+    [Fact]
+    public void One_seed_in_five_syncs_votes() => Assert.Equal([3, 8, 13],
+        Enumerable.Range(0, 15).Where(seed => new SoakOptions { Seed = seed }.SyncVotes));
+
+    [Theory]
+    [InlineData("kill", false)]
+    [InlineData("full", false)]
+    [InlineData("wipe", true)]
+    [InlineData("replace", true)]
+    [InlineData("lie", true)]
+    public void Synced_votes_allow_a_rollback_only_with_a_lost_disk_or_a_liar(string other, bool isAllowed)
+    {
+        var episode = new Episode([new(Enum.Parse<Fault>(other, ignoreCase: true), [0], 0, 0, 0),
+            new(Fault.Power, [1, 2, 3], 0, 0, 0)], HoldMillis: 0);
+        Assert.True(episode.MayRollBack(ClusterShape.Usual, syncVotes: false));
+        Assert.Equal(isAllowed, episode.MayRollBack(ClusterShape.Usual, syncVotes: true));
+    }
+
     private static Episode[] Episodes(int seed, int count)
     {
         var schedule = new Schedule(seed, Enum.GetValues<Fault>(), ClusterShape.Usual);
