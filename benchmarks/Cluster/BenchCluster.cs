@@ -23,6 +23,7 @@ internal sealed class BenchCluster : IDisposable
     private readonly string _service;
     private readonly bool _probe;
     private readonly Attack? _attack;
+    private readonly string? _preload;
 
     /// <param name="replicas">For NO-REP always 1.</param>
     /// <param name="stateBytes">Of the <see cref="PageService"/>; without it the <see cref="NullService"/>.</param>
@@ -33,10 +34,11 @@ internal sealed class BenchCluster : IDisposable
     /// <param name="change">What is to be different in the cluster file.</param>
     /// <param name="attack">The <see cref="SharedService"/>, and perhaps a replica that lies when it is told
     /// to.</param>
+    /// <param name="slowFlushes">Servers with <see cref="SlowFlushes"/>.</param>
     public BenchCluster(ClusterMode mode, int clients, int replicas = 4, long? stateBytes = null, bool probe = false,
         bool echo = false, bool hosted = false, Growth? content = null,
         Func<ClusterConfig, ClusterConfig>? change = null, Attack? attack = null,
-        FaultModel tolerates = FaultModel.Byzantine)
+        FaultModel tolerates = FaultModel.Byzantine, bool slowFlushes = false)
     {
         (_probe, _attack) = (probe, attack);
         _service = echo ? EchoServer.Name : hosted ? HostedServer.Name : attack is not null ? SharedService.Name
@@ -44,6 +46,7 @@ internal sealed class BenchCluster : IDisposable
         Directory = new ClusterDirectory(_scratch.In("cluster"));
         try
         {
+            _preload = slowFlushes ? SlowFlushes.Build(_scratch) : null;
             Config = Found(mode, tolerates, clients, replicas, stateBytes ?? content?.DriveBytes ?? 1 << 20, change);
             if (content is not null)
             {
@@ -95,11 +98,14 @@ internal sealed class BenchCluster : IDisposable
     {
         string[] options = [.. _probe ? ["--probe"] : Array.Empty<string>(),
             .. _attack?.Replica == id ? ["--lie", _attack.Name] : Array.Empty<string>()];
-        return Launch(["serve", "--cluster", Directory.Path, "--id", $"{id}", "--service", _service, .. options]);
+        return Launch(["serve", "--cluster", Directory.Path, "--id", $"{id}", "--service", _service, .. options],
+            _preload);
     }
 
     /// <summary>Starts another instance of this program in the given role.</summary>
-    public static Process Launch(params string[] arguments)
+    public static Process Launch(params string[] arguments) => Launch(arguments, preload: null);
+
+    private static Process Launch(string[] arguments, string? preload)
     {
         // The current process may be the test host rather than the benchmark program.
         bool isHost = System.IO.Path.GetFileNameWithoutExtension(Environment.ProcessPath) == "dotnet";
@@ -113,6 +119,10 @@ internal sealed class BenchCluster : IDisposable
         Array.ForEach(arguments, start.ArgumentList.Add);
         // Killed servers would leave the runtime's diagnostic pipes in the temporary directory.
         start.Environment["DOTNET_EnableDiagnostics"] = "0";
+        if (preload is not null)
+        {
+            start.Environment["LD_PRELOAD"] = preload;
+        }
         CleanUp.StayIfEnding();
         return Process.Start(start) ?? throw new InvalidOperationException("a server process could not be started");
     }
@@ -154,6 +164,8 @@ internal sealed class BenchCluster : IDisposable
         using PagedState pages = file?.State ?? new PagedState(Replica.StateBytes(config));
         using VoteLogFile votes = VoteLogFile.Open(directory.Replica(self));
         votes.Durability = config.Durability;
+        // Messages that wait for the disk would otherwise leave only at the next timer.
+        votes.SyncEnded = () => loop.Post(() => { });
         using FileSigner signer = FileSigner.ForReplica(directory, config, self);
         var exchange = new KeyExchange(config, signer);
         using DeafReplicas? deaf = lie is null ? null : new DeafReplicas(config);

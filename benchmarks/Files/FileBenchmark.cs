@@ -52,7 +52,8 @@ internal static class FileBenchmark
     private static bool RunsBesideBfs(string system) =>
         system is SystemNames.BfsNoRings or SystemNames.NoRep or SystemNames.PassThrough or SystemNames.Local
             or SystemNames.BfsEarlier or SystemNames.BfsLoopback
-            or SystemNames.CrashOnly or SystemNames.BfsMemory or SystemNames.CrashOnlyMemory;
+            or SystemNames.CrashOnly or SystemNames.BfsMemory or SystemNames.CrashOnlyMemory
+            or SystemNames.SyncVotes or SystemNames.BfsSlowDisk or SystemNames.SyncVotesSlowDisk;
 
     /// <summary>These systems are close in speed. For the others, one turn is enough in quick runs.</summary>
     private static bool IsClose(string system) => system is SystemNames.Bfs or SystemNames.NoRep;

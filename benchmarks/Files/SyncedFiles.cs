@@ -8,6 +8,8 @@ namespace BfsBench;
 /// </summary>
 internal sealed class SyncedFiles(int files) : IFileWorkload
 {
+    public const string LatencyFigure = "synced-file";
+
     private const int Programs = 20;
     private const int FileBytes = 4096;
 
@@ -37,7 +39,7 @@ internal sealed class SyncedFiles(int files) : IFileWorkload
     private void Measure(Place place, Results results)
     {
         string round = $"{Stopwatch.GetTimestamp()}";
-        results.Add("synced-file", place.System, "us", Statistics.Median(Make(place.Directory, round, files)));
+        results.Add(LatencyFigure, place.System, "us", Statistics.Median(Make(place.Directory, round, files)));
         results.Add("synced-files-1", place.System, "/s", MakeAll(place.Directory, $"{round}-one", files, programs: 1));
         results.Add($"synced-files-{Programs}", place.System, "/s",
             MakeAll(place.Directory, $"{round}-all", files, Programs));

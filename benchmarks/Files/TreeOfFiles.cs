@@ -33,6 +33,7 @@ internal sealed class TreeOfFiles(int copies, bool cold) : IFileWorkload
     /// <summary>The pass-through shows what FUSE itself costs.</summary>
     public bool TakesPart(string system, int run) =>
         system is SystemNames.PassThrough or SystemNames.Bfs or SystemNames.BfsNoRings or SystemNames.NoRep
+            or SystemNames.SyncVotes or SystemNames.BfsSlowDisk or SystemNames.SyncVotesSlowDisk
         || (!cold && (system is SystemNames.MooseFs || SystemNames.Compared.Contains(system)));
 
     public int Rounds => 5;

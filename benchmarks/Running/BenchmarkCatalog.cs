@@ -91,10 +91,17 @@ internal static class BenchmarkCatalog
             BenchmarkOptions.None, [ProtocolBenchmark.Count, ProtocolBenchmark.Time]) { Print = ProtocolReport.Print },
         new("crashes", "Three crash-only replicas against four Byzantine ones, with and without flushes",
             BenchmarkOptions.Copies | BenchmarkOptions.Scale | BenchmarkOptions.Earlier,
-            [CrashOnlyBenchmark.NullOperation, CrashOnlyBenchmark.Files])
+            [CrashOnlyBenchmark.Comparison.NullOperation, CrashOnlyBenchmark.Comparison.Files])
         {
-            Print = CrashOnlyBenchmark.Print,
-            PartNames = CrashOnlyBenchmark.PartNames,
+            Print = CrashOnlyBenchmark.Comparison.Print,
+            PartNames = CrashOnlyBenchmark.Comparison.PartNames,
+        },
+        new("votes", "What syncVotes costs, with the disk's own flushes and with slow ones", BenchmarkOptions.Scale,
+            [SyncVotesBenchmark.Comparison.NullOperation, SyncVotesBenchmark.Comparison.Files,
+                (_, results) => SyncVotesBenchmark.CheckSlowFlushes(results)])
+        {
+            Print = SyncVotesBenchmark.Comparison.Print,
+            PartNames = SyncVotesBenchmark.Comparison.PartNames,
         },
     ];
 

@@ -26,6 +26,9 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
     /// <summary>What the drive has from the start; null for nothing.</summary>
     public Growth? Content { get; init; }
 
+    /// <summary>Whether the replicas run with <see cref="SlowFlushes"/>.</summary>
+    public bool HasSlowFlushes { get; init; }
+
     /// <summary>The cluster's directory.</summary>
     public string Home => _scratch!.In("home");
 
@@ -50,7 +53,12 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
         {
             GrownState.Make(new ClusterDirectory(Home), _config, content);
         }
-        Bfs("cluster", "start");
+        ProcessStartInfo start = Command("cluster", "start");
+        if (HasSlowFlushes)
+        {
+            start.Environment["LD_PRELOAD"] = SlowFlushes.Build(_scratch);
+        }
+        ChildProgram.Run(start);
         _started = true;
         string mountPoint = _scratch.Make("drive");
         Mount();
@@ -121,10 +129,12 @@ internal sealed class BfsDrive(string name, string[] initOptions, Func<ClusterCo
     }
 
     /// <summary>Runs a bfs command for this drive, and returns its output.</summary>
-    public string Bfs(params string[] arguments)
+    public string Bfs(params string[] arguments) => ChildProgram.Run(Command(arguments));
+
+    private ProcessStartInfo Command(params string[] arguments)
     {
         ProcessStartInfo start = ChildProgram.Detached("dotnet", [program ?? Project.BfsProgram, .. arguments]);
         start.Environment["BFS_HOME"] = Home;
-        return ChildProgram.Run(start);
+        return start;
     }
 }

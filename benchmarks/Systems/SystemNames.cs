@@ -20,6 +20,12 @@ internal static class SystemNames
     /// <summary>These two have "durability": "memory".</summary>
     public const string BfsMemory = "BFS-memory", CrashOnlyMemory = "crash-only-memory";
 
+    /// <summary>BFS with "syncVotes": true.</summary>
+    public const string SyncVotes = "syncVotes";
+
+    /// <summary>These two have <see cref="SlowFlushes"/>.</summary>
+    public const string BfsSlowDisk = "BFS-slow-disk", SyncVotesSlowDisk = "syncVotes-slow-disk";
+
     public const string BfsPr = "BFS-PR";
     public const string BfsPk = "BFS-PK";
     public const string NoRep = "NO-REP";
@@ -40,8 +46,8 @@ internal static class SystemNames
 
     private static readonly string[] Order =
     [
-        Bfs, CrashOnly, BfsMemory, CrashOnlyMemory, BfsEarlier, BfsLoopback, BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep,
-        Floor, SealedFloor, Local, PassThrough, GlusterFs, MooseFs, CephFs,
+        Bfs, CrashOnly, BfsMemory, CrashOnlyMemory, SyncVotes, BfsSlowDisk, SyncVotesSlowDisk, BfsEarlier, BfsLoopback,
+        BfsNoRings, BfsSync, BfsPr, BfsPk, NoRep, Floor, SealedFloor, Local, PassThrough, GlusterFs, MooseFs, CephFs,
     ];
 
     /// <summary>The place of a system among others in tables and plots.</summary>

@@ -21,7 +21,7 @@ internal sealed record Protocol(string Name, int Replicas, int Liars, Func<NodeC
         Register("register-weighted", QuorumSystem.Weighted([2, 1, 1, 1], toRead: 3, toWrite: 3)),
         Register("register-grid", QuorumSystem.Grid(3, 3)),
         // Each proposer has decrees of its own, so that they do not compete.
-        new("Paxos", 3, 0, c => new Acceptor(c), c => new Proposer(c, firstDecree: (long)c.Self << 40)),
+        new("Paxos", 3, 0, c => new Acceptor(c), c => new Paxos.Proposer(c, firstDecree: (long)c.Self << 40)),
         new("Multi-Paxos", 3, 0, c => new MultiPaxosReplica(c), c => new MultiPaxosClient(c)),
         Product(SystemNames.CrashOnly, ClusterMode.Bft, replicas: 3, liars: 0) with { Tolerates = FaultModel.Crashes },
         Casd("CASD-omission", FaultClass.Omission),
