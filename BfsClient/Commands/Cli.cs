@@ -18,6 +18,11 @@ internal static class Cli
         DefaultValueFactory = _ => HomePath.Expand(ClusterDirectory.DefaultPath),
     };
 
+    public static Option<bool> KeepAdministratorOption() => new("--keep-administrator")
+    {
+        Description = "Do not retire the administrator's key of this replica's machine, operator-ID",
+    };
+
     public static ClusterDirectory Directory(ParseResult parsed, Option<string> option) =>
         new(parsed.GetValue(option)!);
 

@@ -29,7 +29,7 @@ internal static class ClientCommands
             + "key that is made here. The drive stays in use.").WithExamples("""
             bfs client add
             bfs client add --name laptop --uid 1000 --public-key bfs-key-...
-            bfs client add --name laptop --uid 1000 --gid 1000 --gid 100 --dry-run
+            bfs client add --name laptop --uid anna --gid anna --gid users --dry-run
             """);
         terms.AddTo(command);
         publicKey.AddTo(command);
@@ -39,10 +39,11 @@ internal static class ClientCommands
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             byte[]? given = publicKey.In(parsed);
+            Func<ClientId, MemberChange> draftFor = terms.In(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
             ClientId place = changes.FreeClient();
-            MemberChange draft = terms.In(parsed, place);
-            if (ClientNames.Clash(changes.Members, draft.Name, place) is { } clash)
+            MemberChange draft = draftFor(place);
+            if (ClientNames.Clash(changes.Members, draft.Name, place, changes.NowNanos) is { } clash)
             {
                 Output.Warn($"warning: {clash}; commands will need the new client's number, {place.Value}");
             }
@@ -68,8 +69,9 @@ internal static class ClientCommands
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             ClusterConfig config = ClusterFile.Read(directory.ClusterFile);
-            new MemberLists(directory, config.HasAdministrators ? new MemberChanges(directory).Members : config)
-                .PrintClients(parsed.GetValue(json));
+            MemberChanges? changes = config.HasAdministrators ? new MemberChanges(directory) : null;
+            new MemberLists(directory, changes?.Members ?? config)
+                .PrintClients(parsed.GetValue(json), changes?.NowNanos ?? 0);
             return 0;
         });
         return command;

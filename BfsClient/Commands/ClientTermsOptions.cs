@@ -1,4 +1,5 @@
 using System.CommandLine;
+using BfsClient.Admin.Machine;
 using BfsCore;
 
 namespace BfsClient.Commands;
@@ -11,18 +12,18 @@ internal sealed class ClientTermsOptions
         Description = "Commands accept it instead of the client's number (default: client-ID)",
     };
 
-    private readonly Option<uint[]> _users = new("--uid")
+    private readonly Option<string[]> _users = new("--uid")
     {
-        Description = "A user that it may act as; may be given several times (default: any)",
-        HelpName = "UID",
+        Description = "A user that it may act as, by number or local name; may be given several times (default: any)",
+        HelpName = "USER",
         AllowMultipleArgumentsPerToken = true,
     };
 
-    private readonly Option<uint[]> _groups = new("--gid")
+    private readonly Option<string[]> _groups = new("--gid")
     {
-        Description = "With --uid, a group that its users may be in; may be given several times (default: the groups "
-            + "with their numbers)",
-        HelpName = "GID",
+        Description = "With --uid, a group that its users may be in; may be given several times (default: a named "
+            + "user's primary group, or the group with the user's number)",
+        HelpName = "GROUP",
         AllowMultipleArgumentsPerToken = true,
     };
 
@@ -30,14 +31,25 @@ internal sealed class ClientTermsOptions
 
     public void AddTo(Command command) => Array.ForEach<Option>([_name, _users, _groups, _rootSquash], command.Add);
 
-    /// <summary>A draft without a key.</summary>
-    public MemberChange In(ParseResult parsed, ClientId place) => new()
+    /// <summary>Checks the options at once, before any replica is asked.</summary>
+    /// <returns>Makes a draft without a key for a client's place.</returns>
+    public Func<ClientId, MemberChange> In(ParseResult parsed)
     {
-        Number = 0,
-        Principal = place.Value,
-        Name = parsed.GetValue(_name)?.Trim() is { Length: > 0 } name ? name : $"client-{place.Value}",
-        RootSquash = parsed.GetValue(_rootSquash),
-        AllowedUids = parsed.GetValue(_users) ?? [],
-        AllowedGids = parsed.GetValue(_groups) ?? [],
-    };
+        (uint Uid, uint Gid)[] users = [.. (parsed.GetValue(_users) ?? []).Select(u => Accounts.User("--uid", u))];
+        uint[] groups = [.. (parsed.GetValue(_groups) ?? []).Select(group => Accounts.Group("--gid", group))];
+        // No groups stand for those with the users' numbers.
+        if (groups.Length == 0 && Array.Exists(users, user => user.Gid != user.Uid))
+        {
+            groups = [.. users.Select(user => user.Gid).Distinct()];
+        }
+        return place => new MemberChange
+        {
+            Number = 0,
+            Principal = place.Value,
+            Name = parsed.GetValue(_name)?.Trim() is { Length: > 0 } name ? name : $"client-{place.Value}",
+            RootSquash = parsed.GetValue(_rootSquash),
+            AllowedUids = [.. users.Select(user => user.Uid)],
+            AllowedGids = groups,
+        };
+    }
 }

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using System.Security.Cryptography;
 using BfsClient.Admin.Joining;
 using BfsClient.Admin.Machine;
@@ -46,7 +45,7 @@ internal sealed class CreateCommand
     private readonly Option<string?> _owner = new("--owner")
     {
         Description = "The owner of the drive's root directory (default: everybody may create files there, as in /tmp)",
-        HelpName = "UID[:GID]",
+        HelpName = "USER[:GROUP]",
     };
 
     private readonly Option<int?> _signatures = new("--signatures")
@@ -141,7 +140,7 @@ internal sealed class CreateCommand
             list.Split([',', ' ', '\t', '\r', '\n'], StringSplitOptions.RemoveEmptyEntries))];
         FaultModel faults = _plan.Faults(parsed);
         hosts = hosts is [var only] ? [.. Enumerable.Repeat(only, faults.MinReplicas())] : hosts;
-        (uint Uid, uint Gid)? owner = parsed.GetValue(_owner) is { } text ? ParseOwner(text) : null;
+        (uint Uid, uint Gid)? owner = parsed.GetValue(_owner) is { } text ? Accounts.Owner("--owner", text) : null;
         var plan = new ClusterPlan
         {
             Replicas = hosts.Length,
@@ -173,11 +172,6 @@ internal sealed class CreateCommand
                 Signatures = parsed.GetValue(_signatures) ?? 0,
             };
     }
-
-    private static (uint Uid, uint Gid) ParseOwner(string text) => text.Split(':') is { Length: <= 2 } parts
-        && uint.TryParse(parts[0], CultureInfo.InvariantCulture, out uint uid)
-        && uint.TryParse(parts[^1], CultureInfo.InvariantCulture, out uint gid)
-        ? (uid, gid) : throw Refusal($"--owner '{text}' is no user's number; write for example 1000 or 1000:100");
 
     private static CommandException Refusal(string problem) => new(problem) { ExitCode = 2 };
 }

@@ -3,6 +3,7 @@ using System.Runtime.Versioning;
 using System.Text.Json;
 using BfsClient.Admin.Doctor;
 using BfsClient.Admin.Joining;
+using BfsClient.Admin.Replicas;
 using BfsClient.Admin.Status;
 using BfsClient.Admin.Terminal;
 using BfsCore;
@@ -69,6 +70,10 @@ internal static class DoctorCommand
         if (RevokedKeys.Problem(directory, config) is { } revoked)
         {
             yield return Finding.Attention("client", revoked, "to mount the drive here, ask for a new invitation");
+        }
+        foreach (OperatorSeat seat in OperatorSeat.Stale(config))
+        {
+            yield return Finding.Attention("administrators", seat.Warning, seat.HandOver);
         }
         yield return DirectoryChecks.Disk(directory);
         if (DirectoryChecks.Reserve(directory, config, LibC.IsOnZfs) is { } reserve)

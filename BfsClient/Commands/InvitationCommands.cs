@@ -34,8 +34,9 @@ internal static class InvitationCommands
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             DateTimeOffset until = expires.In(parsed);
+            Func<ClientId, MemberChange> draftFor = terms.In(parsed);
             var changes = new MemberChanges(directory, guard.In(parsed));
-            Invite(changes, terms.In(parsed, changes.FreeClient()), until, "the machine that is to mount the drive");
+            Invite(changes, draftFor(changes.FreeClient()), until, "the machine that is to mount the drive");
             if (UnusedClientKeys.Advice(directory, changes.Members) is { } advice)
             {
                 Output.Warn($"warning: {advice}");
@@ -56,12 +57,14 @@ internal static class InvitationCommands
             Required = true,
         };
         Option<int?> port = new("--port") { Description = "Its UDP port there (default: as before)", HelpName = "N" };
-        (var expires, var guard) = (new ExpiresOption(), new GuardOptions());
+        (var expires, var guard, var keep) = (new ExpiresOption(), new GuardOptions(), Cli.KeepAdministratorOption());
         Command command = new Command("invite", "Print an invitation with which another machine can take a replica's "
-            + "place, by \"bfs join\". The present replica stays a member until then.") { id, host, port, cluster }
-            .WithExamples("""
-                bfs replica invite 3 --host e.example
-                """);
+            + "place, by \"bfs join\". The present replica stays a member until then.")
+        {
+            id, host, port, keep, cluster,
+        }.WithExamples("""
+            bfs replica invite 3 --host e.example
+            """);
         expires.AddTo(command);
         guard.AddTo(command);
         command.SetAction(parsed =>
@@ -72,7 +75,7 @@ internal static class InvitationCommands
             string name = parsed.GetValue(host)!.Trim();
             HostCheck.RequireWellFormed(config, name, parsed.GetValue(port));
             DateTimeOffset until = expires.In(parsed);
-            var changes = new MemberChanges(directory, guard.In(parsed));
+            var changes = new MemberChanges(directory, guard.In(parsed)) { KeepsAdministrator = parsed.GetValue(keep) };
             Invite(changes, new MemberChange
             {
                 Number = 0,
@@ -85,8 +88,10 @@ internal static class InvitationCommands
         return command;
     }
 
-    private static void Invite(MemberChanges changes, MemberChange terms, DateTimeOffset until, string machine)
+    /// <param name="localUntil">By this machine's clock.</param>
+    private static void Invite(MemberChanges changes, MemberChange terms, DateTimeOffset localUntil, string machine)
     {
+        DateTimeOffset until = localUntil + changes.Clock.Offset;
         byte[] secret = RandomNumberGenerator.GetBytes(Invitation.SecretBytes);
         using KeySigner key = MemberInvitation.KeyOf(secret);
         MemberChange? made =
@@ -112,22 +117,23 @@ internal static class InvitationCommands
             """);
         command.SetAction(parsed =>
         {
-            IReadOnlyList<MemberChange> open = new MemberChanges(Cli.Directory(parsed, cluster)).Members.Invitations;
+            var changes = new MemberChanges(Cli.Directory(parsed, cluster));
+            (IReadOnlyList<MemberChange> open, long now) = (changes.Members.Invitations, changes.NowNanos);
             if (parsed.GetValue(json))
             {
-                Console.Out.WriteLine(
-                    new JsonObject { ["invitations"] = new JsonArray([.. open.Select(ToJson)]) }.ToJsonString());
+                var all = new JsonArray([.. open.Select(one => ToJson(one, now))]);
+                Console.Out.WriteLine(new JsonObject { ["invitations"] = all }.ToJsonString());
             }
             else
             {
-                Print(open);
+                Print(open, now);
             }
             return 0;
         });
         return command;
     }
 
-    private static void Print(IReadOnlyList<MemberChange> open)
+    private static void Print(IReadOnlyList<MemberChange> open, long nowNanos)
     {
         if (open.Count == 0)
         {
@@ -141,12 +147,12 @@ internal static class InvitationCommands
             table.AddRow($"{one.Principal}", IsForReplica(one) ? "replica" : "client",
                 UserText.Markup(IsForReplica(one) ? one.Host : one.Name), IsForReplica(one) ? $"UDP port {one.Port}"
                     : $"may act as {ChangeText.Rights(one.AllowedUids, one.AllowedGids, one.RootSquash)}",
-                one.HasExpired(MemberChanges.NowNanos) ? "expired" : ChangeText.Expiry(one));
+                one.HasExpired(nowNanos) ? "expired" : ChangeText.Expiry(one));
         }
         Output.Rich.Write(table);
     }
 
-    private static JsonObject ToJson(MemberChange one) => new()
+    private static JsonObject ToJson(MemberChange one, long nowNanos) => new()
     {
         ["id"] = one.Principal,
         ["for"] = IsForReplica(one) ? "replica" : "client",
@@ -157,7 +163,7 @@ internal static class InvitationCommands
         ["gids"] = new JsonArray([.. one.AllowedGids.Select(id => JsonValue.Create(id))]),
         ["rootSquash"] = one.RootSquash,
         ["expires"] = DateTime.UnixEpoch.AddTicks(one.ExpiresNanos / TimeSpan.NanosecondsPerTick),
-        ["expired"] = one.HasExpired(MemberChanges.NowNanos),
+        ["expired"] = one.HasExpired(nowNanos),
     };
 
     private static Command Withdraw()

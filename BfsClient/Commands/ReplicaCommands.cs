@@ -78,11 +78,12 @@ internal static class ReplicaCommands
             Required = true
         };
         Option<int?> port = new("--port") { Description = "Its UDP port there (default: as before)", HelpName = "N" };
+        Option<bool> keep = Cli.KeepAdministratorOption();
         PublicKeyOption publicKey = new();
         GuardOptions guard = new();
         Command command = new Command("replace", "Put another machine in a replica's place, with a new key, while the "
             + "drive is in use. The machine before counts no more. Needs --force if the host looks wrong, or if the "
-            + "drive would stop.") { id, host, port }.WithExamples("""
+            + "drive would stop.") { id, host, port, keep }.WithExamples("""
             bfs replica replace 3 --host e.example --dry-run
             bfs replica replace 3 --host e.example --public-key bfs-key-...
             """);
@@ -97,7 +98,7 @@ internal static class ReplicaCommands
             string successor = parsed.GetValue(host)!.Trim();
             HostCheck.RequireWellFormed(known, successor, parsed.GetValue(port));
             byte[]? given = publicKey.In(parsed);
-            var changes = new MemberChanges(directory, guard.In(parsed));
+            var changes = new MemberChanges(directory, guard.In(parsed)) { KeepsAdministrator = parsed.GetValue(keep) };
             var draft = new MemberChange
             {
                 Number = 0,

@@ -35,19 +35,13 @@ internal static class SignCommand
         {
             ClusterDirectory directory = Cli.Directory(parsed, cluster);
             string[] given = parsed.GetValue(words) ?? [];
-            byte[] bytes = PastedText.Decode(MemberChanges.ProposalPrefix, "proposal", PastedText.Read(given));
-            if (!MemberChange.TryParse(bytes, out MemberChange proposal))
-            {
-                throw new CommandException("this build cannot read the proposal: it may be of a later release")
-                {
-                    ExitCode = 2,
-                };
-            }
+            MemberChange[] proposal = Proposal.Parse(PastedText.Read(given));
             var changes = new MemberChanges(directory, guard.In(parsed))
             {
                 Effects = change => SignedEffects.Before(directory, change),
             };
-            if (changes.Sign(proposal, () => parsed.GetValue(yes) || Agrees(given is [] or ["-"])) is { } made)
+            bool IsAgreed() => parsed.GetValue(yes) || Agrees(given is [] or ["-"]);
+            foreach (MemberChange made in changes.Sign(proposal, IsAgreed))
             {
                 ChangeReport.Print(directory, changes.Members, made);
                 SignedEffects.CheckAfter(directory, made);

@@ -99,6 +99,9 @@ internal static unsafe partial class Native
     [LibraryImport("libc", EntryPoint = "getpwnam", StringMarshalling = StringMarshalling.Utf8)]
     public static partial User* UserNamed(string name);
 
+    [LibraryImport("libc", EntryPoint = "getgrnam", StringMarshalling = StringMarshalling.Utf8)]
+    public static partial UserGroup* GroupNamed(string name);
+
     [LibraryImport("libc", EntryPoint = "getpwuid")]
     public static partial User* UserOf(uint number);
 
@@ -200,6 +203,15 @@ internal static unsafe partial class Native
         public uint Group;
         public byte* RealName;
         public byte* Home;
+    }
+
+    /// <summary>The beginning of struct group.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    public struct UserGroup
+    {
+        public byte* Name;
+        public byte* Password;
+        public uint Number;
     }
 
     /// <summary>struct iovec of 64-bit Linux.</summary>

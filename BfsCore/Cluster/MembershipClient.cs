@@ -33,8 +33,6 @@ public static class MembershipClient
     private static readonly TimeSpan ReserveTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
-    internal static long NowNanos => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1_000_000;
-
     /// <summary>Fetches and stores the changes that this machine does not know yet.</summary>
     /// <returns>The configuration with all changes applied.</returns>
     /// <exception cref="MembershipException">Too few replicas answer.</exception>
@@ -77,7 +75,10 @@ public static class MembershipClient
     public static async Task MakeAsync(ClusterDirectory directory, ClusterConfig config, MemberChange change,
         TimeSpan patience)
     {
-        if (change.RefusalIn(config, NowNanos) is { } refusal)
+        // Only invitations expire.
+        ClusterClock clock =
+            change.InvitationKey.IsEmpty ? default : await ClusterClock.AskAsync(config).ConfigureAwait(false);
+        if (change.RefusalIn(config, clock.NowNanos) is { } refusal)
         {
             throw MembershipException.For(refusal);
         }
@@ -98,14 +99,14 @@ public static class MembershipClient
             MemberChange? made = survey.Members.FindChange(change.Number);
             if (made is not null && made.Digest != change.Digest)
             {
-                throw MembershipException.For(change.RefusalIn(survey.Members, NowNanos)!);
+                throw MembershipException.For(change.RefusalIn(survey.Members, clock.NowNanos)!);
             }
             if (made is not null && survey.CountVouchers(change) >= config.Quorum)
             {
                 return;
             }
             if (made is null && change.Kind == ChangeKind.Acceptance
-                && change.HasExpired(NowNanos - (config.MaxClockSkewMillis * 1_000_000L)))
+                && change.HasExpired(clock.NowNanos - (config.MaxClockSkewMillis * 1_000_000L)))
             {
                 // One that was executed in time may not be durable yet.
                 throw new MembershipException("this invitation has expired before the replicas confirmed its use")

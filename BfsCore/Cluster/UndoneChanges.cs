@@ -39,7 +39,7 @@ internal static class UndoneChanges
         }
         ClusterConfig members = survey.Members;
         return survey.FirstUndone is { Kind: ChangeKind.Acceptance } lost && survey.IsNext(lost)
-            && lost.HasExpired(MembershipClient.NowNanos)
+            && lost.HasExpired((await ClusterClock.AskAsync(members).ConfigureAwait(false)).NowNanos)
             ? (members.After(members.Changes.Where(c => c.Number < lost.Number)),
                 [.. members.Changes.Where(c => c.Number >= lost.Number)])
             : (members, []);

@@ -33,6 +33,9 @@ internal sealed record FoundingInvitation : Invitation
 
     public override string Id => Convert.ToHexStringLower(JoinCipher.Derive(Secret, "bfs founding id"u8, 8));
 
+    /// <summary>The administrator whose key is made on this replica's machine.</summary>
+    public static string OperatorName(int replica) => $"operator-{replica}";
+
     /// <summary>The cluster without keys: enough to reach its hosts.</summary>
     public ClusterConfig Outline() => ClusterFounder.Describe(Plan, static _ => [], static _ => []);
 
@@ -42,7 +45,7 @@ internal sealed record FoundingInvitation : Invitation
         Signatures == 0 ? Administrators.Single(Administrator) : new Administrators(
             // A machine with several replicas has one operator.
             [.. cards.DistinctBy(card => Convert.ToHexString(card.AdministratorKey))
-                .Select(card => new Administrator($"operator-{card.Replica.Value}", card.AdministratorKey))],
+                .Select(card => new Administrator(OperatorName(card.Replica.Value), card.AdministratorKey))],
             Signatures));
 
     public ClusterConfig Cluster(byte[][] replicaKeys, Administrators administrators) =>

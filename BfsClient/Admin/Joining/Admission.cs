@@ -120,6 +120,7 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
                 return changes.Members;
             }
             RequireFit(changes.Members, offer);
+            RequireClock(changes, offer);
             try
             {
                 MemberChange acceptance = ChangeOf.Acceptance(offer, PendingJoin.KeyAt(_pending.MemberKey));
@@ -154,6 +155,16 @@ internal sealed class Admission(ClusterDirectory directory, MemberInvitation inv
             return true;
         }
         throw new CommandException(WelcomeFailure.Of(acceptance is null ? WelcomeState.Withdrawn : WelcomeState.Used));
+    }
+
+    /// <summary>A client's clock does not matter, but a replica's decides which batches it accepts.</summary>
+    private void RequireClock(MemberChanges changes, MemberChange offer)
+    {
+        if (offer.Principal < Limits.FirstClientId
+            && changes.Clock.Offset.Duration().TotalMilliseconds > changes.Members.MaxClockSkewMillis)
+        {
+            caution.Accept(["with this clock, the new replica would reject the others' batches. Correct it first"]);
+        }
     }
 
     /// <summary>The old replica is out once the acceptance executes, so its successor must be able to run.</summary>

@@ -88,7 +88,8 @@ internal sealed class FounderExchange : IDisposable
         if (DateTimeOffset.UtcNow > invitation.Expires + (mayFinish ? FoundingInvitation.Grace : TimeSpan.Zero))
         {
             throw new CommandException($"this invitation expired at {Expiry.Text(invitation.Expires)}, by this "
-                + "machine's clock. Ask for a new one (bfs cluster create)");
+                + $"machine's clock, which shows {Expiry.Text(DateTimeOffset.UtcNow)}. Correct the clock if it is "
+                + "wrong, or ask for a new invitation (bfs cluster create)");
         }
     }
 

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using BfsClient.Admin.Replicas;
+using BfsClient.Admin.Status;
 using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
@@ -133,6 +134,11 @@ internal sealed class Installation(ClusterDirectory directory)
         {
             Start([new ReplicaId(principal)]);
             Output.Say($"it counts as failed until it has caught up; wait with: bfs status --wait 600{ClusterOption}");
+            if (members.Founding.Administrators.Keys.Count > 1)
+            {
+                // The welcome ends with this machine's own change, and the retirement may follow it.
+                new OperatorSeat(CurrentMembers.Fetch(directory, members), principal).Report();
+            }
         }
     }
 

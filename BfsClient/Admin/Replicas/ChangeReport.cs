@@ -22,6 +22,10 @@ internal static class ChangeReport
             ChangeKind.Administrators => $"the administrators are now {ChangeText.Describe(members.Administrators)}",
             _ => $"change {change.Number} is in force: {ChangeText.Summary(before, change)}",
         });
+        if (change.IsOfReplica)
+        {
+            new OperatorSeat(members, change.Principal).Report();
+        }
         if (change.IsOfReplica && OperatingSystem.IsLinux())
         {
             // The old replica is no member any more, and would block a successor on this machine.

@@ -11,7 +11,7 @@ namespace BfsClient.Admin.Replicas;
 internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
 {
     /// <exception cref="CommandException">The change can never work.</exception>
-    public static ChangeRisks Of(ClusterConfig members, MemberChange change)
+    public static ChangeRisks Of(ClusterConfig members, MemberChange change, long nowNanos)
     {
         bool isReplica = change.Principal < Limits.FirstClientId;
         List<string> risks = [.. change.Kind switch
@@ -24,7 +24,7 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
             ChangeKind.Member or ChangeKind.Invitation or ChangeKind.Address when isReplica =>
                 HostCheck.Of(members, new ReplicaId(change.Principal), change.Host, change.Port),
             // Not "bfs client add", which has always taken any name.
-            ChangeKind.Invitation => OfClientName(members, change),
+            ChangeKind.Invitation => OfClientName(members, change, nowNanos),
             _ => [],
         }];
         if (change.Kind == ChangeKind.Member && !change.Revokes && OwnerOf(members, change.PublicKey) is { } owner)
@@ -36,7 +36,7 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
         }
         if (change.Kind == ChangeKind.Invitation && isReplica && members.Invitations.FirstOrDefault(open =>
             open.Principal < Limits.FirstClientId && open.Principal != change.Principal
-            && !open.HasExpired(MemberChanges.NowNanos)) is { } other)
+            && !open.HasExpired(nowNanos)) is { } other)
         {
             risks.Add($"the invitation for replica {other.Principal} is still open, and this one would withdraw it. "
                 + "Replace one replica at a time");
@@ -50,9 +50,9 @@ internal sealed record ChangeRisks(IReadOnlyList<string> All, string? Remainder)
         return new ChangeRisks(quorum.Without(id) is { } stops ? [.. risks, stops] : risks, quorum.Remainder(id));
     }
 
-    private static IEnumerable<string> OfClientName(ClusterConfig members, MemberChange change)
+    private static IEnumerable<string> OfClientName(ClusterConfig members, MemberChange change, long nowNanos)
     {
-        if (ClientNames.Clash(members, change.Name, new ClientId(change.Principal)) is { } clash)
+        if (ClientNames.Clash(members, change.Name, new ClientId(change.Principal), nowNanos) is { } clash)
         {
             yield return $"{clash}. Choose another name";
         }

@@ -131,7 +131,7 @@ internal static class ChangeText
         {
             yield return "all must sign: if one key is lost, only the replicas' operators can name new administrators";
         }
-        if (members.Invitations.Any(open => !open.HasExpired(MemberChanges.NowNanos)))
+        if (members.Invitations.Count > 0)
         {
             yield return "all open invitations are withdrawn";
         }

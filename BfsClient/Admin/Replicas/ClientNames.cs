@@ -31,12 +31,12 @@ internal static class ClientNames
     }
 
     /// <summary>Why a name would not identify the client in this place; null if it would.</summary>
-    public static string? Clash(ClusterConfig members, string name, ClientId place)
+    public static string? Clash(ClusterConfig members, string name, ClientId place, long nowNanos)
     {
         int? other = members.Clients.Where(c => c.Exists && !c.IsRevoked && AreSame(c.Name, name))
             .Select(c => c.Id.Value)
             .Concat(members.Invitations.Where(open => open.Principal >= Limits.FirstClientId
-                && !open.HasExpired(MemberChanges.NowNanos) && AreSame(open.Name, name)).Select(open => open.Principal))
+                && !open.HasExpired(nowNanos) && AreSame(open.Name, name)).Select(open => open.Principal))
             .Where(id => id != place.Value).Cast<int?>().FirstOrDefault();
         return NumberIn(name) is not null ? $"the name {name.Trim()} would be read as a client's number"
             : other is null ? null

@@ -1,3 +1,4 @@
+using BfsClient.Admin.Status;
 using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
@@ -7,11 +8,23 @@ namespace BfsClient.Admin.Replicas;
 
 /// <summary>
 /// The one way in which commands change the signed chain: checks a change, shows its effect, signs it with the keys
-/// that are here, and submits it or prints it as a proposal. All failures are <see cref="CommandException"/>s.
+/// that are here, and submits it or prints it as a proposal. All failures are <see cref="CommandException"/>s. A
+/// replica's replacement comes with a second change, which retires its <see cref="OperatorSeat"/>.
 /// </summary>
 internal sealed class MemberChanges(ClusterDirectory directory, Caution caution = default)
 {
     public const string ProposalPrefix = "bfs-proposal-";
+
+    private ClusterClock? _clock;
+
+    /// <summary>A change, and the members before it.</summary>
+    private sealed record Step(ClusterConfig Before, MemberChange Change)
+    {
+        public int Missing => Change.SignersIn(Before).Missing(Change);
+    }
+
+    /// <summary>A replaced machine's key stays an administrator's.</summary>
+    public bool KeepsAdministrator { get; init; }
 
     /// <summary>How long to wait for the replicas' confirmation.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(20);
@@ -25,7 +38,11 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
     /// <summary>The proposal that was printed because signatures are missing; null if there was none.</summary>
     public MemberChange? Proposed { get; private set; }
 
-    public static long NowNanos => (DateTime.UtcNow - DateTime.UnixEpoch).Ticks * TimeSpan.NanosecondsPerTick;
+    /// <summary>The replicas' clock, asked for once.</summary>
+    public ClusterClock Clock => _clock ??= AskClock();
+
+    /// <summary>The time by which invitations expire. Until there is one, the replicas need not be asked.</summary>
+    public long NowNanos => (Members.Invitations.Count > 0 ? Clock : _clock.GetValueOrDefault()).NowNanos;
 
     /// <summary>The next place for a client that is neither used, revoked nor invited.</summary>
     public ClientId FreeClient() => Members.FreeClientPlace(NowNanos)?.Id ?? throw new CommandException(
@@ -44,14 +61,15 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         params KeySigner[] signers)
     {
         // A key is written only when nothing objects any more, so the checks get a stand-in.
-        MemberChange change = Propose(withPublicKey(keyFile is null ? default : StandInKey()));
-        using var keys = new SigningKeys(directory, Members, change, signers);
+        MemberChange draft = withPublicKey(keyFile is null ? default : StandInKey());
+        Step[] steps = Propose(draft);
+        using var keys = new SigningKeys(directory, Members, steps[0].Change, signers);
         keys.Require();
         if (caution.DryRun)
         {
-            Show(change, showsKey: keyFile is null);
+            Show(steps, showsKey: keyFile is null);
         }
-        if (!Clear(change, keys))
+        if (!Clear(steps, keys))
         {
             return null;
         }
@@ -59,60 +77,103 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         if (keyFile is not null)
         {
             (pending, byte[] publicKey) = PendingKeys.Create(keyFile, Members);
-            change = Propose(withPublicKey(publicKey));
+            steps = Propose(withPublicKey(publicKey));
         }
-        change = keys.Sign(change);
-        if (change.SignersIn(Members).Missing(change) > 0)
+        steps = Signed(steps, keys);
+        if (steps.Length > 1 || steps[0].Missing > 0)
         {
-            Show(change);
+            Show(steps);
         }
-        return Finish(change, pending, keyFile);
+        MemberChange change = steps.Single(step => step.Change.Kind == draft.Kind).Change;
+        if (Finish(steps, pending, keyFile))
+        {
+            return change;
+        }
+        Proposed = change;
+        return null;
     }
 
     /// <summary>Shows a proposal, adds this machine's signatures, and submits it if it is complete.</summary>
     /// <param name="agrees">Asked last, before anything is signed.</param>
-    /// <returns>The change if it is in force, also if it was before; otherwise null.</returns>
-    public MemberChange? Sign(MemberChange proposal, Func<bool> agrees)
+    /// <returns>The changes that this has put in force.</returns>
+    public IReadOnlyList<MemberChange> Sign(IReadOnlyList<MemberChange> proposal, Func<bool> agrees)
     {
-        if (proposal.RefusalIn(Members, NowNanos) is { Reason: not RefusalReason.TooFewSignatures } refusal)
+        List<Step> open = [];
+        ClusterConfig before = Members;
+        foreach (MemberChange change in proposal.SkipWhile(c => Members.FindChange(c.Number)?.Digest == c.Digest))
         {
-            if (refusal.Reason != RefusalReason.AlreadyMade)
+            if (RefusalOf(before, change) is { } refusal)
             {
                 throw new CommandException(refusal.Reason == RefusalReason.Outdated
-                    ? $"this proposal is outdated: {Successor(proposal)}. Ask its author to run the command again"
+                    ? $"this proposal is outdated: {Successor(change)}. Ask its author to run the command again"
                     : refusal.Message);
             }
-            Output.Say($"this proposal is in force already, as change {proposal.Number}");
-            return null;
+            open.Add(new Step(before, change));
+            before = before.Then([change]);
         }
-        Show(proposal);
-        Output.Say(ChangeText.Signatures(Members, proposal));
-        using var keys = new SigningKeys(directory, Members, proposal, []);
+        Step[] steps = [.. open];
+        if (steps.Length == 0)
+        {
+            Output.Say($"this proposal is in force already, as change {proposal[^1].Number}");
+            return [];
+        }
+        Show(steps);
+        Output.Say(Signatures(steps));
+        using var keys = new SigningKeys(directory, Members, steps[0].Change, []);
+        int missing = steps.Sum(step => step.Missing);
         // A complete proposal needs no key: its submission may have timed out.
-        if (proposal.SignersIn(Members).Missing(proposal) > 0 && !caution.DryRun)
+        if (missing > 0 && !caution.DryRun)
         {
             keys.Require();
         }
-        if (!Clear(proposal, keys))
+        if (!Clear(steps, keys))
         {
-            return null;
+            return [];
         }
-        if (keys.Sign(proposal) is var signed && signed.SignersIn(Members) is var signers
-            && signers.Missing(signed) is > 0 and var missing && missing == signers.Missing(proposal))
+        Step[] signed = Signed(steps, keys);
+        if (missing > 0 && missing == signed.Sum(step => step.Missing))
         {
             throw new CommandException("the key on this machine has signed already: pass the proposal on to another "
                 + "of those named above");
         }
-        return agrees() ? Finish(signed, null, null) : throw new CommandException("nothing was signed");
+        if (!agrees())
+        {
+            throw new CommandException("nothing was signed");
+        }
+        return Finish(signed, null, null) ? [.. signed.Select(step => step.Change)] : [];
     }
 
-    private void Show(MemberChange change, bool showsKey = true)
+    private static Step[] Signed(Step[] steps, SigningKeys keys) =>
+        [.. steps.Select(step => step with { Change = keys.Sign(step.Before, step.Change) })];
+
+    /// <summary>Of the change that lacks most.</summary>
+    private static string Signatures(Step[] steps)
     {
-        ChangeText.Print(Members, change, showsKey);
-        foreach (string line in Effects(change))
+        Step last = steps.Reverse().MaxBy(step => step.Missing)!;
+        return ChangeText.Signatures(last.Before, last.Change);
+    }
+
+    private void Show(Step[] steps, bool showsKey = true)
+    {
+        foreach ((ClusterConfig before, MemberChange change) in steps)
         {
-            Output.Say($"  {line}");
+            ChangeText.Print(before, change, showsKey);
+            foreach (string line in Effects(change))
+            {
+                Output.Say($"  {line}");
+            }
         }
+    }
+
+    private ClusterClock AskClock()
+    {
+        ClusterClock clock = ClusterClock.AskAsync(Members).GetAwaiter().GetResult();
+        if (clock.Offset.Duration().TotalMilliseconds > Members.MaxClockSkewMillis)
+        {
+            Output.Warn($"warning: this machine's clock is {ClockSkew.Text(-clock.Offset.TotalSeconds)} the "
+                + "replicas', whose time counts for invitations. Synchronize the clocks (NTP)");
+        }
+        return clock;
     }
 
     private ClusterConfig Refresh()
@@ -146,49 +207,81 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         }
     }
 
-    private MemberChange Propose(MemberChange draft)
+    private Step[] Propose(MemberChange draft)
     {
         // First, since a draft that is too large cannot be encoded.
         if (draft.FirstProblem(Members) is { } problem)
         {
             throw new CommandException(problem);
         }
-        MemberChange change = draft.ProposedTo(Members);
-        return change.RefusalIn(Members, NowNanos) is { Reason: not RefusalReason.TooFewSignatures } refusal
-            ? throw new CommandException(refusal.Message) : change;
+        List<Step> steps = [];
+        ClusterConfig before = Members;
+        foreach (MemberChange next in KeepsAdministrator ? [draft] : OperatorSeat.WithRetirement(Members, draft))
+        {
+            MemberChange change = next.ProposedTo(before);
+            if (RefusalOf(before, change) is { } refusal)
+            {
+                throw new CommandException(refusal.Message);
+            }
+            steps.Add(new Step(before, change));
+            before = before.Then([change]);
+        }
+        return [.. steps];
     }
 
+    /// <summary>Missing signatures are no reason.</summary>
+    private Refusal? RefusalOf(ClusterConfig before, MemberChange change) =>
+        change.RefusalIn(before, change.InvitationKey.IsEmpty ? 0 : Clock.NowNanos) is
+        { Reason: not RefusalReason.TooFewSignatures } refusal ? refusal : null;
+
     /// <summary>Runs the guards; returns false if this is a dry run, which ends here.</summary>
-    private bool Clear(MemberChange change, SigningKeys keys)
+    private bool Clear(Step[] steps, SigningKeys keys)
     {
-        var risks = ChangeRisks.Of(Members, change);
-        if (caution.DryRun && risks.Remainder is { } remainder)
+        // Not the members before each step: the guards must name an invitation that an earlier step withdraws.
+        ChangeRisks[] risks = [.. steps.Select(step => ChangeRisks.Of(Members, step.Change, NowNanos))];
+        foreach (ChangeRisks risk in risks.Where(risk => caution.DryRun && risk.Remainder is not null))
         {
-            Output.Say($"  {remainder}");
+            Output.Say($"  {risk.Remainder}");
         }
-        caution.Accept(risks.All);
+        caution.Accept(risks.SelectMany(risk => risk.All));
         if (caution.DryRun)
         {
-            int missing = keys.MissingAfter(change);
+            int missing = steps.Max(step => keys.MissingAfter(step.Before, step.Change));
             Output.Say("dry run: nothing was changed. " + (missing == 0 ? "Without --dry-run it takes effect at once"
                 : $"Without --dry-run it becomes a proposal that {missing} more must sign"));
         }
         return !caution.DryRun;
     }
 
-    private MemberChange? Finish(MemberChange change, string? pending, string? keyFile)
+    /// <returns>False if signatures are missing, and a proposal has been printed.</returns>
+    private bool Finish(Step[] steps, string? pending, string? keyFile)
     {
-        string sign = $"bfs sign {PastedText.Encode(ProposalPrefix, change.Bytes.Span)}";
+        string sign = $"bfs sign {Proposal.Encode([.. steps.Select(step => step.Change)])}";
         string keyNote = pending is null ? ""
             : $"Keep {pending}: once the change is in force, \"bfs client list\" or any other administrator's "
                 + $"command here renames it to {Path.GetFileName(keyFile)}.";
-        if (change.SignersIn(Members).Missing(change) > 0)
+        if (steps.Any(step => step.Missing > 0))
         {
-            Proposed = change;
-            Output.Say($"{ChangeText.Signatures(Members, change)}\nNothing has changed yet. Pass this line on, to be "
-                + $"run on the next signer's machine:\n\n{sign}" + (pending is null ? "" : $"\n\n{keyNote}"));
-            return null;
+            Output.Say($"{Signatures(steps)}\nNothing has changed yet. Pass this line on, to be run on the next "
+                + $"signer's machine:\n\n{sign}" + (pending is null ? "" : $"\n\n{keyNote}"));
+            return false;
         }
+        foreach (Step step in steps)
+        {
+            Submit(step.Change, sign, keyNote, isFirst: step == steps[0]);
+        }
+        PendingKeys.SettleConfirmed(directory, Members);
+        if (pending is not null && File.Exists(pending))
+        {
+            throw new CommandException(
+                $"the change is in force, but its key could not be renamed: move {pending} to {keyFile}");
+        }
+        return true;
+    }
+
+    /// <param name="sign">The command that submits it again.</param>
+    private void Submit(MemberChange change, string sign, string keyNote, bool isFirst)
+    {
         try
         {
             Members = Busy.While("waiting until the replicas agree", () =>
@@ -206,12 +299,14 @@ internal sealed class MemberChanges(ClusterDirectory directory, Caution caution 
         {
             Members = ClusterFile.Read(directory.ClusterFile);
             PendingKeys.Settle(directory, Members);
-            throw new CommandException(e.Reason != RefusalReason.Outdated ? e.Message
-                : $"nothing was changed: {Successor(change)}. Run the command again if it is still needed", e);
+            string reason = e.Reason == RefusalReason.Outdated ? Successor(change) : e.Message;
+            if (!isFirst)
+            {
+                throw new CommandException($"change {change.Number - 1} is in force, but the next is not: {reason}", e);
+            }
+            throw new CommandException(e.Reason != RefusalReason.Outdated ? reason
+                : $"nothing was changed: {reason}. Run the command again if it is still needed", e);
         }
-        PendingKeys.SettleConfirmed(directory, Members);
-        return pending is null || !File.Exists(pending) ? change : throw new CommandException(
-            $"the change is in force, but its key could not be renamed: move {pending} to {keyFile}");
     }
 
     /// <summary>Names the change that has taken another's number.</summary>

@@ -12,9 +12,9 @@ internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig memb
     /// <param name="Invitation">Null for a client that has joined.</param>
     private sealed record Row(ClientInfo Client, bool KeyIsHere, MemberChange? Invitation);
 
-    public void PrintClients(bool asJson)
+    public void PrintClients(bool asJson, long nowNanos)
     {
-        Row[] rows = [.. members.Clients.Select(RowOf).OfType<Row>()];
+        Row[] rows = [.. members.Clients.Select(client => RowOf(client, nowNanos)).OfType<Row>()];
         if (asJson)
         {
             Print(new JsonObject { ["clients"] = new JsonArray([.. rows.Select(ToJson)]) });
@@ -59,6 +59,10 @@ internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig memb
         }
         Output.Rich.Write(table);
         Output.Say($"a change needs {all.Threshold} of {all.Keys.Count} signatures");
+        foreach (OperatorSeat seat in OperatorSeat.Stale(members))
+        {
+            Output.Warn($"warning: {seat.Warning}: {seat.HandOver}");
+        }
         if (own is not null && here < 0)
         {
             Output.Warn($"{directory.AdministratorKey} is "
@@ -66,10 +70,10 @@ internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig memb
         }
     }
 
-    private Row? RowOf(ClientInfo client) =>
+    private Row? RowOf(ClientInfo client, long nowNanos) =>
         client.Exists || client.IsRevoked ? new Row(client, File.Exists(directory.ClientKey(client.Id)), null)
         : members.Invitations.FirstOrDefault(i => i.Principal == client.Id.Value) is { } open
-            && !open.HasExpired(MemberChanges.NowNanos)
+            && !open.HasExpired(nowNanos)
             ? new Row(new ClientInfo(client.Id, open.Name, default, open.RootSquash, open.AllowedUids)
             {
                 AllowedGids = open.AllowedGids,

@@ -52,18 +52,20 @@ internal sealed class SigningKeys : IDisposable
     }
 
     /// <summary>Adds as many signatures as there are keys that have not signed, and no more than are needed.</summary>
-    public MemberChange Sign(MemberChange change) =>
-        Unused(change).Aggregate(change, (signed, key) => signed.SignedBy(_members, key));
+    /// <param name="before">The members before this change, for which a key may have been retired.</param>
+    public MemberChange Sign(ClusterConfig before, MemberChange change) =>
+        Unused(before, change).Aggregate(change, (signed, key) => signed.SignedBy(before, key));
 
-    public int MissingAfter(MemberChange change) => change.SignersIn(_members).Missing(change) - Unused(change).Count();
+    public int MissingAfter(ClusterConfig before, MemberChange change) =>
+        change.SignersIn(before).Missing(change) - Unused(before, change).Count();
 
     public void Dispose() => Array.ForEach(_opened, key => key.Dispose());
 
-    private IEnumerable<KeySigner> Unused(MemberChange change)
+    private IEnumerable<KeySigner> Unused(ClusterConfig before, MemberChange change)
     {
-        Signers signers = change.SignersIn(_members);
-        return _entitled
-            .Where(key => !signers.WhoSigned(change).Any(a => a.PublicKey.Span.SequenceEqual(key.PublicKey)))
+        Signers signers = change.SignersIn(before);
+        return _entitled.Where(key => signers.Includes(key.PublicKey)
+                && !signers.WhoSigned(change).Any(a => a.PublicKey.Span.SequenceEqual(key.PublicKey)))
             .Take(signers.Missing(change));
     }
 }

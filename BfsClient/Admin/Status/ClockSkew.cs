@@ -67,6 +67,6 @@ internal sealed class ClockSkew(ClusterConfig config, IReadOnlyList<ClockReport?
             : ahead[^witnesses] < -ToleranceSeconds ? ahead[^witnesses] : null;
     }
 
-    private static string Text(double aheadSeconds) =>
+    public static string Text(double aheadSeconds) =>
         TimeText.Of((long)(Math.Abs(aheadSeconds) * 1e6)) + (aheadSeconds > 0 ? " ahead of" : " behind");
 }

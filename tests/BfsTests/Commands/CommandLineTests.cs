@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Globalization;
 using System.Text.RegularExpressions;
 using BfsClient.Admin.Machine;
 using BfsClient.Commands;
@@ -50,6 +51,8 @@ public sealed partial class CommandLineTests : IDisposable
     [InlineData("--port 'x' is no whole number", "cluster init --port x")]
     [InlineData("--uid '-1' must not be negative", "client add --uid 5 --uid=-1")]
     [InlineData("--port '4294967296' is too large", "replica replace 3 --host h --port 4294967296")]
+    [InlineData("--uid 'no-such-user' is neither a number nor a user", "client invite --uid no-such-user")]
+    [InlineData("--gid 'no-such-group' is neither a number nor a group", "client add --uid 5 --gid no-such-group")]
     [InlineData("--wait '1h30' is not a valid duration", "status --wait 1h30")]
     [InlineData("--cluster needs a directory", "unmount /x --cluster ")]
     [InlineData("unknown command 'frob'", "help cluster frob")]
@@ -69,6 +72,26 @@ public sealed partial class CommandLineTests : IDisposable
         ParseResult parsed = CommandTree.Parse(_root, ["snapshot", "create", "@GMT-1", "--cluster", "@home"]);
         Assert.Empty(parsed.Errors);
         Assert.Equal(("@GMT-1", "@home"), (parsed.GetValue<string>("NAME"), parsed.GetValue<string>("--cluster")));
+    }
+
+    /// <summary>The user "games" has the id 5 and the primary group 60 on Debian, and others elsewhere.</summary>
+    [Fact]
+    public void Users_and_groups_may_be_named()
+    {
+        static uint Id(string which) => uint.Parse(Programs.Output("id", which, "games"), CultureInfo.InvariantCulture);
+        static string Terms(string line)
+        {
+            (var options, var command) = (new ClientTermsOptions(), new Command("add"));
+            options.AddTo(command);
+            BfsCore.MemberChange draft = options.In(command.Parse(line))(default);
+            return $"{string.Join(',', draft.AllowedUids)}:{string.Join(',', draft.AllowedGids)}";
+        }
+
+        Assert.Equal($"{Id("-u")},7:{Id("-g")},7", Terms("--uid games 7"));
+        Assert.Equal($"{Id("-u")}:0,9", Terms("--uid games --gid root 9"));
+        Assert.Equal("5,7:", Terms("--uid 5 7"));
+        Assert.Equal([(Id("-u"), Id("-g")), (Id("-u"), 0u), (5u, 5u), (5u, 9u)],
+            new[] { "games", "games:root", "5", "5:9" }.Select(text => Accounts.Owner("--owner", text)));
     }
 
     [Fact]

@@ -299,6 +299,62 @@ public sealed class MembershipClientTests : IDisposable
         AssertChain(Kept(), [settings]);
     }
 
+    [Theory]
+    [InlineData(-48, 1, false)]
+    [InlineData(48, -1, true)]
+    public void An_invitation_expires_by_the_replicas_clocks(int replicasAheadHours, int leftHours, bool isExpired)
+    {
+        ClusterFile.Write(_directory.ClusterFile, _config);
+        _replicas.ForEach(r => r.ClockAhead = TimeSpan.FromHours(replicasAheadHours));
+        // A liar claims the opposite.
+        _replicas[0].ClockAhead = TimeSpan.FromHours(-10 * replicasAheadHours);
+        long expires = DateTimeOffset.UtcNow.AddHours(replicasAheadHours + leftHours).ToUnixTimeSeconds();
+        MemberChange? Invite() => new MemberChanges(_directory, new Caution(DryRun: false, Force: true))
+            .Make(Successor(expires * 1_000_000_000), _administrator);
+
+        if (isExpired)
+        {
+            Assert.Contains("expired", Assert.Throws<CommandException>(Invite).Message);
+        }
+        else
+        {
+            Assert.NotNull(Invite());
+        }
+    }
+
+    [Fact]
+    public void One_proposal_retires_a_founders_key_and_invites_its_successor()
+    {
+        ClusterDirectory[] machines = [.. Enumerable.Range(0, 4).Select(i => new ClusterDirectory(_temp.File($"{i}")))];
+        Array.ForEach(machines, machine => ClusterFounder.MakePrivate(machine.Keys));
+        ClusterConfig founded = _config with
+        {
+            Administrators = new([.. machines.Select((machine, i) =>
+                new Administrator($"operator-{i}", KeyFiles.Create(machine.AdministratorKey)))], Threshold: 2),
+        };
+        Array.ForEach(machines, machine => ClusterFile.Write(machine.ClusterFile, founded));
+        MemberChanges On(int machine, bool keeps = false) =>
+            new(machines[machine], new Caution(DryRun: false, Force: true)) { KeepsAdministrator = keeps };
+        MemberChange[] drafts = OperatorSeat.WithRetirement(founded, Successor(long.MaxValue));
+        using KeySigner first = KeyFiles.Open(machines[0].AdministratorKey);
+        MemberChange retirement = drafts[0].ProposedTo(founded).SignedBy(founded, first);
+        ClusterConfig retired = founded.Then([retirement]);
+        MemberChange[] proposal = [retirement, drafts[1].ProposedTo(retired).SignedBy(retired, first)];
+
+        MemberChanges inviter = On(0), keeper = On(0, keeps: true);
+        Assert.Null(inviter.Make(Successor(long.MaxValue)) ?? keeper.Make(Successor(long.MaxValue)));
+        Assert.Equal((proposal[1].Digest, 1), (inviter.Proposed!.Digest, keeper.Proposed!.Number));
+
+        // The key that retires completes the first change, but cannot sign the second.
+        Assert.Empty(On(3).Sign(proposal, () => true));
+        Assert.All(_replicas, replica => Assert.Empty(replica.Chain));
+        Assert.Equal(2, On(1).Sign(proposal, () => true).Count);
+        ClusterConfig members = ClusterFile.Read(machines[1].ClusterFile);
+        Assert.Equal((3, 3), (members.Administrators.Keys.Count, Assert.Single(members.Invitations).Principal));
+        Assert.Contains("retired key of operator-3",
+            Assert.Throws<CommandException>(() => On(3).Make(TestChain.Window(2))).Message);
+    }
+
     [Fact]
     public void A_machine_whose_clients_are_revoked_is_told_so()
     {
@@ -315,6 +371,10 @@ public sealed class MembershipClientTests : IDisposable
         Assert.All<Action>([() => Mount(null), () => Mount(id), () => ClientIdentity.Take(_directory, members)],
             use => Assert.Contains($"have revoked client {id.Value}", Assert.ThrowsAny<Exception>(use).Message));
     }
+
+    private MemberChange Successor(long expiresNanos) => ChangeOf.Invitation(
+        new MemberChange { Number = 0, Principal = 3, Host = "127.0.0.1", Port = _config.Replicas[3].Port },
+        TestChain.Key(TestChain.Invited), expiresNanos);
 
     private ClusterConfig Next(ClusterConfig members, MemberChange draft) =>
         members.Then([draft.ProposedTo(members).SignedBy(members, _administrator)]);
@@ -342,6 +402,7 @@ public sealed class MembershipClientTests : IDisposable
         public bool KnowsMembers { get; set; } = true;
         public bool Signs { get; set; } = true;
         public bool Executes { get; set; } = true;
+        public TimeSpan ClockAhead { get; set; }
         public bool MissesFirstBuildQuery { get; set; }
         public int Version { get; set; } = ProtocolVersion.Latest;
 
@@ -384,6 +445,12 @@ public sealed class MembershipClientTests : IDisposable
             {
                 byte[] answer = new byte[MonitorProtocol.AnswerBytes];
                 MonitorProtocol.WriteAnswer(answer, nonce, new MonitorAnswer { Id = Info.Id.Value });
+                _socket.SendTo(answer, source);
+            }
+            else if (ClockProtocol.TryReadQuery(message, out nonce))
+            {
+                byte[] answer = new byte[ClockProtocol.SizeBytes];
+                ClockProtocol.WriteAnswer(answer, nonce, Info.Id, new ClusterClock(ClockAhead).NowNanos, 0);
                 _socket.SendTo(answer, source);
             }
             else if (BuildProtocol.TryReadQuery(message, out nonce)

@@ -1,0 +1,47 @@
+using System.Buffers.Binary;
+using BfsClient.Admin.Terminal;
+using BfsCore;
+
+namespace BfsClient.Admin.Replicas;
+
+/// <summary>
+/// Consecutive changes that are signed together, as text to pass on. One change is encoded as it is, which every build
+/// reads. Several follow a mark, each after its length (u16).
+/// </summary>
+internal static class Proposal
+{
+    private const int MaxChanges = 2;
+
+    private static ReadOnlySpan<byte> Mark => "BFS list"u8;
+
+    public static string Encode(IReadOnlyList<MemberChange> changes) => PastedText.Encode(MemberChanges.ProposalPrefix,
+        changes is [var only] ? only.Bytes.Span : [.. Mark, .. changes.SelectMany(WithLength)]);
+
+    /// <exception cref="CommandException">The text has no proposal that this build can read.</exception>
+    public static MemberChange[] Parse(string text)
+    {
+        ReadOnlySpan<byte> rest = PastedText.Decode(MemberChanges.ProposalPrefix, "proposal", text);
+        if (!rest.StartsWith(Mark))
+        {
+            return [Read(rest)];
+        }
+        rest = rest[Mark.Length..];
+        List<MemberChange> changes = [];
+        while (changes.Count < MaxChanges && BinaryPrimitives.TryReadUInt16LittleEndian(rest, out ushort length)
+            && sizeof(ushort) + length <= rest.Length)
+        {
+            changes.Add(Read(rest.Slice(sizeof(ushort), length)));
+            rest = rest[(sizeof(ushort) + length)..];
+        }
+        return rest.IsEmpty && changes.Count > 0 ? [.. changes] : throw Unreadable();
+    }
+
+    private static byte[] WithLength(MemberChange change) =>
+        [(byte)change.Bytes.Length, (byte)(change.Bytes.Length >> 8), .. change.Bytes.Span];
+
+    private static MemberChange Read(ReadOnlySpan<byte> bytes) =>
+        MemberChange.TryParse(bytes, out MemberChange change) ? change : throw Unreadable();
+
+    private static CommandException Unreadable() =>
+        new("this build cannot read the proposal: it may be of a later release") { ExitCode = 2 };
+}
