@@ -17,11 +17,14 @@ internal sealed class LossGuard(Action<TimeSpan, Action> after)
     // Files whose content lacks a mutation, and those of them that were to be truncated.
     private readonly HashSet<FileHandle> _incomplete = [];
     private readonly HashSet<FileHandle> _untruncated = [];
+
+    // Files whose own change the replicas have refused. Their programs may write them again at once.
+    private readonly HashSet<FileHandle> _refused = [];
     private long _losses;
     private long _lossesAtRollback;
     private int _recentLosses;
 
-    /// <summary>Posted when new removals begin to be refused.</summary>
+    /// <summary>Posted when new removals and overwrites begin to be refused.</summary>
     public EventQueue<Unit> Holds { get; } = new();
 
     /// <summary>Records what a mutation may destroy, and which losses precede it.</summary>
@@ -41,19 +44,28 @@ internal sealed class LossGuard(Action<TimeSpan, Action> after)
         {
             return true;
         }
-        // Data that was meant for an emptied file would overwrite its former content.
-        return _recentLosses > 0
-            && (mutation.Harm == Harm.Removal || (changesFile && _untruncated.Contains(mutation.File)));
+        return _recentLosses > 0 && mutation.Harm switch
+        {
+            Harm.Removal => true,
+            Harm.Overwrite => !_refused.Contains(mutation.File) || _untruncated.Contains(mutation.File),
+            // Data that was meant for an emptied file would be added to its former content.
+            _ => changesFile && _untruncated.Contains(mutation.File),
+        };
     }
 
     /// <summary>An acknowledged mutation has not taken effect.</summary>
-    public void NoteLoss(Mutation mutation)
+    public void NoteLoss(Mutation mutation, Errno status)
     {
         if (mutation.KnownLosses == _losses && _recentLosses == 0)
         {
             // The mutations that followed earlier losses all have their results.
             _incomplete.Clear();
             _untruncated.Clear();
+            _refused.Clear();
+        }
+        if (status != Errno.ECANCELED)
+        {
+            _refused.Add(mutation.File);
         }
         if (mutation is WriteMutation or SetAttrMutation)
         {

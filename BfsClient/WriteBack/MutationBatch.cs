@@ -167,7 +167,7 @@ internal sealed class MutationBatch(byte[] head)
             status = status == Errno.Ok && actual.Existed ? Errno.EIO : status;
             if (LostMutation.IsLoss(mutation, status))
             {
-                guard.NoteLoss(mutation);
+                guard.NoteLoss(mutation, status);
             }
             if (!isSame || !result.IsLeased)
             {

@@ -39,6 +39,11 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
     {
         await mount.Kernel.Scheduler.SleepAsync(1 + random.Below(random.PerMille(200)
             ? tree.Scenario.LongestThinkMicros : 20));
+        // The histories of files do not model overwrites that a mount refuses after a loss.
+        while (name is "write" or "store" && tree.NowMicros < mount.LastLossMicros + HoldMicros)
+        {
+            await mount.Kernel.Scheduler.SleepAsync(HoldMicros);
+        }
         if (Thread.IsKilled)
         {
             throw new KilledException();

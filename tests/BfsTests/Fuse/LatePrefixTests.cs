@@ -62,9 +62,19 @@ public sealed class LatePrefixTests : IDisposable
         CutOffAndCopy();
         LoseTheCopy();
         Assert.Equal((Errno.EIO, "x"), (Drive.Wait(Destroy(how)), Load(Other, Home, "warm7")));
-        Assert.Equal(1, Holder.Log.Count("removals, renames and truncations"));
+        Assert.Equal(1, Holder.Log.Count("removals, renames, truncations"));
         Drive.Idle(LossGuard.HoldTime.TotalSeconds);
         Assert.Equal(Errno.Ok, Drive.Wait(Destroy(how)));
+    }
+
+    [Fact]
+    public void An_overwrite_right_after_the_loss_fails_at_close()
+    {
+        CutOffAndCopy();
+        LoseTheCopy();
+        OpenFile original = Holder.Open(Holder.Find("warm7", Home).Value.Handle);
+        Holder.Write(original, 0, "y");
+        Assert.Equal((Errno.EIO, "x"), (Holder.Flush(original), Load(Other, Home, "warm7")));
     }
 
     [Fact]
