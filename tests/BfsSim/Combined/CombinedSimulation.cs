@@ -69,7 +69,7 @@ internal sealed class CombinedSimulation : ISimulation
             _enabled.DrawSnapshots(snapshotRandom);
         }
         _firstVersion = _enabled.Has(Feature.VersionSwitch)
-            ? _random.Choose(ProtocolVersion.Latest - 1, _random.Between(1, ProtocolVersion.Latest - 1))
+            ? _random.Choose(7, 8, _random.Between(1, ProtocolVersion.Latest - 1))
             : ProtocolVersion.Latest;
         _world = new World(slowLinks ? WithLargeValues(DrawOptions()) : DrawOptions(), _random.Fork(), slowLinks,
             _enabled.HasExtended ? ChainNemesis.DrawFounders(_firstVersion, chainRandom) : null, _hasHolders,
