@@ -22,9 +22,9 @@ internal static class StrategyLibrary
         self => new Substitutor(self),
         self => new RequestForger(self),
         self => new Withholder(self),
-        self => new Delayer(self),
+        self => self.Random.PerMille(250) ? new Delayer(self) : new Staller(self),
         self => new TimeTraveller(self),
-        self => new Starver(self),
+        self => self.Random.PerMille(500) ? new Starver(self) : new Staller(self),
         self => new PartialAuthenticator(self),
         self => new WrongDigests(self),
         self => new FalseProphet(self),
@@ -55,7 +55,7 @@ internal static class StrategyLibrary
         self => new PartialMacs(self),
         self => new TwoFaced(self),
         self => new Mislabeller(self),
-        self => new Flooder(self),
+        self => self.Random.PerMille(500) || self.Signs ? new Flooder(self) : DrawTimerAttack(self),
         self => new LastTimestamp(self),
         self => new Babbler(self),
         self => new NeverSigner(self),
@@ -96,4 +96,7 @@ internal static class StrategyLibrary
         nameof(Forgeries) => new AttackingClient(self, site => new Forgeries(site) { EachMilli = 1 }),
         _ => throw new ArgumentException($"no strategy of clients is called {name}", nameof(name)),
     };
+
+    private static AttackingClient DrawTimerAttack(FaultyClient self) => new(self,
+        site => self.Random.PerMille(500) ? new Provoker(site) : new Accomplice(site, Cover.Queue));
 }
