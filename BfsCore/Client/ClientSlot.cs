@@ -146,9 +146,8 @@ internal sealed class ClientSlot(int n)
     /// <summary>
     /// The most equal replies that speak of the same execution: those that are not tentative, or those of one view, and
     /// to a read-only request of one state. Tentative ones of different views may be of different batches, none of
-    /// which prepared at a quorum, and then all of them may be undone (simulator seed 754632126625; §5.1.2 asks for the
-    /// same result only). So may be the newer of two states of one view, in which the same was read though it was
-    /// something else between them.
+    /// which prepared at a quorum, and then all of them may be undone (§5.1.2 asks for the same result only). So may be
+    /// the newer of two states of one view, in which the same was read though it was something else between them.
     /// </summary>
     public int CountAgreeing(in Digest digest) => BitOperations.PopCount(WhoAgrees(digest));
 

@@ -59,6 +59,24 @@ public sealed class KernelDentriesTests : IDisposable
     }
 
     [Fact]
+    public void A_link_after_a_close_that_gave_ESTALE_is_not_taken_for_a_retry()
+    {
+        _mount.MakeElsewhere(Root, "log");
+        _mount.MakeElsewhere(Root, "doc");
+        (ulong log, ulong doc) = (_mount.LookUp(Root, "log"), _mount.LookUp(Root, "doc"));
+        ulong handle = _mount.Open(log, WriteOnly);
+        // This mount sends no heartbeats, so the replicas free the replaced file.
+        _mount.RenameElsewhere(Root, "doc", "log");
+        _mount.Service.Pass(TimeSpan.FromHours(1));
+        _mount.Service.DoChores();
+        _mount.Write(log, handle, 0, "text");
+        Assert.Equal(Errno.ESTALE,
+            _mount.Status(FuseOpcode.Flush, log, Bytes(new FuseFlushIn { FileHandle = handle })));
+        Assert.Equal(Errno.ESTALE,
+            _mount.Status(FuseOpcode.Link, Root, Bytes(new FuseLinkIn { OldNodeId = doc }), Name("copy")));
+    }
+
+    [Fact]
     public void A_name_is_checked_where_this_mount_has_moved_it()
     {
         _mount.MakeDirectoryElsewhere(Root, "d");

@@ -317,6 +317,33 @@ public sealed class BftPkTests
     }
 
     [Fact]
+    public void A_view_change_is_held_back_until_the_stable_checkpoint_can_be_proven()
+    {
+        using InMemoryCluster cluster = NewCluster(c => c with { CheckpointPeriod = 2, LogSize = 4, WindowSize = 2 });
+        Await(cluster);
+        Await(cluster);
+        // Replica 3 starts from an image of checkpoint 2, without the log that has its certificate.
+        var disk = new BfsSim.Nodes.SimDisk();
+        disk.Save(cluster.Pages[3], new SeqNum(2));
+        cluster.Logs[3] = new BfsSim.Nodes.MemoryVoteLog();
+        cluster.Restart(3, disk.Load(Replica.StateBytes(cluster.Config)));
+        (bool hearsCheckpoints, int sent) = (false, 0);
+        cluster.Filter = (to, from, m) =>
+        {
+            sent += from == 3 && IsTag(m, MessageTag.ViewChange) ? 1 : 0;
+            return to != 3 || hearsCheckpoints || !IsTag(m, MessageTag.Checkpoint);
+        };
+        cluster.Replicas[3].LeaveView();
+        cluster.Pass(100_000);
+        Assert.Equal((2L, false), (cluster.Replicas[3].StableCheckpoint.Value, cluster.Replicas[3].ViewActive));
+        Assert.Equal(0, sent);
+
+        hearsCheckpoints = true;
+        cluster.Pass(3_000_000);
+        Assert.True(sent > 0);
+    }
+
+    [Fact]
     public void One_that_was_told_something_else_takes_the_view_change_that_the_new_view_names()
     {
         using InMemoryCluster cluster = NewCluster();

@@ -45,8 +45,8 @@ internal sealed class InMemoryCluster : IDisposable
         Config = adjust?.Invoke(config) ?? config;
         Assert.Null(Config.FirstProblem());
         _service = service ?? (_ => new EchoService());
-        Speaks = [.. Enumerable.Repeat(speaks, n)];
-        for (int i = 0; i < n; i++)
+        Speaks = [.. Enumerable.Repeat(speaks, Config.N)];
+        for (int i = 0; i < Config.N; i++)
         {
             Logs.Add(new MemoryVoteLog());
             _exchanges.Add(Exchange(keys[i]));
@@ -61,7 +61,7 @@ internal sealed class InMemoryCluster : IDisposable
             _exchanges.Add(Exchange(keys[n + i]));
             Clients.Add(new BftClient(Config.Clients[i].Id, Config,
                 clientNetwork ?? new Port(this, Config.Clients[i].Id.Value),
-                new TestEntropy((ulong)(100 + i)), _exchanges[n + i], results)
+                new TestEntropy((ulong)(100 + i)), _exchanges[^1], results)
             {
                 MaxOperationBytes = BulkLimits.MaxOperationBytes,
             });
@@ -81,6 +81,9 @@ internal sealed class InMemoryCluster : IDisposable
 
     /// <summary>A replica asks its host to store a member change.</summary>
     public Action<int, MemberChange>? MembersChanged { get; set; }
+
+    /// <summary>Where a node finds a replica, if it must use that host; answers reach their source anyway.</summary>
+    public Dictionary<(int Node, int Replica), string> RequiredHosts { get; } = [];
 
     /// <summary>Crashes a replica, and restarts it with only its log and, if one was saved, its image.</summary>
     public void Restart(int i, PagedState? image = null, bool silently = false, bool recover = false, bool vote = false)
@@ -259,6 +262,8 @@ internal sealed class InMemoryCluster : IDisposable
 
     private sealed class Port(InMemoryCluster cluster, int self) : INetwork, ILinkMonitor
     {
+        private readonly Dictionary<int, string> _movedTo = [];
+
         public bool MonitorsLinks => self < cluster.Config.N && cluster._links is not null;
 
         public LinkState StateOf(ReplicaId replica) => cluster._links ?? default;
@@ -267,8 +272,16 @@ internal sealed class InMemoryCluster : IDisposable
 
         public long MicrosSinceDelivery(ReplicaId replica, int slot) => long.MaxValue;
 
-        public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message) =>
-            cluster.Inject(to.Value, self, message.ToArray());
+        public void SendToReplica(ReplicaId to, ReadOnlySpan<byte> message)
+        {
+            if (!cluster.RequiredHosts.TryGetValue((self, to.Value), out string? host)
+                || host == _movedTo.GetValueOrDefault(to.Value))
+            {
+                cluster.Inject(to.Value, self, message.ToArray());
+            }
+        }
+
+        public void Move(ReplicaId replica, string host, int port) => _movedTo[replica.Value] = host;
 
         public void MulticastToReplicas(ReadOnlySpan<byte> message)
         {
@@ -276,7 +289,7 @@ internal sealed class InMemoryCluster : IDisposable
             {
                 if (i != self)
                 {
-                    cluster.Inject(i, self, message.ToArray());
+                    SendToReplica(new ReplicaId(i), message);
                 }
             }
         }
@@ -321,6 +334,9 @@ internal sealed class RecordingObserver : IReplicaObserver
         _checkpoints.Clear();
     }
 
+    /// <summary>False where a replica is meant to execute on top of a history that the others have discarded.</summary>
+    public bool ComparesCheckpoints { get; set; } = true;
+
     public long StableCheckpoints { get; private set; }
     public long TentativeExecutions { get; private set; }
 
@@ -335,8 +351,11 @@ internal sealed class RecordingObserver : IReplicaObserver
 
     public void OnCheckpoint(ReplicaId replica, SeqNum seq, Digest state, bool stable)
     {
-        _checkpoints.TryAdd(seq.Value, state);
-        Assert.Equal(_checkpoints[seq.Value], state);
+        if (ComparesCheckpoints)
+        {
+            _checkpoints.TryAdd(seq.Value, state);
+            Assert.Equal(_checkpoints[seq.Value], state);
+        }
         StableCheckpoints += stable ? 1 : 0;
     }
 }

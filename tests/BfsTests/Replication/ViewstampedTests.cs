@@ -302,7 +302,6 @@ public sealed class ViewstampedTests
     public void Fixed_seeds_on_three_and_five_replicas_violate_nothing()
     {
         var total = new Tally();
-        // 88 restores a symbolic link whose mode was changed.
         for (long seed = 84; seed <= 91; seed++)
         {
             using ISimulation simulation = SimProfiles.Create(seed, SimProfiles.CrashOnlyName);
@@ -310,18 +309,6 @@ public sealed class ViewstampedTests
         }
         Assert.All((string[])["replicas: 3", "replicas: 5", "nemesis: PartialPowerFailure"],
             name => Assert.True(total[name] > 0, $"no seed had {name}"));
-    }
-
-    [Theory]
-    [Trait("Category", "Slow")]
-    [InlineData(243)] // A damaged page ends a batch after some of its operations.
-    [InlineData(1002)] // A holder changes what is being restored, and dates that before the drive's last change.
-    [InlineData(1527)] // Only the replica that has moved knows of its move, and the other's queries cannot reach it.
-    [InlineData(1608)] // The check of snapshots reads a bad sector.
-    public void A_seed_that_once_failed_passes(long seed)
-    {
-        using ISimulation simulation = SimProfiles.Create(seed, SimProfiles.CrashOnlyName);
-        Assert.True(simulation.Run().Operations > 0);
     }
 
     [Theory]

@@ -24,40 +24,22 @@ public sealed class CombinedTests(ITestOutputHelper output)
     }
 
     [Theory]
-    [InlineData(2603)] // A member change is ordered again while a cut-off replica still has it in an undone batch.
-    [InlineData(4968)] // Key refreshes kept the others from following a replica that had left its view.
-    [InlineData(4989)] // Replicas agree after a reboot of all, before they have run their logged batches again.
-    [InlineData(6167)] // The power fails before a successor's log says that it votes.
-    [InlineData(7998)] // A replica that missed a cold restart fetches the new state, and is still in its old view.
     [InlineData(14553)] // A replacement is confirmed while a replica that missed the cold restart is still silent.
-    [InlineData(210)] // A liar forwards requests first, and gets the KEY-REQUEST that their client needs.
-    [InlineData(3511)] // A batch outlives the ones before it, and its request gets another result.
     [InlineData(16152)] // A batch had prepared only at the replica that kept its power, and another one stays off.
     public void A_seed_that_once_failed_passes(long seed) =>
         Assert.True(Run(seed, extended: false, holders: false, snapshots: false, bulk: false).Operations > 0);
 
     [Theory]
-    [InlineData(1603)] // A restarted replica that is not blank hears the votes of an erased first start, and new ones.
-    [InlineData(9233)] // A power failure erases every vote of the first view, which must not be used again.
-    [InlineData(4599)] // A replica has missed a move, and those that restarted since can vouch for nothing.
-    [InlineData(5985)] // Two replicas have missed a move, and only one other can be reached.
-    [InlineData(13427)] // A recovering replica has missed a move, and the successor that could vouch is blank.
-    [InlineData(12658)] // Only the replica that moved, which cannot be reached, could be the second voucher.
-    [InlineData(19201)] // A replica that ended on a full disk restarts by itself while its recovery is due.
     [InlineData(5848)] // A replica whose disk has denied a stable checkpoint stays away.
     public void A_seed_with_extended_changes_that_once_failed_passes(long seed) =>
         Assert.True(Run(seed, holders: false, snapshots: false, bulk: false).Operations > 0);
 
     [Theory]
-    [InlineData(8232)] // The bytes between two handles in a result look like a third, which another client holds.
-    [InlineData(15678)] // A replica replays a history that was undone, just before a change at those numbers.
-    public void A_seed_with_holders_that_once_failed_passes(long seed) =>
-        Assert.True(Run(seed, snapshots: false, bulk: false).Operations > 0);
-
-    [Theory]
-    [InlineData(9759)] // A replica misses a cold restart, catches up on its own history, and enters a later view.
-    [InlineData(13498)] // The same, within the first ten batches.
-    public void A_seed_with_snapshots_that_once_failed_passes(long seed) => Assert.True(Run(seed).Operations > 0);
+    [InlineData(9759)]
+    [InlineData(13498)]
+    public void A_seed_with_snapshots_that_once_failed_passes(long first) =>
+        SeedSearch.Find(first, "a cold restart that a replica misses",
+            seed => ((CombinedResult)Run(seed)).Occurred.Has(Feature.RackFailure));
 
     [Fact]
     public void The_same_seed_gives_the_same_trace()

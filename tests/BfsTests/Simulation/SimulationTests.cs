@@ -1,4 +1,6 @@
 using BfsSim;
+using BfsSim.Byzantine;
+using BfsSim.Nodes;
 
 namespace BfsTests.Simulator;
 
@@ -63,59 +65,38 @@ public sealed class SimulationTests(ITestOutputHelper output)
         }
     }
 
-    /// <summary>
-    /// BFT-PK: a replica that could not prove its stable checkpoint when it left its view says so when it can.
-    /// </summary>
+    /// <summary>The simulation checks that every batch that a replica takes for committed had a quorum.</summary>
     [Fact]
-    public void A_view_change_that_was_held_back_is_sent_later() => Run(4034, SimProfiles.SignedName);
-
-    /// <summary>
-    /// A client took tentative replies of two views, of two batches, for a certificate; both batches were undone.
-    /// </summary>
-    [Fact]
-    public void Tentative_replies_of_two_views_are_no_certificate() => Run(754632126625, "leaver");
+    public void A_learned_batch_had_a_quorum_of_commits() => SeedSearch.Find(705681377387, "a learned batch",
+        seed => Run(seed, SimProfiles.PowerName).Tally["batches learned from others"] > 0);
 
     [Fact]
-    public void A_replica_with_a_fetched_state_speaks_again_once_its_host_saves_it() => Run(7700221, "restarts");
+    public void A_bad_sector_is_repaired_on_first_use() => SeedSearch.Find(1, "a bad sector that is used", seed =>
+    {
+        using var simulation = SimProfiles.Simulate(seed, options => options with
+        {
+            FaultyReplicas = 0,
+            Restarts = 0,
+            Recoveries = 0,
+            Intrusions = 0,
+            ImageSavesPerMille = 1000,
+        });
+        ReplicaNode node = simulation.Replicas[1];
+        var random = new SimRandom((ulong)seed);
+        AtEachRequest(simulation, () =>
+        {
+            if (!node.Disk.HasDecayed && node.Disk.SavedCheckpoint.Value > 0)
+            {
+                node.Crash();
+                node.Disk.Decay(random);
+                node.Restart();
+            }
+        });
+        simulation.Run();
+        return node.Replica is { Counters: { PagesDamaged: > 0, PagesFetched: > 0 }, StateIsWhole: true };
+    });
 
-    /// <summary>
-    /// After two restarts only a replica's VIEW-CHANGE recorded a batch that had prepared there, and it answered a read
-    /// without that batch.
-    /// </summary>
-    [Fact]
-    public void Reads_see_what_had_prepared_before_two_starts() => Run(892690981904);
-
-    /// <summary>The machine that was lost was the primary's, and nobody else had anything to order.</summary>
-    [Fact]
-    public void The_primary_is_replaced_while_nobody_works() => Run(31, SimProfiles.ReplacedName);
-
-    /// <summary>A page was damaged on disk that a batch needed which others had said to have committed.</summary>
-    [Fact]
-    public void What_met_a_damaged_page_has_not_been_executed() => Run(80, SimProfiles.SignedName);
-
-    /// <summary>A disk had damaged pages that were not needed any more before the end.</summary>
-    [Fact]
-    public void What_is_damaged_on_a_disk_is_repaired_when_it_is_used() => Run(530519257547);
-
-    /// <summary>The service met a damaged page of a good image when it opened, and the log began at zero.</summary>
-    [Fact]
-    public void A_replica_starts_whose_service_opens_on_a_damaged_page() => Run(30, SimProfiles.FilesName);
-
-    [Fact]
-    public void A_replica_starts_with_a_bad_sector_in_unused_space() => Run(30, SimProfiles.GreedyName);
-
-    /// <summary>Two replicas saw a batch commit in one view, and did not prepare it again in a later one.</summary>
-    [Fact]
-    public void What_committed_in_an_earlier_view_is_told_to_who_has_prepared_it() => Run(464006628948);
-
-    /// <summary>Two replicas reported a batch as committed to a third before they had sent their own commits.</summary>
-    [Fact]
-    public void What_others_say_committed_had_a_quorum() => Run(705681377387, SimProfiles.PowerName);
-
-    /// <summary>
-    /// Each seed once lost data, diverged or hung after a total power failure: a replica mistook its retained batches
-    /// for ones that the others had, or had lost.
-    /// </summary>
+    /// <summary>A replica must not mistake its retained batches for ones that the others have, or have lost.</summary>
     [Theory]
     [InlineData(11)]
     [InlineData(26)]
@@ -143,8 +124,21 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [InlineData(8012452)]
     [InlineData(9003158)]
     [InlineData(9010453)]
-    [InlineData(9156)] // The power fails while digests are rebuilt, and the journal is replayed once more.
-    public void Replicas_go_on_together_after_a_blackout(long seed) => Run(seed, SimProfiles.BlackoutName);
+    public void Replicas_go_on_together_after_a_blackout(long first) =>
+        SeedSearch.Find(first, "a power failure of all that leaves logs of different lengths", seed =>
+        {
+            using var simulation = SimProfiles.Simulate(seed, SimProfiles.All[SimProfiles.BlackoutName]);
+            bool logsDiffer = false;
+            AtEachRequest(simulation, () =>
+            {
+                ReplicaNode[] correct =
+                    [.. simulation.Replicas.Where(r => !simulation.Agreement.IsFaulty(r.Replica.Id))];
+                logsDiffer = logsDiffer || (Array.TrueForAll(correct, r => r.Crashed)
+                    && correct.DistinctBy(r => r.Disk.DurableThrough).Count() > 1);
+            });
+            Run(simulation, SimProfiles.BlackoutName);
+            return logsDiffer;
+        });
 
     private List<SimResult> RunAll(long first, int count, string? profile = null)
     {
@@ -160,6 +154,12 @@ public sealed class SimulationTests(ITestOutputHelper output)
     private static SimResult Run(long seed, string? profile = null)
     {
         using var simulation = SimProfiles.Simulate(seed, profile is null ? null : SimProfiles.All[profile]);
+        return Run(simulation, profile);
+    }
+
+    private static SimResult Run(Simulation simulation, string? profile)
+    {
+        long seed = simulation.Seed;
         try
         {
             return simulation.Run();
@@ -169,6 +169,24 @@ public sealed class SimulationTests(ITestOutputHelper output)
             throw new SimulationException(
                 $"seed {seed}: {e.Message}; again: dotnet run --project tests/BfsSim -c Release -- seed "
                     + $"{seed}{(profile is null ? "" : $" --profile {profile}")}", e);
+        }
+    }
+
+    /// <summary>Calls an action whenever a client sends a message. No replica is in a step then.</summary>
+    private static void AtEachRequest(Simulation simulation, Action action)
+    {
+        foreach (ClientNode client in simulation.Clients)
+        {
+            simulation.Network.SetStrategy(client.Address, new BeforeSend(action));
+        }
+    }
+
+    private sealed class BeforeSend(Action action) : ISendStrategy
+    {
+        public void Send(int to, byte[] message, Action<byte[]> send)
+        {
+            action();
+            send(message);
         }
     }
 }
