@@ -17,9 +17,11 @@ internal static unsafe class Accounts
         {
             return (number, number);
         }
-        Native.User* user = OperatingSystem.IsLinux() ? Native.UserNamed(text.Trim()) : null;
-        return user is not null ? (user->Number, user->Group)
-            : throw Refusal(option, text, "is neither a number nor a user of this machine");
+        if (OperatingSystem.IsLinux() && Native.UserNamed(text.Trim()) is var user && user is not null)
+        {
+            return (user->Number, user->Group);
+        }
+        throw Refusal(option, text, "is neither a number nor a user of this machine");
     }
 
     /// <exception cref="CommandException">There is no such group.</exception>
@@ -29,9 +31,11 @@ internal static unsafe class Accounts
         {
             return number;
         }
-        Native.UserGroup* group = OperatingSystem.IsLinux() ? Native.GroupNamed(text.Trim()) : null;
-        return group is not null ? group->Number
-            : throw Refusal(option, text, "is neither a number nor a group of this machine");
+        if (OperatingSystem.IsLinux() && Native.GroupNamed(text.Trim()) is var group && group is not null)
+        {
+            return group->Number;
+        }
+        throw Refusal(option, text, "is neither a number nor a group of this machine");
     }
 
     /// <summary>USER or USER:GROUP.</summary>
