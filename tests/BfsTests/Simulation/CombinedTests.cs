@@ -23,16 +23,32 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.Contains(results, result => result.Tally["losses reported to clients"] > 0);
     }
 
+    /// <summary>These once needed a reboot of all. PowerFailureProgressTests has their events.</summary>
     [Theory]
-    [InlineData(14553)] // A replacement is confirmed while a replica that missed the cold restart is still silent.
-    [InlineData(16152)] // A batch had prepared only at the replica that kept its power, and another one stays off.
-    public void A_seed_that_once_failed_passes(long seed) =>
-        Assert.True(Run(seed, extended: false, holders: false, snapshots: false, bulk: false).Operations > 0);
+    [InlineData(31190)]
+    [InlineData(5848)]
+    [InlineData(14553)]
+    [InlineData(16152)]
+    [InlineData(500014)]
+    public void A_seed_with_power_failures_passes_without_a_reboot(long seed)
+    {
+        FeatureSet occurred = ((CombinedResult)Run(seed)).Occurred;
+        Assert.Contains([Feature.PartialPowerFailure, Feature.TotalPowerFailure, Feature.RackFailure], occurred.Has);
+    }
 
-    [Theory]
-    [InlineData(5848)] // A replica whose disk has denied a stable checkpoint stays away.
-    public void A_seed_with_extended_changes_that_once_failed_passes(long seed) =>
-        Assert.True(Run(seed, holders: false, snapshots: false, bulk: false).Operations > 0);
+    [Fact]
+    [Trait("Category", "Slow")]
+    public void Seeds_of_outages_restore_lost_votes_and_follow_the_manual_for_lost_disks()
+    {
+        var results = new SimResult[40];
+        Background.For(results.Length, i =>
+        {
+            using ISimulation simulation = SimProfiles.Create(1 + i, SimProfiles.OutagesName);
+            results[i] = simulation.Run();
+        });
+        Assert.Contains(results, result => result.Tally["votes restored by receipts"] > 0);
+        Assert.Contains(results, result => result.Tally[Operator.NeededName] > 0);
+    }
 
     [Theory]
     [InlineData(9759)]
