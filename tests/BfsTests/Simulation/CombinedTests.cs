@@ -82,11 +82,9 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.Equal(["Liar with Crash"], pairs.Missing);
     }
 
-    private static SimResult Run(long seed, bool extended = true, bool holders = true, bool snapshots = true,
-        bool? bulk = null)
+    private static SimResult Run(long seed)
     {
-        using var simulation =
-            new CombinedSimulation(seed, extended: extended, holders: holders, snapshots: snapshots, bulk: bulk);
+        using var simulation = new CombinedSimulation(seed);
         try
         {
             return simulation.Run();
