@@ -14,6 +14,9 @@ namespace BfsClient;
 public readonly record struct MountResult(string Error)
 {
     public bool Succeeded => Error.Length == 0;
+
+    /// <summary>The drive was unmounted as asked, and the error reports changes that it had lost.</summary>
+    internal bool IsLoss { get; init; }
 }
 
 /// <summary>
@@ -164,11 +167,13 @@ public sealed class Relay : IDisposable
         }
         if (_stack.LostMutations > 0)
         {
-            return new MountResult($"{_stack.LostMutations} of the changes that it had acknowledged are lost; "
+            return Loss($"{_stack.LostMutations} of the changes that it had acknowledged are lost; "
                 + "client/relay.log in the cluster's directory names the files");
         }
-        return new MountResult(_stack.FailedWrites == failedWrites ? _front!.Failure
-            : "the replicas refused the last data of files that were still open");
+        return _stack.FailedWrites == failedWrites ? new MountResult(_front!.Failure)
+            : Loss("the replicas refused the last data of files that were still open");
+
+        MountResult Loss(string error) => new(error) { IsLoss = _front!.Failure.Length == 0 };
     }
 
     /// <summary>

@@ -22,6 +22,14 @@ internal static class ExpectedState
                 DurableFile.Replace(mark, config.Replicas[id.Value].PublicKey.Span);
                 DurableFile.SyncDirectory(directory.Path);
             }
+            if (!HasOwnMount(directory, id))
+            {
+                File.Delete(MountMark(directory, id));
+            }
+            else if (!File.Exists(MountMark(directory, id)))
+            {
+                DurableFile.Replace(MountMark(directory, id), []);
+            }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -44,6 +52,12 @@ internal static class ExpectedState
         }
         if (Path.Exists(path) || new FileInfo(path).LinkTarget is not null)
         {
+            if (IsUnmounted(directory, id))
+            {
+                throw new ReplicaStartException($"the disk of replica {id.Value} is not mounted at {path}: mount it "
+                    + $"and start again. If it is lost, mount a new one or move {path} away, and run: bfs replica "
+                    + $"start {id.Value}");
+            }
             throw new ReplicaStartException($"replica {id.Value} has had a state, but {path} has none. If its disk is "
                 + "not mounted, mount it and start again. If the disk is lost, start the replica blank with: bfs "
                 + $"replica start {id.Value} (for another service than a drive, remove {directory.StartedMark(id)})");
@@ -52,16 +66,25 @@ internal static class ExpectedState
     }
 
     /// <summary>An operator's command: the replica may start without the state that it had.</summary>
-    /// <returns>Whether that state is missing.</returns>
+    /// <returns>Whether that state is lost. It is not while its disk is only not mounted.</returns>
     public static bool AcceptLoss(ClusterDirectory directory, ClusterConfig config, ReplicaId id)
     {
-        bool isMissing = IsMissing(directory, config, id);
-        if (isMissing)
+        bool isLost = IsMissing(directory, config, id) && !IsUnmounted(directory, id);
+        if (isLost)
         {
             File.Delete(directory.StartedMark(id));
         }
-        return isMissing;
+        return isLost;
     }
+
+    /// <summary>Says that the replica's directory was on another mount than the cluster directory.</summary>
+    private static string MountMark(ClusterDirectory directory, ReplicaId id) => directory.StartedMark(id) + ".mount";
+
+    private static bool IsUnmounted(ClusterDirectory directory, ReplicaId id) =>
+        File.Exists(MountMark(directory, id)) && !HasOwnMount(directory, id);
+
+    private static bool HasOwnMount(ClusterDirectory directory, ReplicaId id) => OperatingSystem.IsLinux()
+        && LibC.MountOf(directory.Replica(id)) is not 0 and var mount && mount != LibC.MountOf(directory.Path);
 
     /// <summary>The counter stays when a state is set aside, or when some of its files are lost.</summary>
     private static bool IsMissing(ClusterDirectory directory, ClusterConfig config, ReplicaId id) =>

@@ -18,6 +18,9 @@ namespace BfsClient.Admin.Mounts;
 /// <summary>Runs a relay: mounts the drive, serves it until it is unmounted, and records the outcome.</summary>
 internal static class RelayProcess
 {
+    /// <summary>Of a relay that was unmounted and reports lost changes. A service must not mount again then.</summary>
+    public const int LossExitCode = 4;
+
     /// <summary>Most programs are woken and make their next system call within this, on virtual machines too.</summary>
     private const long LingerMicros = 100;
 
@@ -193,7 +196,7 @@ internal static class RelayProcess
     {
         if (!result.Succeeded)
         {
-            throw new CommandException(result.Error);
+            throw new CommandException(result.Error) { ExitCode = result.IsLoss ? LossExitCode : 1 };
         }
     }
 }

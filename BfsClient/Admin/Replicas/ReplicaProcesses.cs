@@ -69,7 +69,7 @@ internal sealed class ReplicaProcesses(ClusterDirectory directory, ClusterConfig
         if (ExpectedState.AcceptLoss(directory, config, id))
         {
             say($"replica {id.Value} has had a state, but {directory.Replica(id)} has none: it starts blank, as after "
-                + "a lost disk. If its disk is only not mounted, stop the replica, mount it, and start again");
+                + "a lost disk. Do not put its old files back afterwards: the other replicas would refuse its keys");
         }
     }
 

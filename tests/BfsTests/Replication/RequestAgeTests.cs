@@ -214,6 +214,49 @@ public sealed class RequestAgeTests
         Assert.InRange(cluster.NowMicros - began, 12 * Second, 14 * Second);
     }
 
+    /// <summary>MACs do not cover the signature, so a primary can repeat a request with a wrong one.</summary>
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(0, true)]
+    [InlineData(1, true)]
+    [InlineData(40, false)]
+    public void Copies_with_a_wrong_signature_do_not_stop_the_timer_of_a_request(int copies, bool fillsLog)
+    {
+        using InMemoryCluster cluster = NewCluster();
+        SteadyClient victim = WarmedUp(cluster, s_small);
+        bool holdsCheckpoints = false;
+        cluster.Replicas.ForEach(r => r.HoldsCheckpointsBack = () => holdsCheckpoints);
+        byte[]? spoiled = null;
+        cluster.Filter = (to, from, message) =>
+        {
+            if (to == 0 && Request.TryParse(message, cluster.Config.Format, out Request request) && request.Signed
+                && from >= Limits.FirstClientId)
+            {
+                spoiled = [.. message[..^1], (byte)(message[^1] ^ 1)];
+                Repeat(Math.Min(copies, 1));
+            }
+            return to != 0 || (MessageTag)message[0] is not (MessageTag.Request or MessageTag.Relay);
+        };
+        victim.Run(seconds: 25, until: () => victim.Completed > 0, each: () =>
+        {
+            Repeat(copies > 1 ? copies : 0);
+            if (fillsLog)
+            {
+                holdsCheckpoints = cluster.NowMicros % 400_000 != 0;
+                cluster.Replicas[0].FillLog();
+            }
+        });
+        Assert.InRange(victim.LongestMicros, 0, 8 * Second);
+
+        void Repeat(int times)
+        {
+            for (int i = 0; spoiled is not null && i < 3 * times; i++)
+            {
+                cluster.Inject(1 + (i % 3), 0, spoiled);
+            }
+        }
+    }
+
     private static InMemoryCluster NewCluster(FaultModel model = FaultModel.Byzantine,
         Func<ClusterConfig, ClusterConfig>? adjust = null)
     {

@@ -96,6 +96,34 @@ public sealed class StartFailureTests : IDisposable, IControlChannel
     }
 
     [Fact]
+    public void No_command_starts_a_replica_blank_below_the_mount_point_of_its_disk()
+    {
+        Assert.SkipUnless(Environment.IsPrivilegedProcess, "only root mounts disks");
+        string path = _directory.Replica(s_id), disk = _temp.File("disk");
+        Directory.Move(path, disk);
+        Directory.CreateDirectory(path);
+        Run("mount", "--bind", disk, path);
+        try
+        {
+            Open(_ => new EchoService());
+        }
+        finally
+        {
+            Run("umount", "--lazy", path);
+        }
+        Assert.False(ExpectedState.AcceptLoss(_directory, _config, s_id));
+        Assert.Contains("is not mounted at",
+            Assert.Throws<ReplicaStartException>(() => Open(_ => new EchoService())).Message, StringComparison.Ordinal);
+
+        static void Run(string program, params string[] arguments)
+        {
+            using var process = System.Diagnostics.Process.Start(program, arguments);
+            process.WaitForExit();
+            Assert.Equal(0, process.ExitCode);
+        }
+    }
+
+    [Fact]
     public void A_replica_whose_directory_was_moved_away_starts_blank()
     {
         Directory.Move(_directory.Replica(s_id), _temp.File("away"));
