@@ -92,6 +92,7 @@ internal sealed class ReplicaStorage : IDisposable
             }
             _space = new SpaceWatch(host, _file, _votes, ReplyTable.SizeFor(config));
             _space.KeepLogReserve();
+            _space.LimitLog();
         }
         catch
         {

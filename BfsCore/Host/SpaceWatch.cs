@@ -93,6 +93,12 @@ internal sealed class SpaceWatch(StorageHost host, StateFile file, VoteLogFile? 
             // The disk is unavailable; the next write reports it.
         }
         file.JournalBytes = Math.Clamp(FreeBytes / 4, StateFile.ReserveBytes, StateFile.BusyJournalBytes);
+        LimitLog();
+    }
+
+    /// <summary>Tells the log how much it may retain. A start needs that too, because it logs batches.</summary>
+    public void LimitLog()
+    {
         if (votes is not null)
         {
             votes.KeptBytes = Math.Clamp(FreeBytes / 4, VoteLogFile.ReserveBytes, VoteLogFile.MaxRetainedBytes);

@@ -64,6 +64,8 @@ internal sealed class BulkLog : IBulkLog, IDisposable
 
     public int MinBlocks { get; }
 
+    public bool IsShortOfSpace => _log.KeptBytes <= VoteLogFile.ReserveBytes;
+
     public long Bytes => _log.Bytes;
 
     /// <summary>With the bulk data that a start would read.</summary>
@@ -88,8 +90,7 @@ internal sealed class BulkLog : IBulkLog, IDisposable
         int offset)
     {
         // A non-voting replica logs a batch after executing it. On a full disk, only the log has a reserve.
-        bool stages = !_isBeginning && request != _lastExecuted && !LacksImage
-            && _log.KeptBytes > VoteLogFile.ReserveBytes;
+        bool stages = !_isBeginning && request != _lastExecuted && !LacksImage && !IsShortOfSpace;
         if (!_store.TryRefer(seq, request, blocks, out BulkStub stub)
             && !(stages && _store.TryStage(seq, request, blocks, digests, out stub)))
         {

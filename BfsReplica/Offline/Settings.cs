@@ -114,7 +114,7 @@ internal sealed record Settings(ClusterConfig Config, IReadOnlyList<MemberChange
             return With(ClusterMode.NoRep, 1);
         }
         byte[]? batch = log.Current.Concat(log.Previous).Select(place => place.Read()).FirstOrDefault(bytes =>
-            VoteRecord.TryParse(bytes, out VoteRecord record) && !record.Digest.IsZero
+            VoteRecord.TryParse(bytes, out VoteRecord record) && !record.Digest.IsZero && !record.IsReference
             && record.Kind is VoteRecordKind.PrePrepared or VoteRecordKind.OldBatch);
         return Enumerable.Range(1, (Limits.MaxReplicas - 1) / 3).Select(f => (3 * f) + 1)
             .SelectMany(n => new[] { With(ClusterMode.Bft, n), With(ClusterMode.BftPk, n) })

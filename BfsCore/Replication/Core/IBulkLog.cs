@@ -6,6 +6,9 @@ internal interface IBulkLog : IVoteLog
     /// <summary>A request with fewer blocks stays in its record.</summary>
     int MinBlocks { get; }
 
+    /// <summary>The disk is nearly full, so the log may be unable to grow beyond its reserve.</summary>
+    bool IsShortOfSpace { get; }
+
     /// <summary>
     /// Takes the blocks of a request in a batch. If so, the next record must be that batch without them;
     /// <see cref="IVoteLog.Read"/> returns it whole.

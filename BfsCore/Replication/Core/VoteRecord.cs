@@ -91,7 +91,8 @@ internal enum VoteRecordKind : byte
 /// <summary>
 /// A record of the vote log:
 ///
-///      0 kind u8, zero (7)   8 seq i64   16 view i64   24 digest (32)   56 parts, each with its length u32
+///      0 kind u8, is a reference u8, zero (6)   8 seq i64   16 view i64   24 digest (32)
+///     56 parts, each with its length u32
 /// </summary>
 internal readonly ref struct VoteRecord
 {
@@ -106,6 +107,9 @@ internal readonly ref struct VoteRecord
     public View View => new(BinaryPrimitives.ReadInt64LittleEndian(_record[16..]));
     public Digest Digest => Digest.Read(_record[24..]);
     public ReadOnlySpan<byte> Parts => _record[HeaderBytes..];
+
+    /// <summary>The batch does not follow: an earlier record of this generation has it.</summary>
+    public bool IsReference => _record[1] == 1;
 
     /// <summary>The first part, if it has this size; otherwise empty.</summary>
     public byte[] Proof(int sizeBytes)
@@ -130,5 +134,12 @@ internal readonly ref struct VoteRecord
         BinaryPrimitives.WriteInt64LittleEndian(record[8..], seq.Value);
         BinaryPrimitives.WriteInt64LittleEndian(record[16..], view.Value);
         digest.Write(record[24..]);
+    }
+
+    /// <summary>See <see cref="IsReference"/>.</summary>
+    public static void WriteReference(Span<byte> record, VoteRecordKind kind, SeqNum seq, View view, in Digest digest)
+    {
+        Write(record, kind, seq, view, digest);
+        record[1] = 1;
     }
 }

@@ -68,6 +68,13 @@ internal sealed class VoteWriter(IVoteLog log, bool mayOmitBlocks = true)
         log.Append();
     }
 
+    /// <summary>As <see cref="Batch(VoteRecordKind, View, OldBatch)"/>, for one that the generation holds.</summary>
+    public void Reference(VoteRecordKind kind, SeqNum seq, View view, in Digest digest)
+    {
+        VoteRecord.WriteReference(log.Reserve(VoteRecord.HeaderBytes), kind, seq, view, digest);
+        log.Append();
+    }
+
     /// <summary>Logs the messages with which a view was left or entered.</summary>
     public void Messages(VoteRecordKind kind, SeqNum stable, View view, IReadOnlyList<byte[]> messages)
     {

@@ -41,7 +41,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         }
         _votes[seq] = new Voted(record.Digest, false, PrimaryReceiptIn(record));
         _ = record.Digest.IsZero && IsReproposal(record) ? _nullReproposals.Add(seq) : _nullReproposals.Remove(seq);
-        return record.Digest.IsZero || oldBatches.TryKeep(record.Seq, record.Digest, record.Parts);
+        return record.Digest.IsZero || TryKeepBatch(record);
     }
 
     public void OnPrepared(in VoteRecord record) => _votes[record.Seq.Value] = new Voted(record.Digest, true,
@@ -53,7 +53,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         {
             sets.AddPrePrepared(new ViewChangeEntry(record.Seq, record.Digest, record.View));
         }
-        return oldBatches.TryKeep(record.Seq, record.Digest, record.Parts);
+        return TryKeepBatch(record);
     }
 
     public void OnStable(SeqNum seq)
@@ -63,6 +63,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
             _votes.Remove(_votes.First().Key);
         }
         oldBatches.DiscardThrough(seq);
+        core.Wal.Logged.DiscardThrough(seq);
     }
 
     public void OnRetreated(View view)
@@ -161,6 +162,32 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         }
     }
 
+    private bool TryKeepBatch(in VoteRecord record)
+    {
+        if (record.IsReference)
+        {
+            // A replay leaves out the bulk batches that the image includes.
+            return record.Seq <= core.Marks.Stable || oldBatches.Has(record.Seq, record.Digest);
+        }
+        if (!oldBatches.TryKeep(record.Seq, record.Digest, record.Parts))
+        {
+            return false;
+        }
+        core.Wal.Logged.Add(record.Seq, record.Digest);
+        return true;
+    }
+
+    /// <returns>Empty if it is missing.</returns>
+    private ReadOnlySpan<byte> PrePrepareOf(in VoteRecord record)
+    {
+        if (record.IsReference)
+        {
+            return oldBatches.Find(record.Seq, record.Digest)?.PrePrepare;
+        }
+        ReadOnlySpan<byte> parts = record.Parts;
+        return BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> message) ? message : [];
+    }
+
     private void RestoreEntry(SeqNum seq, in Voted voted)
     {
         if (!core.Marks.Contain(seq) || !oldBatches.Has(seq, voted.Digest))
@@ -218,9 +245,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
     private byte[] PrimaryReceiptIn(in VoteRecord record)
     {
         byte[] receipts = new byte[Receipts.SizeFor(core.Format)];
-        ReadOnlySpan<byte> parts = record.Parts;
-        if (BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> message)
-            && PrePrepare.TryParse(message, core.Format, out PrePrepare prePrepare)
+        if (PrePrepare.TryParse(PrePrepareOf(record), core.Format, out PrePrepare prePrepare)
             && prePrepare.View == record.View && !core.View.IsPrimary)
         {
             Receipts.Collect(receipts, core.View.Primary, prePrepare.Authenticator);
@@ -228,13 +253,9 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         return receipts;
     }
 
-    private bool IsReproposal(in VoteRecord record)
-    {
-        ReadOnlySpan<byte> parts = record.Parts;
-        return BatchMessage.TryTake(ref parts, out ReadOnlySpan<byte> message)
-            && PrePrepare.TryParse(message, core.Format, out PrePrepare prePrepare)
-            && (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
-    }
+    private bool IsReproposal(in VoteRecord record) =>
+        PrePrepare.TryParse(PrePrepareOf(record), core.Format, out PrePrepare prePrepare)
+        && (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
 
     private void ForgetVotesOfView()
     {

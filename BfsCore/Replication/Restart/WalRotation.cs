@@ -17,6 +17,7 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
     public void Begin()
     {
         core.Ports.Log.Begin();
+        core.Wal.Logged.Begin();
         _base = core.Marks.Stable;
         try
         {
@@ -29,9 +30,11 @@ internal sealed class WalRotation(ReplicaCore core, PagedState pages, StateMachi
         }
         catch (IOException)
         {
+            core.Wal.Logged.Abandon();
             core.Ports.Log.Abandon();
             throw;
         }
+        core.Wal.Logged.KeepBoth();
         core.Ports.Log.KeepBoth();
     }
 

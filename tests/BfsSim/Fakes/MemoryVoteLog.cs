@@ -1,9 +1,10 @@
 using BfsCore;
+using BfsCore.Replication;
 
 namespace BfsSim.Nodes;
 
 /// <summary>A vote log that outlives its replica, as a file outlives a process.</summary>
-internal sealed class MemoryVoteLog : IVoteLog
+internal sealed class MemoryVoteLog : IBulkLog
 {
     private List<byte[]> _valid = [];
     private List<byte[]>? _begun;
@@ -26,6 +27,14 @@ internal sealed class MemoryVoteLog : IVoteLog
 
     /// <summary>Its records.</summary>
     public int Count => _valid.Count;
+
+    public bool IsShortOfSpace { get; set; }
+
+    /// <summary>All blocks stay in their records.</summary>
+    public int MinBlocks => 1;
+
+    public bool TryTakeBlocks(SeqNum seq, in Digest request, ReadOnlySpan<byte> blocks, ReadOnlySpan<Digest> digests,
+        int offset) => false;
 
     public Span<byte> Reserve(int bytes) => _reserved = new byte[bytes];
 

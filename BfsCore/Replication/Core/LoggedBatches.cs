@@ -1,0 +1,54 @@
+namespace BfsCore.Replication;
+
+/// <summary>
+/// The batches above the stable checkpoint that the write-ahead log holds whole, so that a record may refer to them.
+/// It may omit some, but never names one that a replay would lack, however a rotation ends.
+/// </summary>
+internal sealed class LoggedBatches
+{
+    /// <summary>With the PRE-PREPARE of the last copy, or null if it was not kept.</summary>
+    private Dictionary<(SeqNum Seq, Digest Digest), byte[]?> _batches = [];
+
+    /// <summary>Those of the valid generation, while a new one gets its initial records.</summary>
+    private Dictionary<(SeqNum Seq, Digest Digest), byte[]?> _previous = [];
+
+    public bool Contains(SeqNum seq, in Digest digest) => _batches.ContainsKey((seq, digest));
+
+    /// <summary>Whether the batch is known to be logged with this very PRE-PREPARE.</summary>
+    public bool Contains(SeqNum seq, in Digest digest, ReadOnlySpan<byte> prePrepare) =>
+        _batches.GetValueOrDefault((seq, digest)) is { } logged && prePrepare.SequenceEqual(logged);
+
+    public void Add(SeqNum seq, in Digest digest, byte[]? prePrepare = null)
+    {
+        // A null batch has no content to refer to.
+        if (!digest.IsZero)
+        {
+            _batches[(seq, digest)] = prePrepare;
+        }
+    }
+
+    public void Begin() => (_previous, _batches) = (_batches, []);
+
+    /// <summary>The initial records could not be written.</summary>
+    public void Abandon() => (_batches, _previous) = (_previous, []);
+
+#pragma warning disable RS0030 // The order does not matter.
+    /// <summary>Records now go to both generations, so only what both hold counts.</summary>
+    public void KeepBoth()
+    {
+        _batches = _batches.Keys.Where(_previous.ContainsKey).ToDictionary(key => key, byte[]? (_) => null);
+        _previous = [];
+    }
+
+    public void DiscardThrough(SeqNum stable)
+    {
+        foreach ((SeqNum Seq, Digest Digest) key in _batches.Keys)
+        {
+            if (key.Seq <= stable)
+            {
+                _batches.Remove(key);
+            }
+        }
+    }
+#pragma warning restore RS0030
+}
