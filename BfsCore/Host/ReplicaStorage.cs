@@ -618,6 +618,12 @@ internal sealed class ReplicaStorage : IDisposable
             _retryMillis = _system.NowMillis + _backoffMillis;
             _backoffMillis = Math.Min(2 * _backoffMillis, MaxRetryMillis);
             _logger.LogError("{Message}; the replica continues, and retries later", e.Message);
+            // As at a start. Until that journal is applied, no save can free the space of removed files.
+            if (DurableFile.IsDiskFull(e) && _file.HasPendingJournal && _votes?.TryFreeSpare() == true)
+            {
+                // The next rotation waits for a sync.
+                _ = Votes!.RequestSync();
+            }
         }
     }
 }

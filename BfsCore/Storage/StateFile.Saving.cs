@@ -11,6 +11,9 @@ public sealed unsafe partial class StateFile
     /// <summary>A save is in progress.</summary>
     public bool IsSaving => _save != null;
 
+    /// <summary>A failed save has left a complete journal, which must be applied before any other save.</summary>
+    internal bool HasPendingJournal => _pending is not null;
+
     /// <summary>
     /// Brings the image to the retained checkpoint <paramref name="stable"/>, and releases the memory of pages that now
     /// equal the file. After an exception the state in memory is unchanged, the image holds an earlier checkpoint or

@@ -146,7 +146,7 @@ public sealed partial class VoteLogFile : IVoteLog, IDisposable
     internal void KeepReserve() => Array.ForEach(_parts, part => part.TryGrow(ReserveBytes));
 
     /// <summary>Truncates the file of the previous generation, unless that may still be needed.</summary>
-    private bool TryFreeSpare()
+    internal bool TryFreeSpare()
     {
         (VoteLogPart current, VoteLogPart spare) = (_parts[_current], _parts[1 - _current]);
         // A later generation is torn, and VoteLogRepair may need the one just before.

@@ -4,6 +4,7 @@ using BfsCore.Hosting.Storage;
 using BfsCore.State;
 using BfsSim.Storage;
 using BfsTests.Hosting.Files;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.State;
 
@@ -99,6 +100,45 @@ public sealed class FullDiskStartTests
         _machine.Files.FreeBytes = 0;
         VoteLogPowerTests.Append(again, [.. Enumerable.Repeat(record, 20)]);
         Assert.Equal(21, VoteLogPowerTests.Read(again).Count);
+    }
+
+    [Fact]
+    public void A_journal_that_blocks_later_saves_gets_the_space_of_the_spare_log()
+    {
+        var config = new ClusterConfig
+        {
+            Mode = ClusterMode.NoRep,
+            Replicas = [new ReplicaInfo(default, "", 0, default)],
+            Clients = [],
+            ServiceStateBytes = StateBytes,
+        };
+        var posted = new Queue<Action>();
+        using var storage = new ReplicaStorage(new StorageHost(_machine.Start(), SimulatedMachine.Directory, () => 0),
+            config, recovers: false, NullLogger.Instance, posted.Enqueue);
+        _ = storage.Votes!.RequestSync();
+        storage.Pages.Modify(StateBytes - 1, 1)[0] = 1;
+        Idle(executed: 1, seconds: 10, fillsDisk: false);
+        storage.Pages.Modify(0, Megabyte).Fill(2);
+        Idle(executed: 2, seconds: 100, fillsDisk: true);
+
+        Assert.False(_machine.Read("state.image", Megabyte).AsSpan().ContainsAnyExcept((byte)2));
+
+        void Idle(long executed, int seconds, bool fillsDisk)
+        {
+            for (int second = 0; second < seconds; second++)
+            {
+                storage.OnSecond(executed);
+                while (posted.TryDequeue(out Action? action))
+                {
+                    action();
+                }
+                if (fillsDisk && _machine.Files.Find("state.journal")!.Length > Megabyte)
+                {
+                    _machine.Files.FreeBytes ??= 0;
+                }
+                _machine.LetTimePass(1_000_000);
+            }
+        }
     }
 
     private static StateFile Open(SimProcess process) =>
