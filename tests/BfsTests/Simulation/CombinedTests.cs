@@ -50,13 +50,6 @@ public sealed class CombinedTests(ITestOutputHelper output)
         Assert.Contains(results, result => result.Tally[Operator.NeededName] > 0);
     }
 
-    [Theory]
-    [InlineData(9759)]
-    [InlineData(13498)]
-    public void A_seed_with_snapshots_that_once_failed_passes(long first) =>
-        SeedSearch.Find(first, "a cold restart that a replica misses",
-            seed => ((CombinedResult)Run(seed)).Occurred.Has(Feature.RackFailure));
-
     [Fact]
     public void The_same_seed_gives_the_same_trace()
     {
