@@ -244,14 +244,16 @@ internal sealed class ClusterFixture : IDisposable
             .Select(ProcessLock.HolderOf).OfType<int>()];
     }
 
-    public CommandResult Run(string program, params string[] arguments)
+    public CommandResult Run(string program, params string[] arguments) => RunWithin(CommandMillis, program, arguments);
+
+    public CommandResult RunWithin(int millis, string program, params string[] arguments)
     {
         using Process process = Launch(program, arguments);
         var error = new StringBuilder();
         process.ErrorDataReceived += (_, line) => error.AppendLine(line.Data);
         process.BeginErrorReadLine();
         Task<string> output = process.StandardOutput.ReadToEndAsync();
-        if (!process.WaitForExit(CommandMillis))
+        if (!process.WaitForExit(millis))
         {
             process.Kill(entireProcessTree: true);
             Assert.Fail($"{program} {string.Join(' ', arguments)} did not end\n{error}");

@@ -165,10 +165,12 @@ public sealed class UpgradeTests : IDisposable
         {
             Assert.Skip($"release {release} is not in the project's history here: git fetch --unshallow");
         }
-        _cluster.Work(sources, $"""
+        // The build shares the processors with all other tests.
+        _cluster.RunWithin(20 * 60_000, "bash", "-c", $"""
+            set -euo pipefail; exec 2>&1; cd '{sources}'
             git -C '{ClusterFixture.Project}' archive {release} | tar x
             dotnet build scripts/run.slnf -c Release -v quiet -p:RunAnalyzers=false -p:CompileAhead=false -nodeReuse:false
             touch BfsClient/bin/Release/.built
-            """);
+            """).Succeeded();
     }
 }
