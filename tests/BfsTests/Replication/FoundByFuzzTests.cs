@@ -162,7 +162,10 @@ public sealed class FoundByFuzzTests
                 mutator.Take(signed);
                 cluster.Attacker.Seal(mutator, MessageShape.Of(MessageTag.Request), MessageTag.Request, 0,
                     damage: false);
-                cluster.Deliver(1, cluster.Attacker.Client.Value, mutator.Message);
+                // Copies with different signatures would be checked, and a wrong one makes the client a suspect.
+                byte[] copy = mutator.Message.ToArray();
+                copy.AsSpan(^Request.SignatureBytes).Clear();
+                cluster.Deliver(1, cluster.Attacker.Client.Value, copy);
             }
             Assert.True(timestamp == 1 || cluster.Replicas[1].Counters.Dropped(DropReason.Duplicate) > (long)timestamp);
         }

@@ -24,56 +24,26 @@ public sealed class OvertakenWriteTests
     }
 
     [Fact]
-    public void Sendfile_misses_only_overtaken_writes_and_only_until_an_fstat()
-    {
-        SimRandom random = new(1);
-        using MountCluster cluster = new(MountScenario.DrawCluster(random, 1), 64 << 20, [new MountOptions()],
-            stallsPerMille: 300, new EventQueue(), random);
-        int missed = 0;
-        cluster.Run(async () =>
+    public void Sendfile_misses_only_overtaken_writes_and_only_until_an_fstat() =>
+        RaceWrites(async (kernel, writer, file) =>
         {
-            KernelModel kernel = cluster.Mounts[0].Kernel;
-            (KernelThread writer, KernelThread reader) = (kernel.NewThread(1), kernel.NewThread(2));
-            KernelFile file = (await kernel.Paths.OpenAsync(writer, "f", OpenFlags.ReadWrite | OpenFlags.Create)).Value;
-            await kernel.Files.WriteAsync(writer, file, 0, [0]);
-            async Task<int> SendfileAsync() =>
-                (await kernel.Files.ReadAsync(writer, file, 0, 1, isSendfile: true)).Value[0];
-            async Task OpenAndReadAsync()
+            if (await ReadAsync(kernel, writer, file, isSendfile: true) == 1)
             {
-                KernelFile same = (await kernel.Paths.OpenAsync(reader, "f", OpenFlags.ReadOnly)).Value;
-                await kernel.Files.ReadAsync(reader, same, 0, 1, isSendfile: true);
-                await kernel.Files.CloseAsync(reader, same);
+                return false;
             }
-            for (int i = 1; i < 5000 && missed < 3; i++)
-            {
-                // After a change the next open drops the pages. The writer unlocks only a page that is cached.
-                await kernel.Files.WriteAsync(writer, file, 0, new byte[Page.Bytes]);
-                await kernel.Files.StatAsync(writer, file);
-                await SendfileAsync();
-                Task racing = OpenAndReadAsync();
-                await kernel.Files.WriteAsync(writer, file, 0, [1]);
-                while (!racing.IsCompleted)
-                {
-                    await kernel.Scheduler.SleepAsync(1000);
-                }
-                if (await SendfileAsync() != 1)
-                {
-                    missed++;
-                    Assert.True(file.WasWriteOvertaken);
-                    await kernel.Files.StatAsync(writer, file);
-                    Assert.Equal(1, await SendfileAsync());
-                }
-            }
+            Assert.True(file.WasWriteOvertaken);
+            await kernel.Files.StatAsync(writer, file);
+            Assert.Equal(1, await ReadAsync(kernel, writer, file, isSendfile: true));
+            return true;
         });
-        Assert.Equal(3, missed);
-    }
 
     [Fact]
     public void A_read_call_sees_an_overtaken_write_that_is_still_buffered() =>
-        SeedSearch.Find(2000026, "an overtaken write", seed =>
+        RaceWrites(async (kernel, writer, file) =>
         {
-            using MountSimulation simulation = new(seed);
-            return simulation.Run().Tally["writes overtaken by an open and a read"] > 0;
+            bool isStale = await ReadAsync(kernel, writer, file, isSendfile: true) != 1;
+            Assert.Equal(1, await ReadAsync(kernel, writer, file, isSendfile: false));
+            return isStale;
         });
 
     [Fact]
@@ -103,6 +73,50 @@ public sealed class OvertakenWriteTests
         _file.NoteOvertaken(_write);
         _file.EndSync(_write.By!, succeeded: true, nowMicros: 25);
         AssertStale(Sendfile(40) with { By = OpeningOn(_here) with { BeganMicros = 30 } });
+    }
+
+    private static async Task<int> ReadAsync(KernelModel kernel, KernelThread thread, KernelFile file,
+        bool isSendfile) => (await kernel.Files.ReadAsync(thread, file, 0, 1, isSendfile: isSendfile)).Value[0];
+
+    /// <summary>Overwrites a 0 with a 1 beside an open and a read, until the old page has stayed three times.</summary>
+    /// <param name="check">Runs after each write, and returns whether the old page had stayed.</param>
+    private static void RaceWrites(Func<KernelModel, KernelThread, KernelFile, Task<bool>> check)
+    {
+        SimRandom random = new(1);
+        using MountCluster cluster = new(MountScenario.DrawCluster(random, 1), 64 << 20, [new MountOptions()],
+            stallsPerMille: 300, new EventQueue(), random);
+        int missed = 0;
+        cluster.Run(async () =>
+        {
+            KernelModel kernel = cluster.Mounts[0].Kernel;
+            (KernelThread writer, KernelThread reader) = (kernel.NewThread(1), kernel.NewThread(2));
+            KernelFile file = (await kernel.Paths.OpenAsync(writer, "f", OpenFlags.ReadWrite | OpenFlags.Create)).Value;
+            await kernel.Files.WriteAsync(writer, file, 0, [0]);
+            async Task OpenAndReadAsync()
+            {
+                KernelFile same = (await kernel.Paths.OpenAsync(reader, "f", OpenFlags.ReadOnly)).Value;
+                await ReadAsync(kernel, reader, same, isSendfile: true);
+                await kernel.Files.CloseAsync(reader, same);
+            }
+            for (int i = 1; i < 5000 && missed < 3; i++)
+            {
+                // After a change the next open drops the pages. The writer unlocks only a page that is cached.
+                await kernel.Files.WriteAsync(writer, file, 0, new byte[Page.Bytes]);
+                await kernel.Files.StatAsync(writer, file);
+                await ReadAsync(kernel, writer, file, isSendfile: true);
+                Task racing = OpenAndReadAsync();
+                await kernel.Files.WriteAsync(writer, file, 0, [1]);
+                while (!racing.IsCompleted)
+                {
+                    await kernel.Scheduler.SleepAsync(1000);
+                }
+                if (await check(kernel, writer, file))
+                {
+                    missed++;
+                }
+            }
+        });
+        Assert.Equal(3, missed);
     }
 
     private Opening OpeningOn(Absences mount) => new("a program", mount, _file, BeganMicros: 0);

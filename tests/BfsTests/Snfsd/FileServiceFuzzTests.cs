@@ -11,7 +11,7 @@ public sealed class FileServiceFuzzTests(ITestOutputHelper output)
     [Fact]
     [Trait("Category", "Slow")]
     public void Random_operations_at_the_limits_keep_every_invariant() =>
-        Fuzz(seeds: 6, hasSnapshots: false, DelegationChecker.Events);
+        Fuzz(seeds: 8, hasSnapshots: false, DelegationChecker.Events);
 
     [Fact]
     [Trait("Category", "Slow")]
