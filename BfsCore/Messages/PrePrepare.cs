@@ -39,6 +39,8 @@ public readonly ref struct PrePrepare
     private PrePrepare(ReadOnlySpan<byte> message) => Message = message;
 
     public PrePrepareFlags Flags => (PrePrepareFlags)U16(Message, 2);
+
+    internal bool IsReproposal => (Flags & PrePrepareFlags.Anew) != 0;
     public View View => new(I64(Message, 8));
     public SeqNum Seq => new(I64(Message, 16));
     public long TimeNanos => I64(Message, 24);

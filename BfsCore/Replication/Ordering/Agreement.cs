@@ -182,7 +182,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     private void OnProposal(LogEntry entry, in PrePrepare prePrepare)
     {
         bool other = entry.HasPrePrepare && entry.Digest != prePrepare.Digest;
-        bool reproposed = (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
+        bool reproposed = prePrepare.IsReproposal;
         if (entry.Unconfirmed && !other)
         {
             entry.Unconfirmed = false;

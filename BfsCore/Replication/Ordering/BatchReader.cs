@@ -74,7 +74,7 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
         RestoreBodies(entry, batch);
         // What a NEW-VIEW decided is never re-proposed; whoever sent the batch may have made up its header.
         entry.Anew = entry.Seq > core.View.DecidedThrough && prePrepare.View == core.View.Current
-            && (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
+            && prePrepare.IsReproposal;
     }
 
     private void RestoreBodies(LogEntry entry, OldBatch batch)

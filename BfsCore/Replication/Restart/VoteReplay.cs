@@ -255,7 +255,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
 
     private bool IsReproposal(in VoteRecord record) =>
         PrePrepare.TryParse(PrePrepareOf(record), core.Format, out PrePrepare prePrepare)
-        && (prePrepare.Flags & PrePrepareFlags.Anew) != 0;
+        && prePrepare.IsReproposal;
 
     private void ForgetVotesOfView()
     {
