@@ -26,10 +26,19 @@ public sealed class FileCounter
 
     /// <exception cref="ClusterFileException">The file is damaged.</exception>
     public FileCounter(string path)
+        : this(path, Load(path))
     {
-        _path = path;
-        _last = _reserved = Load(path);
     }
+
+    private FileCounter(string path, ulong last) => (_path, _last, _reserved) = (path, last, last);
+
+    private static ulong ClockValue => (ulong)DateTimeOffset.UtcNow.ToUnixTimeSeconds() << BitsPerSecond;
+
+    /// <summary>
+    /// A damaged file counts as a lost one, so that the replica starts. If its clock is behind the old counter, the
+    /// others refuse its keys, which is safe.
+    /// </summary>
+    internal static FileCounter OfReplica(string path) => new(path, TryRead(path) ?? ClockValue);
 
     /// <summary>Returns a value greater than all earlier ones, across restarts.</summary>
     /// <exception cref="IOException">A new block cannot be reserved.</exception>
@@ -85,18 +94,22 @@ public sealed class FileCounter
     {
         if (!File.Exists(path))
         {
-            return (ulong)DateTimeOffset.UtcNow.ToUnixTimeSeconds() << BitsPerSecond;
+            return ClockValue;
         }
-        byte[] content = SmallFile.TryRead(path, FileBytes) ?? [];
-        if (content.Length != FileBytes
-            || BinaryPrimitives.ReadUInt64LittleEndian(content) != ~BinaryPrimitives.ReadUInt64LittleEndian(
-                content.AsSpan(8)))
+        return TryRead(path) ?? throw new ClusterFileException($"{path}: this counter is damaged; it must never go "
+            + "back, so it cannot be guessed: make new keys for this principal, or restore the file from a copy that "
+            + "is not older than it");
+    }
+
+    /// <returns>Null if the file is missing or damaged.</returns>
+    private static ulong? TryRead(string path)
+    {
+        if (!File.Exists(path) || SmallFile.TryRead(path, FileBytes) is not { Length: FileBytes } content)
         {
-            throw new ClusterFileException($"{path}: this counter is damaged; it must never go back, so it cannot be "
-                + "guessed: make new keys for this principal, or restore the file from a copy that is not older than "
-                + "it");
+            return null;
         }
-        return BinaryPrimitives.ReadUInt64LittleEndian(content);
+        ulong end = BinaryPrimitives.ReadUInt64LittleEndian(content);
+        return end == ~BinaryPrimitives.ReadUInt64LittleEndian(content.AsSpan(8)) ? end : null;
     }
 }
 
@@ -116,7 +129,7 @@ public sealed class FileSigner : ISigner, IDisposable
     {
         Directory.CreateDirectory(directory.Replica(id));
         ECParameters key = KeyFiles.Read(directory.ReplicaKey(id), config.Replicas[id.Value].PublicKey.Span);
-        return new FileSigner(key, new FileCounter(directory.SignerCounter(id)));
+        return new FileSigner(key, FileCounter.OfReplica(directory.SignerCounter(id)));
     }
 
     /// <summary>A client's signer. Creates the clients' directory if it is missing.</summary>

@@ -144,6 +144,16 @@ public sealed class StartFailureTests : IDisposable, IControlChannel
         Assert.Null(new StateFiles(_directory.Replica(s_id)).FirstMismatch(_config));
     }
 
+    [Fact]
+    public void A_replica_with_a_damaged_counter_continues_above_its_earlier_values()
+    {
+        ulong aMinuteAgo = (ulong)DateTimeOffset.UtcNow.AddMinutes(-1).ToUnixTimeSeconds() << 16;
+        File.WriteAllBytes(_directory.SignerCounter(s_id), new byte[16]);
+        using var signer = FileSigner.ForReplica(_directory, _config, s_id);
+        ulong next = signer.NextCounter();
+        Assert.InRange(next, aMinuteAgo, new FileCounter(_directory.SignerCounter(s_id)).Next());
+    }
+
     private string InReplica(string name) => Path.Combine(_directory.Replica(s_id), name);
 
     private void Open(Func<ClusterConfig, IService> create) =>
