@@ -24,7 +24,7 @@ public static class Certificate
 
     public static int CheckpointVotes(MessageFormat format) => Quorums.Byzantine(format.F).Weak;
 
-    public static int PreparedVotes(MessageFormat format) => Quorums.Byzantine(format.F).Prepares(reproposed: false);
+    public static int PreparedVotes(MessageFormat format) => Quorums.Byzantine(format.F).Prepares(withPrimary: true);
 
     public static int CheckpointBytes(MessageFormat format) => CheckpointVotes(format) * VoteBytes;
 

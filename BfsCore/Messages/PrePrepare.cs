@@ -14,6 +14,11 @@ public enum PrePrepareFlags : ushort
     /// A re-proposal in the same view, without requests that too many backups could not authenticate (§3.2.2).
     /// </summary>
     Anew = 1,
+
+    /// <summary>
+    /// The proposal counts as the primary's vote only with its COMMIT, so it can be replaced while a backup is down.
+    /// </summary>
+    Revocable = 2,
 }
 
 /// <summary>
@@ -60,7 +65,8 @@ public readonly ref struct PrePrepare
     {
         prePrepare = default;
         // With signatures every correct backup can authenticate what the primary can, so there are no re-proposals.
-        PrePrepareFlags known = format.Signed ? PrePrepareFlags.None : PrePrepareFlags.Anew;
+        PrePrepareFlags known =
+            format.Signed ? PrePrepareFlags.None : PrePrepareFlags.Anew | PrePrepareFlags.Revocable;
         if (!Is(message, MessageTag.PrePrepare, HeaderBytes, (ushort)known))
         {
             return false;

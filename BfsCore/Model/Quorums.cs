@@ -45,9 +45,6 @@ internal readonly record struct Quorums(int Missing, int Lying)
     /// <remarks>They guard against a sender that tells each replica something else.</remarks>
     public int ViewChangeAcks => Lying == 0 ? 0 : Quorum - 2;
 
-    /// <summary>
-    /// PREPAREs that make a quorum with the PRE-PREPARE. A primary that re-proposes has voted for two batches, so its
-    /// vote does not count then.
-    /// </summary>
-    public int Prepares(bool reproposed) => reproposed ? Quorum : RestOfQuorum;
+    /// <summary>PREPAREs that make a quorum, with or without the primary's vote.</summary>
+    public int Prepares(bool withPrimary) => withPrimary ? RestOfQuorum : Quorum;
 }

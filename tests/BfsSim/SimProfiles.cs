@@ -24,7 +24,7 @@ internal static class SimProfiles
         SlowLinksName = "slow-links", CrashOnlyName = "crash-only", CrashOnlyMixName = "crash-only-mix",
         CrashOnlyReadsName = "crash-only-reads", CrashOnlyMountsName = "crash-only-mounts", BulkName = "bulk";
 
-    public const string OutagesName = "outages";
+    public const string OutagesName = "outages", RevokerName = "revoker";
 
     /// <summary>Of all profiles: those that adjust the common mix, and the simulations of their own.</summary>
     public static IEnumerable<string> Names =>
@@ -82,6 +82,7 @@ internal static class SimProfiles
                 FaultyReplicas = 1,
                 Liars = nameof(Mute),
             },
+            [RevokerName] = options => Doubter(options) with { TellVersions = true },
             [SlowPrimaryName] = HeldUp,
             [StallingName] = options => Stalled(options, StallPlan.All[options.Operations % StallPlan.All.Count]),
             [ProvokerName] = Provoked,

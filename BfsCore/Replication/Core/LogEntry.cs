@@ -126,6 +126,9 @@ public sealed class VoteSet(int n, bool signed = false)
         return false;
     }
 
+    /// <summary>Whether the replica has voted for this digest.</summary>
+    internal bool Has(ReplicaId replica, in Digest digest) => Has(replica) && _digests[replica.Value] == digest;
+
     /// <summary>Whether the replica has voted for another digest.</summary>
     internal bool Contradicts(ReplicaId replica, in Digest digest) => Has(replica) && _digests[replica.Value] != digest;
 
@@ -204,10 +207,19 @@ public sealed class LogEntry
     /// <summary>The committed certificate is complete.</summary>
     public bool Committed { get; internal set; }
 
+    /// <summary>A re-proposal in the same view (<see cref="PrePrepareFlags.Anew"/>).</summary>
+    public bool Anew => (Flags & PrePrepareFlags.Anew) != 0;
+
+    /// <summary>Those of the proposal in this view; none for a batch that the NEW-VIEW decided.</summary>
+    internal PrePrepareFlags Flags { get; set; }
+
+    /// <inheritdoc cref="PrePrepareFlags.Revocable"/>
+    internal bool IsRevocable => (Flags & PrePrepareFlags.Revocable) != 0;
+
     /// <summary>
-    /// A re-proposal in the same view (<see cref="Messages.PrePrepareFlags.Anew"/>), which needs 2f+1 prepares.
+    /// This backup has reported a request that it cannot authenticate, so the primary may be replacing the batch.
     /// </summary>
-    public bool Anew { get; internal set; }
+    internal bool IsDisputed { get; set; }
 
     /// <summary>
     /// The pre-prepare was authenticated with stale keys: it counts only once it is received again (§4.3.1).
@@ -251,7 +263,8 @@ public sealed class LogEntry
     internal void DropPrePrepare(RequestPool pool)
     {
         ReleaseBodies(pool);
-        HasPrePrepare = Anew = Unconfirmed = false;
+        HasPrePrepare = IsDisputed = Unconfirmed = false;
+        Flags = PrePrepareFlags.None;
         RejectedSinceMicros = MissingSinceMicros = 0;
         ItemCount = 0;
         _prePrepareBytes = 0;
@@ -339,6 +352,20 @@ public sealed class LogEntry
                 }
             }
             return HasPrePrepare;
+        }
+    }
+
+    /// <summary>At the primary: a bit for each backup that cannot authenticate a request of the batch.</summary>
+    internal ulong Doubters
+    {
+        get
+        {
+            ulong backups = 0;
+            for (int i = 0; i < ItemCount; i++)
+            {
+                backups |= Items[i].DoubtedBy;
+            }
+            return backups;
         }
     }
 

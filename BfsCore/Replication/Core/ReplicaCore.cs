@@ -21,6 +21,7 @@ internal sealed class ReplicaCore
         DeferredReads = new DeferredReads(config.RequesterCount * config.SlotsPerClient, Pool);
         Links = LinkSurvey.Of(ports.Network, config);
         PeerMonitor = new PeerMonitor(id, N, Events);
+        Turnout = new Turnout(id, N);
         SignatureBudget = new SignatureBudget(N, config.RequesterCount);
         Keys = new ReplicaKeys(config, id, ports.Network, ports.Exchange, ports.Entropy, ports.Store, SignatureBudget);
         Gate = new SyncGate(config, ports.Network, ports.Log);
@@ -66,6 +67,7 @@ internal sealed class ReplicaCore
 
     public Peers Peers { get; }
     public PeerMonitor PeerMonitor { get; }
+    public Turnout Turnout { get; }
     public Observations Observations { get; }
     public LinkSurvey? Links { get; }
     public ReplicaKeys Keys { get; }

@@ -62,6 +62,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             return;
         }
         Receipts.Collect(entry.Receipts, vote.Replica, vote.Authenticator);
+        core.Turnout.NoteVote(vote.Replica, core.NowMicros);
         if (entry.HasPrePrepare && vote.Digest != entry.Digest)
         {
             rule.NoteOtherPrepare(entry, vote.Replica);
@@ -210,7 +211,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         }
         else if (IsTimeAcceptable(entry, prePrepare))
         {
-            Accept(entry, prePrepare, reproposed);
+            Accept(entry, prePrepare);
         }
         else
         {
@@ -218,9 +219,10 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         }
     }
 
-    /// <summary>The same batch again, perhaps with MACs that are right this time.</summary>
+    /// <summary>The same batch again, perhaps with right MACs. The primary is not about to replace it.</summary>
     private void Reauthenticate(LogEntry entry, in PrePrepare prePrepare)
     {
+        entry.IsDisputed = false;
         PrePrepare.EntryReader reader = prePrepare.Entries(core.Format);
         for (int i = 0; i < entry.ItemCount && reader.Next(); i++)
         {
@@ -255,7 +257,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             && !core.PeerMonitor.HasCommitted(prePrepare.Primary, prePrepare.Seq);
     }
 
-    private void Accept(LogEntry entry, in PrePrepare prePrepare, bool reproposed)
+    private void Accept(LogEntry entry, in PrePrepare prePrepare)
     {
         BfsAssert.That(!entry.HasPrePrepare && !entry.PrePrepared);
         if (!batches.TryRead(entry, prePrepare))
@@ -269,7 +271,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             // A batch that arrives again after its commit says nothing about the primary's clock.
             time.Accept(prePrepare.TimeNanos, core.Clock.Now);
         }
-        entry.Anew = reproposed;
+        entry.Flags = prePrepare.Flags;
         Receipts.Collect(entry.Receipts, prePrepare.Primary, prePrepare.Authenticator);
         IncompleteBatches++;
         awaitingKeys.AddFrom(entry);
@@ -307,7 +309,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     private void PrepareIfAuthentic(LogEntry entry)
     {
         if (!core.View.Accepts(entry.View) || !entry.HasPrePrepare || entry.PrePrepared || core.View.IsPrimary
-            || !entry.Complete || !(entry.ItemsAuthentic || IsVouchedFor(entry))
+            || !entry.Complete || !((entry.ItemsAuthentic && !entry.IsDisputed) || IsVouchedFor(entry))
             || BatchMessage.HeaderBytes + entry.WholeBytes + SpareBytes
                 > (entry.HasBulk ? BulkLimits.MaxMessageBytes : Limits.MaxMessageBytes)
             || !reservations.MayVoteFor(entry))

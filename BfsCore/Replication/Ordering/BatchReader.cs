@@ -73,8 +73,10 @@ internal sealed class BatchReader(ReplicaCore core, PendingRequests pending, Req
             && TryRead(entry, prePrepare));
         RestoreBodies(entry, batch);
         // What a NEW-VIEW decided is never re-proposed; whoever sent the batch may have made up its header.
-        entry.Anew = entry.Seq > core.View.DecidedThrough && prePrepare.View == core.View.Current
-            && prePrepare.IsReproposal;
+        if (entry.Seq > core.View.DecidedThrough && prePrepare.View == core.View.Current)
+        {
+            entry.Flags = prePrepare.Flags;
+        }
     }
 
     private void RestoreBodies(LogEntry entry, OldBatch batch)

@@ -33,7 +33,7 @@ internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICom
     public void Advance(LogEntry entry)
     {
         if (entry.PrePrepared && !entry.Prepared && !entry.Unconfirmed
-            && entry.Prepares.Count(entry.Digest) >= core.Quorums.Prepares(entry.Anew))
+            && entry.Prepares.Count(entry.Digest) >= core.Quorums.Prepares(PrimaryCounts(entry)))
         {
             if (core.Format.Signed)
             {
@@ -45,7 +45,8 @@ internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICom
             }
             entry.Prepared = true;
             machine.NotePrepared(entry.Seq);
-            core.Voter.Cast(Ballot.Commit, entry);
+            bool backupsWait = entry.IsRevocable && core.View.IsPrimary;
+            core.Voter.Cast(Ballot.Commit, entry, piggyback: !backupsWait);
         }
         if (entry.Prepared && !entry.Committed && entry.Commits.Count(entry.Digest) >= core.Quorums.Quorum)
         {
@@ -57,6 +58,16 @@ internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICom
     /// <summary>It proves nothing: the primary may have proposed two batches, and the COMMITs are checked.</summary>
     public void NoteOtherPrepare(LogEntry entry, ReplicaId voter)
     {
+    }
+
+    /// <summary>A correct primary counts for at most one batch per number: see <see cref="Reproposals"/>.</summary>
+    private bool PrimaryCounts(LogEntry entry)
+    {
+        if (entry.IsRevocable)
+        {
+            return core.View.IsPrimary || entry.Commits.Has(core.View.Primary, entry.Digest);
+        }
+        return !entry.Anew;
     }
 }
 

@@ -91,7 +91,8 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
         && (IsRecent(entry, LongWaitMicros, LongWaitPartOfLog) || IsQueuedBehindOthers(entry));
 
     private bool IsPreparedByOthers(LogEntry entry) =>
-        entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary) >= core.Quorums.Prepares(entry.Anew);
+        entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary)
+            >= core.Quorums.Prepares(withPrimary: entry.IsRevocable || !entry.Anew);
 
     private bool IsQueuedBehindOthers(LogEntry entry) => core.NowMicros < _arrivingUntilMicros
         && (entry.Seq >= _lastSupplied || IsRecent(entry, OvertakenWaitMicros, OvertakenPartOfLog));

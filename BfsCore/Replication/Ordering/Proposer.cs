@@ -110,6 +110,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
     public void Repropose(LogEntry entry, List<StoredRequest> requests)
     {
         BfsAssert.That(!entry.Prepared);
+        PrePrepareFlags flags = entry.Flags | PrePrepareFlags.Anew;
         entry.DropPrePrepare(core.Pool);
         entry.PrePrepared = false;
         var batch = new BatchBuilder(core.Config, core.Format, entry);
@@ -118,7 +119,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
             Add(ref batch, request);
         }
         core.Counters.ProposedAnew++;
-        Send(ref batch, PrePrepareFlags.Anew);
+        Send(ref batch, flags);
     }
 
     /// <summary>A backup lacks a large request. If f+1 do, its client is late, or sends to the primary alone.</summary>
@@ -207,8 +208,13 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         {
             _spacing.NoteSuspectsWentFirst(LastProposed, ShareOfBatch);
         }
-        Send(ref batch, PrePrepareFlags.None);
+        Send(ref batch, MustBeRevocable() ? PrePrepareFlags.Revocable : PrePrepareFlags.None);
     }
+
+    /// <summary>Otherwise a client with wrong MACs could end the view while a backup is down.</summary>
+    private bool MustBeRevocable() => core.Quorums.Lying > 0 && !core.Format.Signed
+        && !core.Turnout.IsFullSince(core.NowMicros - core.Timeouts.TimeoutMicros)
+        && machine.TryRead(static m => m.Replies.Version) >= ProtocolFeatures.RevocableProposals;
 
     /// <summary>Adds requests in order of arrival while there is room. One always fits an empty batch.</summary>
     /// <param name="maxOfClient">Skips the requests of a client that has so many in the batch.</param>
@@ -279,7 +285,7 @@ internal sealed class Proposer(ReplicaCore core, StateMachine machine, PendingRe
         int size = PrePrepare.WriteHeader(message, core.Format, core.View.Current, entry.Seq, timeNanos, digest,
             entry.ItemCount, core.Id, batch.PayloadBytes, flags);
         entry.SetPrePrepare(size, digest, timeNanos);
-        (entry.Anew, entry.PrePrepared) = (flags == PrePrepareFlags.Anew, true);
+        (entry.Flags, entry.PrePrepared) = (flags, true);
         core.Outbox.Authenticate(message[..size], PrePrepare.HeaderBytes);
         pacer.OnProposed(entry);
         agreement.CastFirstVote(Ballot.Proposal, entry);

@@ -7,8 +7,10 @@ namespace BfsCore.Replication;
 /// When backups cannot authenticate a request of a batch, the primary re-proposes the number without it (§3.2.2). No
 /// correct replica is to blame, so the view stays.
 ///
-/// A backup prepares one batch per view and number. The first proposal needs 2f of the 3f backups and the second 2f+1,
-/// so both prepare only if more than f backups vote twice. The first proposal stays in the primary's Q.
+/// Two batches for one number must never both prepare. A correct backup votes for one, so two sets of 2f backups
+/// suffice only if the primary is correct and counts for both. It counts for a first proposal that is final, so the
+/// second needs 2f+1 backups. It counts for a revocable proposal only by its COMMIT, after which it replaces nothing.
+/// The first proposal stays in the primary's Q.
 /// </summary>
 internal sealed class Reproposals(ReplicaCore core, StateMachine machine, PendingRequests pending,
     RequestAuthenticator authenticator, ViewChangeSets sets, OldBatches oldBatches, Proposer proposer,
@@ -22,7 +24,10 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
     /// <summary>First proposals of the current view that were replaced.</summary>
     public IReadOnlyList<(SeqNum Seq, Digest Digest)> Abandoned => _abandoned;
 
-    /// <summary>A backup's status names the requests that it cannot authenticate.</summary>
+    /// <summary>
+    /// A backup's status names the requests that it cannot authenticate. It then withholds its vote until the primary
+    /// repeats the proposal or others vouch for it, so a client that authenticates late cannot split the votes.
+    /// </summary>
     public void OnStatus(in StatusActive status)
     {
         BfsAssert.That(core.View.IsPrimary && core.View.IsActive);
@@ -31,6 +36,10 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
             if (core.EntryInView(seq) is not { PrePrepared: true, Prepared: false } entry)
             {
                 continue;
+            }
+            for (int i = 0; i < entry.ItemCount; i++)
+            {
+                entry.Items[i].DoubtedBy &= ~(1UL << status.Replica.Value);
             }
             for (int i = 0; i < status.MissingCount; i++)
             {
@@ -78,12 +87,8 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
 
     private void ReproposeIfStuck(LogEntry entry)
     {
-        ulong backups = 0;
-        for (int i = 0; i < entry.ItemCount; i++)
-        {
-            backups |= entry.Items[i].DoubtedBy;
-        }
-        if (rule.ProposalIsFinal || BitOperations.PopCount(backups) < core.Quorums.Prepares(reproposed: true))
+        if (rule.ProposalIsFinal
+            || BitOperations.PopCount(entry.Doubters) < core.Quorums.Prepares(withPrimary: entry.IsRevocable))
         {
             return;
         }

@@ -13,11 +13,9 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
     /// <summary>The votes of the current view, by number.</summary>
     private readonly SortedDictionary<long, Voted> _votes = [];
 
-    /// <summary>Numbers whose re-proposal was a null batch, which has no message to carry the flag.</summary>
-    private readonly SortedSet<long> _nullReproposals = [];
-
     /// <param name="Proof">The receipts so far; in BFT-PK the certificate, if it prepared.</param>
-    private readonly record struct Voted(Digest Digest, bool Prepared, byte[] Proof);
+    /// <param name="NullReproposal">Its PRE-PREPARE, for the flags: the old batches keep no null batch.</param>
+    private readonly record struct Voted(Digest Digest, bool Prepared, byte[] Proof, byte[]? NullReproposal = null);
 
     /// <summary>Every view but the first is entered by a record of its own.</summary>
     public void OnBase(View view)
@@ -39,8 +37,7 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
             sets.AddPrePrepared(new ViewChangeEntry(record.Seq, first.Digest, record.View));
             reproposals.Abandon(record.Seq, first.Digest);
         }
-        _votes[seq] = new Voted(record.Digest, false, PrimaryReceiptIn(record));
-        _ = record.Digest.IsZero && IsReproposal(record) ? _nullReproposals.Add(seq) : _nullReproposals.Remove(seq);
+        _votes[seq] = new Voted(record.Digest, false, PrimaryReceiptIn(record), NullReproposalIn(record));
         return record.Digest.IsZero || TryKeepBatch(record);
     }
 
@@ -196,7 +193,13 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         }
         LogEntry entry = core.Log.GetOrAdd(seq, core.View.Current);
         batches.Restore(entry, voted.Digest);
-        entry.Anew |= voted.Digest.IsZero && _nullReproposals.Contains(seq.Value);
+        if (PrePrepare.TryParse(voted.NullReproposal, core.Format, out PrePrepare reproposal))
+        {
+            // With the message, the next generation of the log has the flags too.
+            reproposal.Message.CopyTo(entry.PrePrepareBuffer(reproposal.Message.Length));
+            entry.SetPrePrepare(reproposal.Message.Length, voted.Digest, reproposal.TimeNanos);
+            entry.Flags = reproposal.Flags;
+        }
         entry.PrePrepared = true;
         entry.Prepared |= voted.Prepared;
         if (core.Format.Signed)
@@ -253,14 +256,13 @@ internal sealed class VoteReplay(ReplicaCore core, StateMachine machine, ViewCha
         return receipts;
     }
 
-    private bool IsReproposal(in VoteRecord record) =>
-        PrePrepare.TryParse(PrePrepareOf(record), core.Format, out PrePrepare prePrepare)
-        && prePrepare.IsReproposal;
+    private byte[]? NullReproposalIn(in VoteRecord record) =>
+        record.Digest.IsZero && PrePrepare.TryParse(PrePrepareOf(record), core.Format, out PrePrepare prePrepare)
+        && prePrepare.IsReproposal ? prePrepare.Message.ToArray() : null;
 
     private void ForgetVotesOfView()
     {
         _votes.Clear();
-        _nullReproposals.Clear();
         reproposals.Clear();
     }
 }

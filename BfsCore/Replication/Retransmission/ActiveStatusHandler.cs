@@ -39,7 +39,7 @@ internal sealed class ActiveStatusHandler(ReplicaCore core, Reproposals repropos
             return;
         }
         batches.ResendRequests(status);
-        if (core.View.IsPrimary && status.MissingCount > 0 && !core.Format.Signed)
+        if (core.View.IsPrimary && !core.Format.Signed)
         {
             reproposals.OnStatus(status);
         }

@@ -118,6 +118,11 @@ internal sealed class BatchRetransmitter(ReplicaCore core, StateMachine machine,
         {
             core.Outbox.ResendPrepare(to, entry);
         }
+        else if ((entry.Doubters & (1UL << to.Value)) != 0 && !entry.Prepared)
+        {
+            // The backup would take it as a sign that the batch stays.
+            return;
+        }
         else if (PrePrepare.TryParse(message, core.Format, out PrePrepare prePrepare) && prePrepare.View == entry.View)
         {
             core.Outbox.Resend(to, entry.PrePrepareBuffer(message.Length)[..message.Length], PrePrepare.HeaderBytes);

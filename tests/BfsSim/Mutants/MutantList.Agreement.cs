@@ -6,12 +6,19 @@ public static partial class MutantList
     private static readonly Mutant[] _agreement =
     [
         new("prepared-quorum", "a prepared certificate has 2f prepares of others (2f-1 suffice)", "§2.3.3",
-            Engine("Ordering/CommitRules"), ">= core.Quorums.Prepares(entry.Anew))",
-            ">= core.Quorums.Prepares(entry.Anew) - 1)"),
+            Engine("Ordering/CommitRules"), ">= core.Quorums.Prepares(PrimaryCounts(entry)))",
+            ">= core.Quorums.Prepares(PrimaryCounts(entry)) - 1)"),
         new("anew-quorum", "a second proposal for a number takes one prepare more", "§3.2.2",
-            Engine("Ordering/CommitRules"), "core.Quorums.Prepares(entry.Anew)", "core.Quorums.Prepares(false)")
+            Engine("Ordering/CommitRules"), "return !entry.Anew;", "return true;")
         {
             Profile = SimProfiles.DoubterName,
+            Seeds = 3000,
+        },
+        new("revocable-commit", "the primary counts for a revocable proposal only by its commit", "§3.2.2",
+            Engine("Ordering/CommitRules"), "core.View.IsPrimary || entry.Commits.Has(core.View.Primary, entry.Digest)",
+            "core.N > 0")
+        {
+            Profile = SimProfiles.RevokerName,
             Seeds = 3000,
         },
         new("committed-quorum", "a committed certificate has 2f+1 commits (f+1 suffice)", "§2.3.3",

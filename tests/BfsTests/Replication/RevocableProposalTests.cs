@@ -1,0 +1,174 @@
+using BfsCore;
+using BfsCore.Messages;
+using BfsCore.Replication;
+
+namespace BfsTests.Replication;
+
+/// <summary>
+/// A client with wrong MACs ends no view while a backup is down, and the proposals that allow this never let two
+/// batches prepare for one number (§3.2.2, pitfall 1).
+/// </summary>
+public sealed class RevocableProposalTests
+{
+    private const int Primary = 0, Down = 3, Backups = 0b1110, PrimaryOnly = 0b0001;
+    private const long Second = 1_000_000;
+
+    private static readonly byte[] s_small = [(byte)'a', 0, 0];
+    private static readonly byte[] s_large = [(byte)'a', .. new byte[1_000]];
+
+    public static MatrixTheoryData<int, bool> WrongMacs { get; } = new([0b0010, 0b0100, 0b0110], [false, true]);
+
+    [Theory]
+    [MemberData(nameof(WrongMacs))]
+    public void A_client_with_wrong_macs_ends_no_view_while_a_backup_is_down(int wrong, bool isLarge)
+    {
+        using InMemoryCluster cluster = WithOneBackupDown(n: 4);
+        var faulty = new RawClient(cluster, 1);
+        for (int round = 0; round < 3; round++)
+        {
+            // New keys end the suspicion, after a while.
+            faulty.Start().Send(faulty.Request(0, 1, isLarge ? s_large : s_small, wrong), PrimaryOnly);
+            cluster.Invoke(s_small);
+            cluster.Pass(11 * Second, 50_000);
+            Assert.Equal(round + 1, cluster.Results[0].Completed.Count);
+        }
+        Assert.Equal(wrong == 0b0110 ? 3 : 0, cluster.Replicas[Primary].Counters.ProposedAnew);
+        Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
+    }
+
+    /// <summary>Fewer than f backups vote for the first proposal, and cannot vote for the second.</summary>
+    [Fact]
+    public void Seven_replicas_replace_a_proposal_that_one_backup_has_voted_for()
+    {
+        using InMemoryCluster cluster = WithOneBackupDown(n: 7);
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        faulty.Send(faulty.Request(0, 1, s_small, wrong: 0b1111100), PrimaryOnly);
+        cluster.Invoke(s_small);
+        cluster.Pass(3 * Second);
+        Assert.Single(cluster.Results[0].Completed);
+        Assert.Equal(1, cluster.Replicas[Primary].Counters.ProposedAnew);
+        Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
+    }
+
+    /// <summary>The valid copy reaches one backup just before the re-proposal does.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_client_that_authenticates_late_ends_no_view(bool isBackupDown)
+    {
+        using InMemoryCluster cluster = isBackupDown ? WithOneBackupDown(n: 4) : WithRecentVotes();
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        byte[] valid = faulty.Request(0, 1, s_small);
+        cluster.Filter = (to, _, message) =>
+        {
+            if (to == 1 && FlagsOf(cluster, message)?.HasFlag(PrePrepareFlags.Anew) == true)
+            {
+                cluster.Replicas[1].Step(valid, new SourceAddress((ulong)faulty.Id + 1));
+            }
+            return (MessageTag)message[0] != MessageTag.Relay;
+        };
+        faulty.Send(faulty.Request(0, 1, s_small, wrong: Backups), PrimaryOnly);
+        cluster.Invoke(s_small);
+        cluster.Pass(3 * Second);
+        Assert.Equal(1, cluster.Replicas[Primary].Counters.ProposedAnew);
+        Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
+    }
+
+    /// <summary>Otherwise the primary could replace a batch that has prepared at a correct backup.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_backup_waits_for_the_primarys_commit_of_a_revocable_proposal(bool restarts)
+    {
+        using InMemoryCluster cluster = WithOneBackupDown(n: 4);
+        int commits = 0;
+        cluster.Filter = (_, from, message) =>
+        {
+            var tag = (MessageTag)message[0];
+            commits += from != Primary && tag == MessageTag.Commit ? 1 : 0;
+            return from != Primary || tag is not (MessageTag.Commit or MessageTag.Committed);
+        };
+        cluster.Invoke(s_small);
+        if (restarts)
+        {
+            RestartTwice(cluster, 1);
+        }
+        cluster.Pass(100_000);
+        Assert.Equal(0, commits);
+        cluster.Filter = (_, _, _) => true;
+        cluster.Pass(2 * Second);
+        Assert.Single(cluster.Results[0].Completed);
+    }
+
+    /// <summary>A null batch is not among the old batches, from which a restart takes the flags of the others.</summary>
+    [Fact]
+    public void A_final_reproposal_of_nothing_needs_all_backups_after_two_restarts()
+    {
+        using InMemoryCluster cluster = WithRecentVotes();
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        int commits = 0;
+        cluster.Filter = (to, from, message) =>
+        {
+            var tag = (MessageTag)message[0];
+            commits += from == 1 && tag == MessageTag.Commit ? 1 : 0;
+            return tag != MessageTag.Prepare || (to == 1 && from == 2);
+        };
+        faulty.Send(faulty.Request(0, 1, s_small, wrong: Backups), PrimaryOnly);
+        cluster.Pass(100_000);
+        Assert.Equal(1, cluster.Replicas[Primary].Counters.ProposedAnew);
+        RestartTwice(cluster, 1);
+        cluster.Pass(100_000);
+        Assert.Equal(0, commits);
+    }
+
+    [Theory]
+    [InlineData(9, false, PrePrepareFlags.None)]
+    [InlineData(9, true, PrePrepareFlags.Revocable)]
+    [InlineData(8, true, PrePrepareFlags.None)]
+    public void Proposals_are_revocable_only_from_version_9_and_while_a_backup_does_not_vote(int version,
+        bool isBackupDown, PrePrepareFlags expected)
+    {
+        using InMemoryCluster cluster = isBackupDown ? WithOneBackupDown(n: 4, version) : WithRecentVotes();
+        var seen = new HashSet<PrePrepareFlags?>();
+        cluster.Filter = (_, _, message) =>
+        {
+            seen.Add(FlagsOf(cluster, message));
+            return true;
+        };
+        Assert.NotNull(cluster.Invoke(s_small));
+        Assert.Equal([expected], seen.OfType<PrePrepareFlags>());
+    }
+
+    private static void RestartTwice(InMemoryCluster cluster, int replica)
+    {
+        for (int i = 0; i < 2; i++)
+        {
+            cluster.Replicas[replica].RestartLog();
+            cluster.Restart(replica);
+        }
+    }
+
+    private static PrePrepareFlags? FlagsOf(InMemoryCluster cluster, byte[] message) =>
+        PrePrepare.TryParse(message, cluster.Config.Format, out PrePrepare proposal) ? proposal.Flags : null;
+
+    private static InMemoryCluster NewCluster(int n, int version) =>
+        new InMemoryCluster(c => c with { FirstVersion = version, KeyRefreshMillis = 0 }, n, speaks: version).Start();
+
+    private static InMemoryCluster WithRecentVotes()
+    {
+        InMemoryCluster cluster = NewCluster(n: 4, version: 9);
+        Assert.NotNull(cluster.Invoke(s_small));
+        cluster.Results[0].Completed.Clear();
+        return cluster;
+    }
+
+    private static InMemoryCluster WithOneBackupDown(int n, int version = 9)
+    {
+        InMemoryCluster cluster = NewCluster(n, version);
+        Assert.NotNull(cluster.Invoke(s_small));
+        cluster.Results[0].Completed.Clear();
+        cluster.Ended.Add(Down);
+        cluster.Pass(Second + 10_000);
+        return cluster;
+    }
+}
