@@ -44,6 +44,9 @@ public sealed class ReplicaKeys
     /// <summary>The serial of the last message that proved each client's address, under its present key.</summary>
     private readonly ulong[] _addressSerial;
 
+    /// <summary>The address that each client has proved last.</summary>
+    private readonly SourceAddress[] _provedAt;
+
     /// <summary>Where the last request for each client's key went.</summary>
     private readonly SourceAddress[] _askedAt;
 
@@ -73,6 +76,7 @@ public sealed class ReplicaKeys
         _clientKeyMicros = new long[config.Clients.Count];
         _forgotten = new bool[config.Clients.Count];
         _addressSerial = new ulong[config.Clients.Count];
+        _provedAt = new SourceAddress[config.Clients.Count];
         _askedAt = new SourceAddress[config.Clients.Count];
         _keysMicros = new long[config.N + config.Clients.Count];
         _lastCounter = new ulong[principals];
@@ -285,10 +289,12 @@ public sealed class ReplicaKeys
     {
         if (serial > _addressSerial[clientIndex])
         {
-            _addressSerial[clientIndex] = serial;
+            (_addressSerial[clientIndex], _provedAt[clientIndex]) = (serial, source);
             _network.BindClient(_config.Clients[clientIndex].Id, source);
         }
     }
+
+    internal bool IsProvedAddress(int clientIndex, SourceAddress source) => _provedAt[clientIndex] == source;
 
     /// <summary>Signs a header with this replica's long-term key.</summary>
     internal void Sign(ReadOnlySpan<byte> header, Span<byte> signature) =>

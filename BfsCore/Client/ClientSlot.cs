@@ -46,6 +46,10 @@ internal sealed class ClientSlot(int n)
 
     /// <summary>It is marked as a retransmission, and goes to all replicas.</summary>
     public bool ForAll { get; set; }
+
+    /// <summary>Its first transmission was for all: see <see cref="ComplaintSchedule"/>.</summary>
+    public bool IsComplaint { get; set; }
+
     public int Attempts { get; set; }
 
     /// <summary>The designated replier, which sends the result in full.</summary>

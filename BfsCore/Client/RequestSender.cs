@@ -6,9 +6,6 @@ namespace BfsCore.Client;
 /// <summary>The sending half of a client: builds requests, chooses their receivers, and retransmits (§5.2).</summary>
 internal sealed class RequestSender
 {
-    /// <summary>How often all replicas are told that operations have become slower.</summary>
-    private const long ComplaintMicros = 250_000;
-
     private readonly ClientContext _client;
     private readonly ClusterConfig _config;
     private readonly MessageFormat _format;
@@ -22,12 +19,14 @@ internal sealed class RequestSender
     private readonly ReplicaChoice _choice;
     private readonly RequestTimeouts _timeouts;
     private readonly PacedStream _paced;
+    private readonly ComplaintSchedule _orderedComplaints = new();
+    private readonly ComplaintSchedule _durableComplaints = new();
+    private readonly ComplaintSchedule _bulkComplaints = new();
 
     // Null where the network monitors no links.
     private readonly LinkSurvey? _links;
     private readonly RequestGate? _gate;
     private readonly TransitTimers? _transit;
-    private long _complainedMicros = -ComplaintMicros;
 
     public RequestSender(ClientContext client, INetwork network, IEntropy entropy, KeySchedule schedule,
         LinkSurvey? links)
@@ -153,6 +152,7 @@ internal sealed class RequestSender
     public void OnCompleted(ClientSlot slot, in Digest digest)
     {
         _paced.OnCompleted(slot);
+        ComplaintsFor(slot)?.OnCompleted(_clock.Micros - slot.SentMicros, slot.IsComplaint);
         if (slot.Attempts == 0)
         {
             _timeouts.OnCompleted(slot);
@@ -217,7 +217,7 @@ internal sealed class RequestSender
         ushort replier = _choice.NextReplier(slot.Asked);
         slot.Replier = replier;
         (slot.OperationBytes, slot.IsLarge) = (operation.Length, _config.IsSeparate(operation.Length));
-        slot.Signed = slot.CommittedOnly = slot.ForAll = false;
+        slot.Signed = slot.CommittedOnly = slot.ForAll = slot.IsComplaint = false;
         Span<byte> buffer = slot.RequestBuffer(Request.SizeFor(operation.Length, _format) + Request.SignatureBytes);
         slot.RequestBytes = Request.Write(buffer, _format, _client.Id, slot.Index, slot.Kind, _keys.Session,
             slot.Timestamp, replier, RequestFlags.None, operation, withDigest: !_unreplicated && blocks.IsEmpty);
@@ -242,19 +242,25 @@ internal sealed class RequestSender
         Send(slot, retransmission: false);
     }
 
-    /// <summary>
-    /// While operations are slower than they were, one now and then goes to all replicas like a retransmission, so
-    /// backups learn how long the primary makes clients wait (pitfall 9). A full link is not the primary's fault.
-    /// </summary>
+    /// <summary>A complaint goes out like a retransmission. A full link is not the primary's fault.</summary>
     private void ComplainIfSlow(ClientSlot slot)
     {
-        if (!slot.ReadOnly && !_unreplicated && _timeouts.EstimateFor(slot).IsSlow
-            && _clock.Micros - _complainedMicros >= ComplaintMicros && _links?.AreQueueing != true)
+        if (_links?.AreQueueing != true && ComplaintsFor(slot)?.TryComplain(_clock.Micros) == true)
         {
-            _complainedMicros = _clock.Micros;
+            slot.IsComplaint = true;
             MarkForAll(slot);
         }
     }
+
+    /// <returns>Null if no primary orders the request.</returns>
+    private ComplaintSchedule? ComplaintsFor(ClientSlot slot) => slot.Kind switch
+    {
+        _ when _unreplicated => null,
+        _ when slot.IsBulk => _bulkComplaints,
+        RequestKind.ReadOnly => null,
+        RequestKind.Durable => _durableComplaints,
+        _ => _orderedComplaints,
+    };
 
     /// <summary>
     /// Small ordered requests go to the primary alone, read-only ones (§5.1.3) to a preferred quorum; large ones

@@ -15,18 +15,8 @@ internal sealed class RoundTripEstimate
 
     private const long MaxTimeoutMicros = 2_000_000;
 
-    /// <summary>
-    /// Over so many operations, and so much waiting, a mean is taken: one may take long, or take long to begin.
-    /// </summary>
-    private const int MeanOperations = 8;
-    private const long MeanMicros = 100_000;
-
     private long _smoothed8;
     private long _deviation4;
-    private long _waitedMicros;
-    private int _operations;
-    private long _meanMicros;
-    private long _bestMicros;
 
     /// <summary>
     /// A large request has gone to all replicas, so a retransmission hurries nothing; and many in flight delay each
@@ -38,7 +28,6 @@ internal sealed class RoundTripEstimate
     public void Measured(long micros)
     {
         micros = Math.Max(micros, 1);
-        TakeMean(micros);
         if (_smoothed8 == 0)
         {
             _smoothed8 = micros * 8;
@@ -49,21 +38,6 @@ internal sealed class RoundTripEstimate
         _smoothed8 += error;
         _deviation4 += Math.Abs(error) - (_deviation4 / 4);
     }
-
-    private void TakeMean(long micros)
-    {
-        _waitedMicros += micros;
-        if (++_operations >= MeanOperations && _waitedMicros >= MeanMicros)
-        {
-            _meanMicros = _waitedMicros / _operations;
-            // The best mean never decays, or a primary could slow down gradually. Backups tell its share from the load.
-            _bestMicros = _bestMicros == 0 ? _meanMicros : Math.Min(_meanMicros, _bestMicros);
-            _waitedMicros = _operations = 0;
-        }
-    }
-
-    /// <summary>Operations take longer than they did, half as long again at least.</summary>
-    public bool IsSlow => 2 * _meanMicros > 3 * _bestMicros;
 
     /// <summary>How long to wait for a result when a certificate of digests is complete already.</summary>
     public long ResultWaitMicros => Math.Clamp(_smoothed8 / 8, MinResultWaitMicros, MinTimeoutMicros);

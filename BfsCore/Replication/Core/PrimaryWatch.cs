@@ -50,8 +50,8 @@ public sealed class PrimaryWatch(int n)
 
     /// <summary>
     /// A client counts as delayed after two complaints in a window, some time apart: one may be due to a lost message
-    /// or a stalled process. Its requests must also have waited for the primary for half of the window in total:
-    /// otherwise its low throughput is due to low demand.
+    /// or a stalled process. Its requests must also have waited for the primary for a third of the window in
+    /// total: otherwise its low throughput is due to low demand.
     /// </summary>
     private const int Complaints = 2;
     private const long ComplaintMicros = 200_000;
@@ -124,8 +124,9 @@ public sealed class PrimaryWatch(int n)
         {
             own.Complaints++;
             own.LastMicros = nowMicros;
-            own.WaitedMicros += waitedMicros;
         }
+        own.Waits++;
+        own.WaitedMicros += waitedMicros;
     }
 
     public void EnterView(View view, long nowMicros)
@@ -251,7 +252,7 @@ public sealed class PrimaryWatch(int n)
             }
             work.Add(client.Work);
             if (client.Complaints >= Complaints
-                && client.WaitedMicros / client.Complaints * client.Work.Requests >= windowMicros / 2)
+                && client.WaitedMicros / client.Waits * client.Work.Requests >= windowMicros / 3)
             {
                 delayed++;
             }
@@ -288,6 +289,7 @@ public sealed class PrimaryWatch(int n)
         public Work Work;
         public int Complaints;
         public long LastMicros;
+        public int Waits;
         public long WaitedMicros;
     }
 }

@@ -61,13 +61,21 @@ internal sealed class Complaints(ReplicaCore core, PendingRequests pending, Prop
     /// </summary>
     public void OnRetransmissionExecuted(LogEntry entry, StoredRequest request)
     {
-        long waited = entry.PrePreparedMicros - ProposableMicros(entry, request);
-        if (waited > 2 * (core.NowMicros - entry.PrePreparedMicros)
+        long proposed = WasWithheld(entry) ? core.NowMicros : entry.PrePreparedMicros;
+        long waited = proposed - ProposableMicros(entry, request);
+        if (waited > 2 * (core.NowMicros - proposed)
             && !(PacedTraffic.IsPaced(request) && credits.WasQuorumShort))
         {
             core.Timeouts.Complained(request.ClientIndex, core.NowMicros, waited);
         }
     }
+
+    /// <summary>
+    /// Other backups have voted for a batch that the primary did not propose to this one. The primary can then delay
+    /// the client by its own COMMIT or reply, and only this backup can tell.
+    /// </summary>
+    private bool WasWithheld(LogEntry entry) => core.EntryInView(entry.Seq) is { } own && own != entry
+        && own.Prepares.Count(entry.Digest) > 0 && !(own.HasPrePrepare && own.Digest == entry.Digest);
 
     /// <summary>The batch has passed over a request like this one that was waiting before the returned time.</summary>
     private long PassesOverUntil(LogEntry entry, StoredRequest request, bool hasRoom)

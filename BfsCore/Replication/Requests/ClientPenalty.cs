@@ -17,6 +17,8 @@ internal sealed class ClientPenalty
     private const long MaxDelayMicros = 256_000;
     private const long DelayHalfLifeMicros = 1_000_000;
 
+    private bool _signedBadly;
+    private bool _wasCopiedBadly;
     private int _timesForgiven;
     private long _forgivableMicros;
     private long _lastDemandMicros;
@@ -29,13 +31,18 @@ internal sealed class ClientPenalty
     /// <summary>Its requests must be signed.</summary>
     public bool Suspected { get; private set; }
 
-    /// <summary>A signature under a right MAC was wrong.</summary>
-    public bool SignedBadly { get; private set; }
-
     /// <returns>Whether it was not suspected before.</returns>
     public bool TrySuspect() => !Suspected && (Suspected = true);
 
-    public void NoteBadSignature() => SignedBadly = true;
+    /// <summary>Whether a signature under a right MAC was wrong.</summary>
+    /// <param name="atOwnAddress">MACs do not cover signatures, so copies from elsewhere count separately.</param>
+    public bool HasSignedBadly(bool atOwnAddress) => atOwnAddress ? _signedBadly : _wasCopiedBadly;
+
+    public void NoteBadSignature(bool atOwnAddress)
+    {
+        _signedBadly |= atOwnAddress;
+        _wasCopiedBadly |= !atOwnAddress;
+    }
 
     /// <summary>Whether it may be asked for a signature again.</summary>
     public bool TryDemand(long nowMicros, long intervalMicros)
@@ -50,7 +57,7 @@ internal sealed class ClientPenalty
     {
         if (Suspected && nowMicros >= _forgivableMicros)
         {
-            Suspected = SignedBadly = false;
+            Suspected = _signedBadly = _wasCopiedBadly = false;
             _forgivableMicros = nowMicros + (PenaltyMicros << _timesForgiven);
             _timesForgiven = Math.Min(_timesForgiven + 1, MaxDoublings);
         }

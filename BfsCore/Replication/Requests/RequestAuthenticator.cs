@@ -41,8 +41,8 @@ internal sealed class RequestAuthenticator(ReplicaCore core, PendingRequests pen
         HasRightMac(request, requester) || HasRightSignature(request, core.View.Primary.Value);
 
     /// <summary>
-    /// For a suspected client's request with a right MAC. Only the client can cause this check, so it costs no budget
-    /// until a signature was wrong.
+    /// For a suspected client's request with a right MAC. The check costs no budget until a signature was wrong, so
+    /// spoiled copies from a faulty replica cannot crowd out the requests from the client's own address.
     /// </summary>
     public bool IsProvenBySuspect(in Request request, int client, int payer)
     {
@@ -51,15 +51,17 @@ internal sealed class RequestAuthenticator(ReplicaCore core, PendingRequests pen
             return true;
         }
         ClientPenalty penalty = _penalties[client];
-        if (penalty.SignedBadly || !request.Signed)
+        bool atOwnAddress = core.Keys.IsProvedAddress(client, core.Inbox.Source);
+        if (penalty.HasSignedBadly(atOwnAddress) || !request.Signed)
         {
             return HasRightSignature(request, payer);
         }
         if (!VerifySignature(request))
         {
-            penalty.NoteBadSignature();
+            penalty.NoteBadSignature(atOwnAddress);
+            return false;
         }
-        return !penalty.SignedBadly;
+        return true;
     }
 
     /// <summary>Checks a waiting request's signature, once and only when something depends on it.</summary>

@@ -73,7 +73,12 @@ internal sealed class StallingPrimary(StallPlan plan, ClusterConfig config, Func
             return request.Signed && TryKeep(request, nowMicros, () => TakeTurn(nowMicros, 2 * TimeoutMicros));
         }
         _clientsWaitUntilMicros = nowMicros + WaitingMicros;
-        return plan.Hold == Hold.Forever || TryKeep(request, nowMicros, () => DueMicros(nowMicros));
+        return plan.Hold switch
+        {
+            Hold.Forever => true,
+            Hold.UntilSigned => !request.Signed,
+            _ => TryKeep(request, nowMicros, () => DueMicros(nowMicros)),
+        };
     }
 
     /// <summary>Whether an outgoing message is dropped. Each backup misses its share of the proposals.</summary>

@@ -19,6 +19,9 @@ internal enum Hold
 
     /// <summary>So that just over half of the throughput remains.</summary>
     Halving,
+
+    /// <summary>Until the client signs them, so that backups see no request wait.</summary>
+    UntilSigned,
 }
 
 /// <summary>What the primary's <see cref="Accomplice"/> sends.</summary>
@@ -63,6 +66,7 @@ internal sealed record StallPlan(Hold Hold, Cover Cover = Cover.None, bool Fills
         new(Hold.Unexcused, Cover.Throughput),
         new(Hold.Intermittent),
         new(Hold.Creeping),
+        new(Hold.UntilSigned),
     ];
 
     public static StallPlan Draw(SimRandom random) => new(random.Choose(Enum.GetValues<Hold>()),

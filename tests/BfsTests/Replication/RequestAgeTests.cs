@@ -128,6 +128,44 @@ public sealed class RequestAgeTests
         Assert.Contains(cluster.Replicas, r => r.LastViewChangeReason == ViewChangeReason.SlowPrimary);
     }
 
+    /// <summary>The client has to wait until the backup that was left out has learned the batch.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void A_primary_that_leaves_out_a_backup_and_sends_no_replies_is_replaced(int backupsInTurn)
+    {
+        using InMemoryCluster cluster = NewCluster();
+        var client = new SteadyClient(cluster, s_small) { StepMicros = 2_000 };
+        client.Run(seconds: 2);
+        cluster.Filter = (to, from, message) => from != 0 || (to < cluster.Config.N
+            && !(PrePrepare.TryParse(message, cluster.Config.Format, out PrePrepare proposal)
+                && proposal.Seq.Value % backupsInTurn == to - 1));
+        client.Run(seconds: 40, until: () => cluster.Replicas.TrueForAll(r => r.View.Value > 0));
+        Assert.All(cluster.Replicas, r => Assert.NotEqual(0, r.View.Value));
+    }
+
+    /// <summary>Backups see only signed requests wait, so they have no reason to replace this primary.</summary>
+    [Fact]
+    public void A_client_keeps_its_throughput_under_a_primary_that_orders_only_signed_requests()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        var client = new SteadyClient(cluster, s_small) { StepMicros = 4_000 };
+        client.Run(seconds: 2);
+        long best = client.Completed / 2;
+        cluster.Filter = (to, _, message) =>
+            to != 0 || !Request.TryParse(message, cluster.Config.Format, out Request request) || request.Signed;
+        client.Run(seconds: 10);
+        client.Run(seconds: 6);
+        Assert.InRange(client.Completed / 6, best / 2, best);
+        Assert.Equal(0, HighestView(cluster));
+
+        cluster.Filter = (_, _, _) => true;
+        client.Run(seconds: 9);
+        long signatures = cluster.Clients[0].Signatures;
+        client.Run(seconds: 1);
+        Assert.Equal(signatures, cluster.Clients[0].Signatures);
+    }
+
     /// <summary>The longest delay of large requests exceeds the shortest timeout.</summary>
     [Theory]
     [InlineData(FaultModel.Byzantine, false)]
@@ -255,6 +293,28 @@ public sealed class RequestAgeTests
                 cluster.Inject(1 + (i % 3), 0, spoiled);
             }
         }
+    }
+
+    /// <summary>The spoiled copies arrive first, and use up the checks of requests in the client's name.</summary>
+    [Fact]
+    public void A_flood_of_copies_with_a_wrong_signature_does_not_crowd_out_the_clients_own()
+    {
+        using InMemoryCluster cluster = NewCluster();
+        SteadyClient victim = WarmedUp(cluster, s_small);
+        cluster.Filter = (to, from, message) =>
+        {
+            if (to is > 0 and < 4 && from >= Limits.FirstClientId
+                && Request.TryParse(message, cluster.Config.Format, out Request request) && request.Signed)
+            {
+                for (int i = 1; i <= 40; i++)
+                {
+                    cluster.Replicas[to].Step([.. message[..^1], (byte)(message[^1] ^ i)], new SourceAddress(1));
+                }
+            }
+            return to != 0 || !IsRequest(message);
+        };
+        victim.Run(seconds: 12, until: () => victim.Completed > 0);
+        Assert.InRange(victim.LongestMicros, 0, 2 * Second);
     }
 
     private static InMemoryCluster NewCluster(FaultModel model = FaultModel.Byzantine,

@@ -270,12 +270,12 @@ public sealed class SlowPrimaryTests
     [Fact]
     public void A_client_notices_a_primary_that_slows_down_gradually()
     {
-        var estimate = new RoundTripEstimate();
+        var schedule = new ComplaintSchedule();
         for (long micros = 20_000; micros < 40_000; micros++)
         {
-            estimate.Measured(micros);
+            schedule.OnCompleted(micros, wasComplaint: false);
         }
-        Assert.True(estimate.IsSlow);
+        Assert.True(schedule.IsSlow);
     }
 
     /// <summary>One of f+1 primaries is correct: if none is faster, nothing faster is possible.</summary>
