@@ -116,7 +116,8 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
             {
                 continue;
             }
-            if (item.DoubtedBy == 0 || waiting.Proven)
+            // A status names only a few requests, so a suspect's others may be doubted too.
+            if (waiting.Proven || (item.DoubtedBy == 0 && authenticator.MayOrder(waiting)))
             {
                 staying.Add(waiting);
             }

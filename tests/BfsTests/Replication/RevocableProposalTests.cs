@@ -139,6 +139,34 @@ public sealed class RevocableProposalTests
         Assert.Equal([expected], seen.OfType<PrePrepareFlags>());
     }
 
+    /// <summary>A status names only a few of the requests, so the primary must not wait for a report of each.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_full_batch_of_requests_with_wrong_macs_is_replaced_once(bool isBackupDown)
+    {
+        using InMemoryCluster cluster =
+            WithShortestTimeout(isBackupDown ? WithOneBackupDown(n: 4) : NewCluster(n: 4, version: 9));
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        for (int slot = 0; slot < cluster.Config.SlotsPerClient; slot++)
+        {
+            faulty.Send(faulty.Request(slot, 1, s_small, wrong: Backups), PrimaryOnly);
+        }
+        cluster.Pass(2 * Second);
+        Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
+        Assert.Equal(1, cluster.Replicas[Primary].Counters.ProposedAnew);
+    }
+
+    /// <summary>The timeout follows the response times, which backups measure on large requests.</summary>
+    private static InMemoryCluster WithShortestTimeout(InMemoryCluster cluster)
+    {
+        for (int i = 0; i < 100; i++)
+        {
+            Assert.NotNull(cluster.Invoke(s_large));
+        }
+        return cluster;
+    }
+
     private static void RestartTwice(InMemoryCluster cluster, int replica)
     {
         for (int i = 0; i < 2; i++)
@@ -152,7 +180,8 @@ public sealed class RevocableProposalTests
         PrePrepare.TryParse(message, cluster.Config.Format, out PrePrepare proposal) ? proposal.Flags : null;
 
     private static InMemoryCluster NewCluster(int n, int version) =>
-        new InMemoryCluster(c => c with { FirstVersion = version, KeyRefreshMillis = 0 }, n, speaks: version).Start();
+        new InMemoryCluster(c => c with { FirstVersion = version, KeyRefreshMillis = 0, SlotsPerClient = 64 }, n,
+            speaks: version).Start();
 
     private static InMemoryCluster WithRecentVotes()
     {
