@@ -77,12 +77,26 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
                 continue;
             }
             item.DoubtedBy |= 1UL << by.Value;
-            if (BitOperations.PopCount(item.DoubtedBy) >= core.Quorums.Weak
+            if (BitOperations.PopCount(DoubtersOf(entry, item.ClientIndex)) >= core.Quorums.Weak
                 && entry.TryGetRequest(item, core.Format, out Request doubted))
             {
                 authenticator.Suspect(item.ClientIndex, doubted);
             }
         }
+    }
+
+    /// <summary>A client can stop a batch with requests that each fail at a different backup.</summary>
+    private static ulong DoubtersOf(LogEntry entry, int client)
+    {
+        ulong backups = 0;
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            if (entry.Items[i].ClientIndex == client)
+            {
+                backups |= entry.Items[i].DoubtedBy;
+            }
+        }
+        return backups;
     }
 
     private void ReproposeIfStuck(LogEntry entry)

@@ -157,6 +157,23 @@ public sealed class RevocableProposalTests
         Assert.Equal(1, cluster.Replicas[Primary].Counters.ProposedAnew);
     }
 
+    /// <summary>No request has f+1 reports, but the client has. Otherwise its requests stop every batch.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_client_whose_requests_each_fail_at_another_backup_is_suspected(bool isBackupDown)
+    {
+        using InMemoryCluster cluster = isBackupDown ? WithOneBackupDown(n: 4) : WithRecentVotes();
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        for (int backup = 1; backup <= 3; backup++)
+        {
+            faulty.Send(faulty.Request(backup, 1, s_small, wrong: 1 << backup), PrimaryOnly);
+        }
+        cluster.Pass(3 * Second);
+        Assert.Equal(1, cluster.Replicas[Primary].Counters.ProposedAnew);
+        Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
+    }
+
     /// <summary>The timeout follows the response times, which backups measure on large requests.</summary>
     private static InMemoryCluster WithShortestTimeout(InMemoryCluster cluster)
     {
