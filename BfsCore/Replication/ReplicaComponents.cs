@@ -46,7 +46,9 @@ internal sealed class ReplicaComponents
         Bodies = new(core, machine);
         ICommitRule commitRule = Choose<ICommitRule>(new ThreePhases(core, machine), new TwoPhases(core, machine));
         Reservations = new(core, machine, Members);
-        Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies, commitRule, Reservations);
+        Schedule = new(core);
+        Agreement = new(core, machine, Authenticator, batches, time, AwaitingKeys, Bodies, commitRule, Reservations,
+            Schedule);
         Proposer = new(core, machine, pending, Authenticator, time, Agreement, pacer);
         var reproposals = new Reproposals(core, machine, pending, Authenticator, sets, oldBatches, Proposer,
             commitRule);
@@ -54,7 +56,6 @@ internal sealed class ReplicaComponents
 
         // Status
         Backlog = new(core, pages, machine, pending, Proposer, Decided, checkpointVotes);
-        Schedule = new(core);
         Status = new(core, machine, certificates, checkpointVotes, Bodies, Agreement);
 
         // Durability

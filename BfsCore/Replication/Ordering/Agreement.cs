@@ -7,7 +7,7 @@ namespace BfsCore.Replication;
 /// </summary>
 internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestAuthenticator authenticator,
     BatchReader batches, AgreedTime time, RequestsAwaitingKeys awaitingKeys, MissingBodies bodies, ICommitRule rule,
-    Reservations reservations)
+    Reservations reservations, StatusSchedule schedule)
 {
     /// <summary>
     /// A batch that is voted for must fit one message in a later view, with this room for signed copies of its
@@ -108,6 +108,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             {
                 bodies.NoteSupplied(seq, request);
                 PrepareIfAuthentic(entry);
+                EndDisputeIfAuthentic(entry);
             }
         }
     }
@@ -130,6 +131,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
                     && authenticator.HasRightMac(request, client);
             }
             PrepareIfAuthentic(entry);
+            EndDisputeIfAuthentic(entry);
         }
     }
 
@@ -321,6 +323,15 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         awaitingKeys.AddFrom(entry);
         CastFirstVote(Ballot.Prepare, entry);
         Advance(entry);
+    }
+
+    /// <summary>The primary repeats the proposal after the next status, whose backoff may outlast the timer.</summary>
+    private void EndDisputeIfAuthentic(LogEntry entry)
+    {
+        if (entry.IsDisputed && !entry.PrePrepared && entry.Complete && entry.ItemsAuthentic)
+        {
+            schedule.Hasten();
+        }
     }
 
     private bool IsVouchedFor(LogEntry entry) =>

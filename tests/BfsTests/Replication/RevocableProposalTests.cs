@@ -139,6 +139,25 @@ public sealed class RevocableProposalTests
         Assert.Equal([expected], seen.OfType<PrePrepareFlags>());
     }
 
+    /// <summary>A backup that has disputed a batch needs the primary's repetition before its timer expires.</summary>
+    [Theory]
+    [InlineData(100_000)]
+    [InlineData(150_000)]
+    [InlineData(200_000)]
+    [InlineData(220_000)]
+    public void A_final_proposal_prepares_if_its_client_authenticates_within_the_timeout(long lateMicros)
+    {
+        using InMemoryCluster cluster = WithShortestTimeout(NewCluster(n: 4, version: 8));
+        cluster.Ended.Add(Down);
+        RawClient client = new RawClient(cluster, 1).Start();
+        client.Send(client.Request(0, 1, s_small, wrong: Backups), PrimaryOnly);
+        cluster.Pass(lateMicros);
+        client.Send(client.Request(0, 1, s_small, signature: true, again: true));
+        cluster.Pass(Second);
+        Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
+        Assert.Equal(101, BitConverter.ToInt64(cluster.Invoke([(byte)'r', 0, 0])));
+    }
+
     /// <summary>A status names only a few of the requests, so the primary must not wait for a report of each.</summary>
     [Theory]
     [InlineData(false)]

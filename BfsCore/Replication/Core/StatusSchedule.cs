@@ -21,6 +21,9 @@ internal sealed class StatusSchedule(ReplicaCore core)
 
     public void Reset() => (_intervalMicros, DeadlineMicros) = (MinIntervalMicros, core.NowMicros + MinIntervalMicros);
 
+    /// <summary>Makes the next check due now.</summary>
+    public void Hasten() => (_intervalMicros, DeadlineMicros) = (MinIntervalMicros, core.NowMicros);
+
     public void NoteProgress() => _intervalMicros = MinIntervalMicros;
 
     public void BackOff() => _intervalMicros = Math.Min(_intervalMicros * 2, MaxIntervalMicros);
