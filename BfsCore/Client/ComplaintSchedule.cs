@@ -29,8 +29,12 @@ internal sealed class ComplaintSchedule
     private int _periods;
 
     private int _perPeriod = 1;
-    private int _leftInPeriod;
+
+    // The present period: its requests and complaints so far, and the requests of the one before.
     private long _periodEndsMicros;
+    private long _requests;
+    private long _complained;
+    private long _expectedRequests;
 
     /// <summary>Operations take longer than they did, half as long again at least.</summary>
     public bool IsSlow => IsMuchLonger(_meanMicros, _bestMicros);
@@ -46,12 +50,14 @@ internal sealed class ComplaintSchedule
         {
             StartPeriod(nowMicros);
         }
-        if (_leftInPeriod == 0)
+        // Complaints are spread over the requests, because the first ones of a burst wait least.
+        bool isDue = _complained < _perPeriod && _complained * _expectedRequests <= _requests * _perPeriod;
+        _requests++;
+        if (isDue)
         {
-            return false;
+            _complained++;
         }
-        _leftInPeriod--;
-        return true;
+        return isDue;
     }
 
     /// <param name="micros">From the first transmission on: a primary may wait for the signed retransmission.</param>
@@ -86,7 +92,8 @@ internal sealed class ComplaintSchedule
             _perPeriod = Math.Clamp(wereFavored ? _perPeriod * 2 : _perPeriod / 2, 1, MaxPerPeriod);
             (_complaints, _others, _periods) = (default, default, 0);
         }
-        (_leftInPeriod, _periodEndsMicros) = (_perPeriod, nowMicros + PeriodMicros);
+        _periodEndsMicros = nowMicros + PeriodMicros;
+        (_expectedRequests, _requests, _complained) = (_requests, 0, 0);
     }
 
     private struct Waits

@@ -278,6 +278,29 @@ public sealed class SlowPrimaryTests
         Assert.True(schedule.IsSlow);
     }
 
+    /// <summary>The primary serves each burst in order, so the first requests of a period are the fastest.</summary>
+    [Fact]
+    public void A_client_with_bursts_signs_few_requests_under_a_correct_primary()
+    {
+        const int Burst = 64, Bursts = 200;
+        var schedule = new ComplaintSchedule();
+        for (int i = 0; i < 1_000; i++)
+        {
+            schedule.OnCompleted(200, wasComplaint: false);
+        }
+        int signed = 0;
+        for (long now = 0; now < Bursts * 300_000L; now += 300_000)
+        {
+            bool[] complaints = [.. Enumerable.Range(0, Burst).Select(_ => schedule.TryComplain(now))];
+            for (int i = 0; i < Burst; i++)
+            {
+                schedule.OnCompleted(200 + (50 * i), complaints[i]);
+                signed += complaints[i] ? 1 : 0;
+            }
+        }
+        Assert.InRange(signed, 0, Burst * Bursts / 10);
+    }
+
     /// <summary>One of f+1 primaries is correct: if none is faster, nothing faster is possible.</summary>
     [Theory]
     [InlineData(4, 1)]
