@@ -77,26 +77,19 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
                 continue;
             }
             item.DoubtedBy |= 1UL << by.Value;
-            if (BitOperations.PopCount(DoubtersOf(entry, item.ClientIndex)) >= core.Quorums.Weak
-                && entry.TryGetRequest(item, core.Format, out Request doubted))
+            if (BitOperations.PopCount(item.DoubtedBy) >= core.Quorums.Weak)
             {
-                authenticator.Suspect(item.ClientIndex, doubted);
+                Suspect(entry, item);
             }
         }
     }
 
-    /// <summary>A client can stop a batch with requests that each fail at a different backup.</summary>
-    private static ulong DoubtersOf(LogEntry entry, int client)
+    private void Suspect(LogEntry entry, in BatchItem item)
     {
-        ulong backups = 0;
-        for (int i = 0; i < entry.ItemCount; i++)
+        if (entry.TryGetRequest(item, core.Format, out Request doubted))
         {
-            if (entry.Items[i].ClientIndex == client)
-            {
-                backups |= entry.Items[i].DoubtedBy;
-            }
+            authenticator.Suspect(item.ClientIndex, doubted);
         }
-        return backups;
     }
 
     private void ReproposeIfStuck(LogEntry entry)
@@ -112,6 +105,7 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
         }
         else if (core.NowMicros - entry.RejectedSinceMicros >= GraceMicros)
         {
+            SuspectAllDoubted(entry);
             sets.Add(entry);
             oldBatches.Keep(entry);
             Abandon(entry.Seq, entry.Digest);
@@ -119,7 +113,20 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
         }
     }
 
-    /// <returns>The requests that stay in the batch. The others are queued again or dropped.</returns>
+    /// <summary>Requests that each fail at another backup stop a batch too, and would stop the next one.</summary>
+    private void SuspectAllDoubted(LogEntry entry)
+    {
+        for (int i = 0; i < entry.ItemCount; i++)
+        {
+            if (entry.Items[i].DoubtedBy != 0)
+            {
+                Suspect(entry, entry.Items[i]);
+            }
+        }
+    }
+
+    /// <summary>Drops all unsigned requests of suspects, because a status names only a few.</summary>
+    /// <returns>The requests that stay in the batch.</returns>
     private List<StoredRequest> SiftRequests(LogEntry entry)
     {
         var staying = new List<StoredRequest>();
@@ -130,15 +137,9 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
             {
                 continue;
             }
-            // A status names only a few requests, so a suspect's others may be doubted too.
-            if (waiting.Proven || (item.DoubtedBy == 0 && authenticator.MayOrder(waiting)))
+            if (authenticator.MayOrder(waiting))
             {
                 staying.Add(waiting);
-            }
-            else if (authenticator.MayOrder(waiting))
-            {
-                // Too few backups complain to blame its client.
-                pending.Requeue(waiting);
             }
             else
             {

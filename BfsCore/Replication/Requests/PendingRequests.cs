@@ -113,14 +113,6 @@ internal sealed class PendingRequests(ReplicaCore core)
         }
     }
 
-    /// <summary>A request that was taken out of its batch goes to the end of its queue.</summary>
-    public void Requeue(StoredRequest request)
-    {
-        QueueOf(request).Remove(request);
-        request.Ordered = false;
-        QueueOf(request).Append(request);
-    }
-
     /// <summary>A new view orders everything that waits again.</summary>
     public void ForgetOrder()
     {

@@ -193,6 +193,24 @@ public sealed class RevocableProposalTests
         Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
     }
 
+    /// <summary>No client has f+1 reports, and the requests return to the queue together.</summary>
+    [Fact]
+    public void Three_clients_whose_macs_each_fail_at_another_backup_do_not_stop_every_batch()
+    {
+        using InMemoryCluster cluster = new InMemoryCluster(
+            c => c with { FirstVersion = 9, KeyRefreshMillis = 0 }, clients: 4, speaks: 9).Start();
+        var correct = new SteadyClient(cluster, s_small);
+        correct.Run(seconds: 1);
+        long best = correct.Completed;
+        RawClient[] faulty = [.. Enumerable.Range(1, 3).Select(i => new RawClient(cluster, i).Start())];
+        for (int i = 0; i < faulty.Length; i++)
+        {
+            faulty[i].Send(faulty[i].Request(0, 1, s_small, wrong: 2 << i), PrimaryOnly);
+        }
+        correct.Run(seconds: 3);
+        Assert.InRange(correct.Completed / 3, best / 2, best);
+    }
+
     /// <summary>The timeout follows the response times, which backups measure on large requests.</summary>
     private static InMemoryCluster WithShortestTimeout(InMemoryCluster cluster)
     {
