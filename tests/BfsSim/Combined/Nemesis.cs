@@ -260,11 +260,32 @@ internal sealed class Nemesis(World world, Fleet fleet, FeatureSet enabled, SimR
                 NeverReturn(rack[0]);
             }
             CutPower(random.PerMille(300) ? _machines : rack, PowerLoss.All);
-            Array.ForEach(outside, m => world.Network.CutOff(m.Address));
-            Later(() => Array.ForEach(outside, m => world.Network.Reconnect(m.Address)));
+            Isolate(outside, mayLeave: rack[^1]);
             Happened(Feature.RackFailure);
         });
         return true;
+    }
+
+    /// <summary>
+    /// Cuts off the replicas outside a rack for a while. They may crash meanwhile, so that only their logs remember,
+    /// and a replica of the rack may be lost before they return, so that the others depend on them.
+    /// </summary>
+    private void Isolate(Machine[] outside, Machine mayLeave)
+    {
+        Array.ForEach(outside, m => world.Network.CutOff(m.Address));
+        if (random.PerMille(400))
+        {
+            Array.ForEach(outside, m => fleet.Restart(m));
+        }
+        Later(() =>
+        {
+            if (enabled.Has(Feature.MissingReplica) && random.PerMille(500) && fleet.ToleratesInBlackout(mayLeave))
+            {
+                NeverReturn(mayLeave);
+                fleet.Refresh();
+            }
+            Array.ForEach(outside, m => world.Network.Reconnect(m.Address));
+        });
     }
 
     private bool MakeDiskLie()

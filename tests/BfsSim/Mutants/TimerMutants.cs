@@ -30,6 +30,8 @@ internal static class TimerMutants
             "RelativeThroughput(PerSecond(_work.Small, windowMicros),"),
         new("watch-passed-over", "batches that pass a request over do not explain its wait", Pace,
             Engine("Execution/Complaints"), "request.Age.PassedOverMicros ??= entry.PrePreparedMicros;", ""),
+        new("complain-more", "a client signs more while the primary favors signed requests", Pace,
+            "BfsCore/Client/ComplaintSchedule.cs", "wereFavored ? _perPeriod * 2", "wereFavored ? _perPeriod"),
     ];
 
     private static Mutant[] OfClients =>
