@@ -315,7 +315,7 @@ internal static class SimProfiles
 
     /// <summary>
     /// Five minutes under a primary that stalls. The network is slow, so that they take few operations; the log is
-    /// short, so that null batches fill it.
+    /// short and the disks are slow, so that null batches keep it full.
     /// </summary>
     public static SimOptions Stalled(SimOptions options, StallPlan plan) => Calm(options) with
     {
@@ -329,7 +329,8 @@ internal static class SimProfiles
         TentativeExecution = true,
         CheckpointPeriod = plan.FillsLog ? 4 : 32,
         LogSize = plan.FillsLog ? 8 : 64,
-        SlowestDiskMicros = plan.FillsLog ? 30_000 : 0,
+        SlowestDiskMicros = plan.FillsLog ? 300_000 : 0,
+        TellVersions = true,
         ImageSavesPerMille = 10,
         ShortestDelayMicros = 20_000,
         Operations = 1_000_000 + options.Operations,

@@ -6,7 +6,7 @@ namespace BfsSim.Attacks;
 /// <summary>A faulty client whose requests give a <see cref="StallingPrimary"/> its excuses.</summary>
 internal sealed class Accomplice(AttackSite site, Cover cover) : ClientAttack(site)
 {
-    private const int SmallEveryMillis = 40, FullEveryMillis = 200, PacedEveryMillis = 200;
+    private const int SmallEveryMillis = 40, FullEveryMillis = 200, PacedEveryMillis = 200, QueuedEveryMillis = 50;
 
     private readonly byte[] _paced = site.Operations.WriteOf(FlowLimits.PacedBytes);
 
@@ -28,9 +28,9 @@ internal sealed class Accomplice(AttackSite site, Cover cover) : ClientAttack(si
         {
             SendToAll(Session.Request(0, ++_timestamp, _paced));
         }
-        if (cover == Cover.Queue && milli % PacedEveryMillis == 0)
+        if (cover == Cover.Queue && milli % QueuedEveryMillis == 0)
         {
-            FillQueues();
+            QueueNext();
         }
     }
 
@@ -54,15 +54,14 @@ internal sealed class Accomplice(AttackSite site, Cover cover) : ClientAttack(si
         }
     }
 
-    private void FillQueues()
+    /// <summary>One at a time, so that the primary serves them in the order of the backups' queues.</summary>
+    private void QueueNext()
     {
-        for (int slot = 1; slot < _queued.Length; slot++)
+        int slot = Array.IndexOf(_queued, 0UL, startIndex: 1);
+        if (slot > 0)
         {
-            if (_queued[slot] == 0)
-            {
-                _queued[slot] = ++_timestamp;
-                SendToAll(Session.SignedRequest(slot, _timestamp, _paced));
-            }
+            _queued[slot] = ++_timestamp;
+            SendToAll(Session.SignedRequest(slot, _timestamp, _paced));
         }
     }
 }

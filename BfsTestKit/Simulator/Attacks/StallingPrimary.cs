@@ -72,6 +72,11 @@ internal sealed class StallingPrimary(StallPlan plan, ClusterConfig config, Func
             // One signed request at a time, so that the first in the backups' queues keeps changing.
             return request.Signed && TryKeep(request, nowMicros, () => TakeTurn(nowMicros, 2 * TimeoutMicros));
         }
+        if (plan.Cover == Cover.Queue && nowMicros < _beganMicros + TimeoutMicros)
+        {
+            // The accomplice's requests must be in the queues first.
+            return false;
+        }
         _clientsWaitUntilMicros = nowMicros + WaitingMicros;
         return plan.Hold switch
         {

@@ -31,7 +31,10 @@ internal static class TimerMutants
         new("watch-passed-over", "batches that pass a request over do not explain its wait", Pace,
             Engine("Execution/Complaints"), "request.Age.PassedOverMicros ??= entry.PrePreparedMicros;", ""),
         new("complain-more", "a client signs more while the primary favors signed requests", Pace,
-            "BfsCore/Client/ComplaintSchedule.cs", "wereFavored ? _perPeriod * 2", "wereFavored ? _perPeriod"),
+            "BfsCore/Client/ComplaintSchedule.cs", "wereFavored ? _perPeriod * 2", "wereFavored ? _perPeriod")
+        {
+            Survives = "on the slow network a retransmission costs less than half; RequestAgeTests sees it",
+        },
     ];
 
     private static Mutant[] OfClients =>

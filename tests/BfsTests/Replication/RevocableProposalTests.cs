@@ -100,7 +100,7 @@ public sealed class RevocableProposalTests
         Assert.Single(cluster.Results[0].Completed);
     }
 
-    /// <summary>A null batch is not among the old batches, from which a restart takes the flags of the others.</summary>
+    /// <summary>A restart takes the flags from the old batches, which keep no null batch.</summary>
     [Fact]
     public void A_final_reproposal_of_nothing_needs_all_backups_after_two_restarts()
     {
