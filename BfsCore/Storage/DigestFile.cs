@@ -172,25 +172,19 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
     public void Extend(TreeLayout grown, IDigestMemory stored)
     {
         int added = grown.Levels - layout.Levels;
-        var piece = new byte[1 << 20];
         disk.Resize(StatePart.Digests, grown.SizeBytes);
-        for (int level = 0; level < layout.PageLevel; level++)
-        {
-            long from = layout.OffsetOf(level, 0), to = layout.OffsetOf(level, layout.NodesAt(level));
-            long shift = grown.OffsetOf(level + added, 0) - from;
-            while (from < to && disk.TryNextData(StatePart.Digests, from, out long start, out long end) && start < to)
-            {
-                Span<byte> digests = piece.AsSpan(0, (int)Math.Min(piece.Length, Math.Min(end, to) - start));
-                stored.Read(start, digests);
-                disk.Write(StatePart.Digests, start + shift, digests);
-                from = start + digests.Length;
-            }
-        }
         // The new levels are transparent.
-        stored.Read(layout.OffsetOf(0, 0), piece.AsSpan(0, Digest.SizeBytes));
-        for (int level = 0; level < added; level++)
+        Span<byte> root = stackalloc byte[Digest.SizeBytes];
+        stored.Read(layout.OffsetOf(0, 0), root);
+        for (int level = 0; level <= added; level++)
         {
-            disk.Write(StatePart.Digests, grown.OffsetOf(level, 0), piece.AsSpan(0, Digest.SizeBytes));
+            disk.Write(StatePart.Digests, grown.OffsetOf(level, 0), root);
+        }
+        // The tree itself says where its holes are: asking the file system may block. An invalidated root is zero too.
+        List<long> families = [0];
+        for (int level = 1; level < layout.PageLevel; level++)
+        {
+            families = CopyFamilies(level, families, stored, grown.OffsetOf(level + added, 0));
         }
         disk.Sync(StatePart.Digests);
     }
@@ -201,6 +195,37 @@ internal sealed class DigestFile(IStateDisk disk, TreeLayout layout)
         long start = layout.OffsetOf(layout.PageLevel - 1, 0);
         disk.Punch(StatePart.Digests, start, layout.SizeBytes - start);
         disk.Sync(StatePart.Digests);
+    }
+
+    /// <param name="families">Of this level, ascending.</param>
+    /// <param name="target">The new offset of the level.</param>
+    /// <returns>The families of the next interior level that lie below a node that is not zero.</returns>
+    private List<long> CopyFamilies(int level, List<long> families, IDigestMemory stored, long target)
+    {
+        const int MaxRun = 512;
+        var piece = new Digest[MaxRun * TreeLayout.Fanout];
+        List<long> below = [];
+        for (int at = 0, run; at < families.Count; at += run)
+        {
+            run = 1;
+            while (run < MaxRun && at + run < families.Count && families[at + run] == families[at] + run)
+            {
+                run++;
+            }
+            long first = families[at] * TreeLayout.Fanout;
+            Span<Digest> digests = piece.AsSpan(0, run * TreeLayout.Fanout);
+            stored.Read(layout.OffsetOf(level, first), MemoryMarshal.AsBytes(digests));
+            disk.Write(StatePart.Digests, target + (first * Digest.SizeBytes), MemoryMarshal.AsBytes(digests));
+            for (int i = 0; i < digests.Length && level + 1 < layout.PageLevel; i++)
+            {
+                // Damage may have left a digest in the padding.
+                if (!digests[i].IsZero && first + i < layout.NodesAt(level))
+                {
+                    below.Add(first + i);
+                }
+            }
+        }
+        return below;
     }
 
     /// <summary>Hashes in parallel.</summary>

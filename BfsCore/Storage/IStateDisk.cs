@@ -39,6 +39,9 @@ internal interface IStateDisk : IDisposable
 
     void Sync(StatePart part);
 
+    /// <summary>Whether <see cref="TryNextData"/> may wait for seconds, so that the engine must not call it.</summary>
+    bool SeekMayBlock => false;
+
     /// <summary>Finds the next range at or after an offset that is not a hole.</summary>
     bool TryNextData(StatePart part, long from, out long start, out long end);
 

@@ -49,6 +49,9 @@ internal interface ISparseFile : IStorageFile
     /// <summary>Zeroes a range, by punching a hole where the file system can.</summary>
     void Punch(long offset, long length);
 
+    /// <summary>Whether <see cref="TryNextData"/> may wait for seconds.</summary>
+    bool SeekMayBlock => false;
+
     /// <summary>Finds the next range at or after an offset that is not a hole.</summary>
     bool TryNextData(long from, out long start, out long end);
 

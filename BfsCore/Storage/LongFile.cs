@@ -76,6 +76,8 @@ internal sealed unsafe class LongFile : ISparseFile
     /// <summary>In a file with recent writes, ZFS answers SEEK_DATA only after it has synced the pool.</summary>
     public bool? SeekMayBlock { get => field ??= LibC.IsOnZfs(_path); init; }
 
+    bool ISparseFile.SeekMayBlock => SeekMayBlock == true;
+
     public long Length => ((_segments.Count - 1) * _segmentBytes) + RandomAccess.GetLength(_segments[^1]);
 
     public void Resize(long bytes)

@@ -40,6 +40,8 @@ internal sealed class StateDisk : IStateDisk
 
     public SharedImage Shared { get; }
 
+    public bool SeekMayBlock => _files[(int)StatePart.Image].SeekMayBlock;
+
     private string MetaPath => Path.Combine(_directory, "state.meta");
 
     public long Length(StatePart part) => _files[(int)part].Length;

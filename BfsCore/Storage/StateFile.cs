@@ -263,9 +263,13 @@ public sealed unsafe partial class StateFile : IDisposable
         return MayPlace;
     }
 
-    /// <summary>How much of the image below an offset is no hole.</summary>
+    /// <summary>How much of the image below an offset may be no hole.</summary>
     internal long DataBytesBelow(long limit)
     {
+        if (_disk.SeekMayBlock)
+        {
+            return limit;
+        }
         long bytes = 0, from = 0;
         while (from < limit && _disk.TryNextData(StatePart.Image, from, out long start, out from) && start < limit)
         {
@@ -510,8 +514,9 @@ public sealed unsafe partial class StateFile : IDisposable
         _image = ExtendFiles(digests, grown);
         long used = _save is { Failure: null } save ? save.Target.Used : _meta.Used;
         // A failed save may have left pages beyond the used range.
-        _image.ExpectHoleFrom(
-            _disk.TryNextData(StatePart.Image, used * PagedState.PageBytes, out _, out _) ? _meta.Pages : used);
+        bool mayHaveMore =
+            _disk.SeekMayBlock || _disk.TryNextData(StatePart.Image, used * PagedState.PageBytes, out _, out _);
+        _image.ExpectHoleFrom(mayHaveMore ? _meta.Pages : used);
         _image.ExpectRandomAccess();
         _meta = _meta.In(grown);
         _save?.MoveTo(grown);

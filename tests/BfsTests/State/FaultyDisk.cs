@@ -20,6 +20,10 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
 
     public int Changes { get; private set; }
 
+    public bool SeekMayBlock { get; init; }
+
+    public int Seeks { get; private set; }
+
     public long Length(StatePart part) => _inner.Length(part);
 
     public void Resize(StatePart part, long bytes)
@@ -66,8 +70,11 @@ internal sealed class FaultyDisk(string directory) : IStateDisk
 
     public void Read(StatePart part, long offset, Span<byte> bytes) => _inner.Read(part, offset, bytes);
 
-    public bool TryNextData(StatePart part, long from, out long start, out long end) =>
-        _inner.TryNextData(part, from, out start, out end);
+    public bool TryNextData(StatePart part, long from, out long start, out long end)
+    {
+        Seeks++;
+        return _inner.TryNextData(part, from, out start, out end);
+    }
 
     public byte[] ReadMeta() => _inner.ReadMeta();
 

@@ -69,6 +69,24 @@ public sealed class GrowthTests
         }
     }
 
+    [Fact]
+    public void Growing_looks_for_no_holes_where_that_may_block()
+    {
+        using var directory = new TempDirectory();
+        var disk = new FaultyDisk(directory.Path) { SeekMayBlock = true };
+        using (StateFile file = StateFile.Open(disk, Largest * PageBytes, default))
+        {
+            SaveWith(file, page: 0);
+            SaveWith(file, page: Largest - 1);
+            int seeks = disk.Seeks;
+            file.State.Reserve(2 * Largest);
+            Assert.Equal((PageBytes, seeks), (file.DataBytesBelow(PageBytes), disk.Seeks));
+        }
+        using StateFile reopened = StateFile.Open(directory.Path, Largest * PageBytes);
+        Assert.Equal(0, reopened.PagesChecked);
+        AssertHolds(reopened, 0, Largest - 1);
+    }
+
     /// <summary>A mapping shows later writes to the file, except in the pages that the process has changed.</summary>
     [Theory]
     [InlineData(false)]
