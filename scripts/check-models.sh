@@ -87,6 +87,7 @@ full  delegations holds       FILES=1 EXPIRIES=0 WRITES=3 REQUESTS=3
 full  delegations holds       FILES=2 EXPIRIES=0
 full  delegations holds       FILES=2 EXPIRIES=0 WRITES=3 HOLDERS=1
 full  delegations prefix      FILES=2 EXPIRIES=0 WRITES=3 HOLDERS=1 VARIANT=LATE_GOES_ON
+full  delegations prefix      FILES=1 EXPIRIES=0 WRITES=3 HOLDERS=1 VARIANT=STOP_EXPIRES
 quick delegations current     FILES=1 EXPIRIES=0 VARIANT=GRANT_KEEPS_CACHES
 small delegations current     FILES=1 VARIANT=REPLY_BEFORE_ACK
 small delegations current     FILES=1 VARIANT=RETURN_BEFORE_FLUSH

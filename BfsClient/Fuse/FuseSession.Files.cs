@@ -267,9 +267,10 @@ internal sealed partial class FuseSession
         }
         _kernel.Written(request.Node.Packed);
         bool keepSetId = (write.WriteFlags & FuseConstants.WriteKillSuidSgid) == 0;
+        bool isMapped = (write.WriteFlags & FuseConstants.WriteCache) != 0;
         // The descriptor's current flags: fcntl may have changed them since the open. Only the offset shows
         // RWF_NOAPPEND.
-        bool appends = (write.Flags & OpenAppend) != 0 && (write.WriteFlags & FuseConstants.WriteCache) == 0
+        bool appends = (write.Flags & OpenAppend) != 0 && !isMapped
             && _kernel.SizeOf(request.Node.Packed).MayBeEnd(write.Offset);
         if (_handles.Find(write.FileHandle) is not { } file)
         {
@@ -278,7 +279,8 @@ internal sealed partial class FuseSession
         // The kernel ends a request after a partial page that it has not cached (fuse_fill_write_pages).
         bool mayContinue = appends && !BypassesPages(file) && write.Size > 0 && write.Size < _options.PageBytes
             && (write.Offset + write.Size) % (uint)_options.PageBytes == 0;
-        ValueTask<Errno> written = _files.WriteAsync(file, write.Offset, data, keepSetId, appends, mayContinue);
+        ValueTask<Errno> written = isMapped ? _files.WritePagesAsync(file, write.Offset, data, keepSetId)
+            : _files.WriteAsync(file, write.Offset, data, keepSetId, appends, mayContinue);
         // The kernel follows an O_SYNC write with an fsync only if the write went through its pages.
         bool syncs = (write.Flags & OpenSync) != 0 && BypassesPages(file);
         return ReplyWrittenAsync(request, file, write, syncs ? ThenSyncAsync(written, file) : written);

@@ -206,6 +206,16 @@ public sealed class Relay : IDisposable
         return started.Task.Unwrap();
     }
 
+    /// <inheritdoc cref="MountStack.ResumeAsync"/>
+    internal Task<Errno> ResumeAsync(CancellationToken late)
+    {
+        var started = new TaskCompletionSource<Task<Errno>>();
+        var call = new CallToken();
+        late.Register(() => call.Interrupted = true);
+        _loop.Post(() => started.SetResult(_stack.ResumeAsync(call).AsTask()));
+        return started.Task.Unwrap();
+    }
+
     /// <summary>Closes the device; pending calls on the drive get ENOTCONN.</summary>
     public void Dispose()
     {

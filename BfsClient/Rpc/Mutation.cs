@@ -2,19 +2,6 @@ using BfsCore.FileProtocol;
 
 namespace BfsClient.Rpc;
 
-/// <summary>What a mutation may destroy.</summary>
-internal enum Harm
-{
-    /// <summary>It only adds names or data, or sets attributes.</summary>
-    None,
-
-    /// <summary>It replaces data within a file.</summary>
-    Overwrite,
-
-    /// <summary>It removes or moves a name, or shortens a file.</summary>
-    Removal,
-}
-
 /// <summary>
 /// An operation that changes the drive (docs/file-protocol.md). It is encoded once, into the buffer that it is sent
 /// from.
@@ -47,11 +34,11 @@ internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)
     /// <summary>The fencing token of the locks that it relies on; zero if none.</summary>
     public LockFence Fence { get; set; }
 
-    /// <summary>Judged by the file's size when it began.</summary>
-    public Harm Harm { get; set; }
+    /// <summary>It removes or moves a name, or replaces data; judged by the file's size when it began.</summary>
+    public bool IsDestructive { get; set; }
 
-    /// <summary>How many losses its mount knew of when it began.</summary>
-    public long KnownLosses { get; set; }
+    /// <summary>How many of its mount's losses were accepted when it began.</summary>
+    public long AcceptedLosses { get; set; }
 
     /// <summary>An upper bound.</summary>
     public int EncodedBytes => HeadBytes + ArgumentBytes;

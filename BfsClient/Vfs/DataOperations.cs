@@ -8,7 +8,7 @@ namespace BfsClient.Vfs;
 
 /// <summary>Reads through the data cache, and writes into it and into the write buffer.</summary>
 internal sealed class DataOperations(MountStackOptions options, ClientCache cache, CacheUpdater updater,
-    WriteBuffer writes, FileReader reader)
+    WriteBuffer writes, FileReader reader, LossGuard guard)
 {
     /// <inheritdoc cref="IVfsOperations.ReadAsync"/>
     public ValueTask<Outcome<int>> ReadAsync(OpenFile file, ulong offset, Memory<byte> destination, CallToken? call)
@@ -29,6 +29,14 @@ internal sealed class DataOperations(MountStackOptions options, ClientCache cach
 
     /// <inheritdoc cref="IVfsOperations.WriteAsync"/>
     public ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
+        bool appends, bool mayContinue) =>
+        guard.IsReadOnly ? new(Errno.EROFS) : BufferAsync(file, offset, data, keepSetId, appends, mayContinue);
+
+    /// <inheritdoc cref="IVfsOperations.WritePagesAsync"/>
+    public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
+        BufferAsync(file, offset, data, keepSetId, appends: false, mayContinue: false);
+
+    private ValueTask<Errno> BufferAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends, bool mayContinue)
     {
         OpenInode inode = file.Inode;

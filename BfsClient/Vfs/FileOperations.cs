@@ -168,6 +168,9 @@ internal sealed class FileOperations(RpcClient rpc, ClientCache cache, LockLease
         bool appends = false, bool mayContinue = false) =>
         contents.WriteAsync(file, offset, data, keepSetId, appends, mayContinue);
 
+    public ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId) =>
+        contents.WritePagesAsync(file, offset, data, keepSetId);
+
     public ValueTask<Outcome<uint>> CopyAsync(OpenFile source, ulong sourceOffset, OpenFile target, ulong targetOffset,
         ulong length, CallToken? call) => ranges.CopyAsync(source, sourceOffset, target, targetOffset, length, call);
 

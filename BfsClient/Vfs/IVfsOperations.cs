@@ -107,6 +107,12 @@ internal interface IVfsOperations
     ValueTask<Errno> WriteAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId,
         bool appends = false, bool mayContinue = false);
 
+    /// <summary>
+    /// Takes dirty pages of a memory map. The program's stores have succeeded, and it may have closed the file, so a
+    /// mount that a loss has made read-only does not refuse them, but counts them as lost.
+    /// </summary>
+    ValueTask<Errno> WritePagesAsync(OpenFile file, ulong offset, ReadOnlySpan<byte> data, bool keepSetId);
+
     /// <summary>A descriptor is closed: flushes the file's dirty data, and reports write errors.</summary>
     /// <param name="lockOwner">Its record locks on the file are released, whichever descriptor took them.</param>
     ValueTask<Errno> FlushAsync(OpenFile file, ulong lockOwner = 0);

@@ -34,8 +34,10 @@ internal sealed class LossLog(Action<string> log)
         + "another machine, while this one was cut off or after a power failure of the replicas; writes to it "
         + "give EIO until the programs that held them unlock or close it");
 
-    public void NoteHold() => log($"for {LossGuard.HoldTime.Seconds} s, removals, renames, truncations and "
-        + "overwrites on this mount give EIO: a program may be about to destroy the original of a copy that is lost");
+    public void NoteStop() => log("this mount has lost a change and is read-only now, since a program may be about to "
+        + "remove the original of a lost copy. Check the files that this log names, and then run \"bfs resume\"");
+
+    public void NoteResumption() => log("a user has resumed this mount: it takes changes again");
 
     /// <summary>The queue's bounds limit how many one disconnection can lose.</summary>
     public void Note(LostMutation lost)

@@ -18,6 +18,8 @@ internal sealed class MountStack
     private readonly OpenInodeTable _open;
     private readonly MountSession _session;
     private readonly LossLog _log;
+    private readonly LossGuard _guard;
+    private readonly Credentials _self;
 
     /// <param name="nowMicros">A monotonic clock.</param>
     /// <param name="after">Runs an action on the loop's thread after a delay.</param>
@@ -32,7 +34,7 @@ internal sealed class MountStack
             invoker = lease;
             options = options with { Lease = options.Strict ? null : lease, UsesDelegation = false, Rollbacks = null };
         }
-        Credentials self = new(options.Self.Uid, options.Self.Gid, []);
+        Credentials self = _self = new(options.Self.Uid, options.Self.Gid, []);
         EvictionWatch eviction = new(invoker);
         RpcClient rpc = new(_recalls = new RecallingInvoker(eviction, self, nowMicros, after));
 
@@ -41,6 +43,7 @@ internal sealed class MountStack
         Updater = new CacheUpdater(cache);
 
         MutationQueue queue = new(rpc, self, after);
+        _guard = queue.Guard;
         OrderedRpc ordered = Ordered = new(rpc, queue, cache.Inodes);
         Delegation? delegation =
             options.UsesDelegation ? new(rpc, options.Lease!, self, queue, cache.Inodes, nowMicros, after) : null;
@@ -80,19 +83,23 @@ internal sealed class MountStack
             heartbeat, locks, listings, attributes,
             new XattrOperations(ordered, mutator, _writes, _open, attributes),
             new NameOperations(options, cache, mutator, _open, removals, attributes), files, opens,
-            new DataOperations(options, cache, Updater, _writes, reader), seeks,
+            new DataOperations(options, cache, Updater, _writes, reader, _guard), seeks,
             new RangeOperations(_writes, _open, attributes, seeks),
             new QuotaOperations(ordered, mutator, files, opens, listings, attributes),
             new SyncOperations(options, cache.Inodes, Syncer, _writes, Losses.Unreported, locks, recovery, self),
             events);
         Snapshots = new SnapshotOperations(rpc, ordered, _writes);
 
-        EventPump.Drain(eviction.Evictions, _ => log.NoteEviction());
+        EventPump.Drain(eviction.Evictions, _ =>
+        {
+            _guard.NoteEviction();
+            log.NoteEviction();
+        });
         if (delegation is not null)
         {
             EventPump.Serve(delegation.Returns, _ => LockRenewer.PrepareDelegationReturnAsync());
             EventPump.Drain(delegation.Revocations, _ => log.NoteRevocation());
-            EventPump.Drain(queue.Guard.Holds, _ => log.NoteHold());
+            EventPump.Drain(queue.Guard.Stops, _ => log.NoteStop());
         }
         if (options.Rollbacks is { } rollbacks)
         {
@@ -132,6 +139,9 @@ internal sealed class MountStack
     /// <inheritdoc cref="LossLog.LostMutations"/>
     public long LostMutations => _log.LostMutations;
 
+    /// <summary>It has lost a change, and was not resumed since.</summary>
+    public bool IsStopped => _guard.IsReadOnly;
+
     /// <summary>How many inodes are open or dirty.</summary>
     public int OpenInodes => _open.Count;
 
@@ -147,6 +157,25 @@ internal sealed class MountStack
 
     /// <inheritdoc cref="MountSession.StartAsync"/>
     public ValueTask<Errno> StartAsync() => _session.StartAsync();
+
+    /// <summary>Ends the read-only state that follows a lost change.</summary>
+    /// <param name="call">Once it is interrupted, the mount stays as it is.</param>
+    public async ValueTask<Errno> ResumeAsync(CallToken call)
+    {
+        if (!IsStopped)
+        {
+            return Errno.Ok;
+        }
+        // Buffered data may rely on the lost change. Its errors go to its writers.
+        _ = await _writes.FlushAllAsync(own: null);
+        Errno status = await Syncer.SyncAsync(_self, FileHandle.Root);
+        if (status == Errno.Ok && !call.Interrupted)
+        {
+            _guard.Accept();
+            _log.NoteResumption();
+        }
+        return status;
+    }
 
     /// <inheritdoc cref="Mutator.CloseAsync"/>
     public ValueTask CloseAsync() => Mutator.CloseAsync();

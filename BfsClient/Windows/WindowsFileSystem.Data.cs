@@ -69,7 +69,7 @@ internal sealed partial class WindowsFileSystem
     {
         Outcome<int> written = toEnd || isPaging
             ? await QueueBySizeAsync(file, open, offset, data, toEnd, isPaging)
-            : await QueueAsync(open, offset, data, file.KeepsWriteTime, appends: false);
+            : await QueueAsync(open, offset, data, file.KeepsWriteTime, appends: false, isPaging: false);
         // No cleanup follows that would wait for the data.
         bool isLastCall = file.IsCleanedUp || open != file.Data;
         Errno error = written.Failed ? written.Error
@@ -93,7 +93,7 @@ internal sealed partial class WindowsFileSystem
             offset = toEnd ? size.Value : offset;
             data = isPaging ? data[..(int)Math.Clamp(size.Value - offset, 0, data.Length)] : data;
             bool keepsTime = isPaging ? _open.Any(o => o.KeepsWriteTime && o.File == file.File) : file.KeepsWriteTime;
-            return await QueueAsync(open, offset, data, keepsTime, toEnd);
+            return await QueueAsync(open, offset, data, keepsTime, toEnd, isPaging);
         }
         finally
         {
@@ -102,14 +102,16 @@ internal sealed partial class WindowsFileSystem
     }
 
     private async ValueTask<Outcome<int>> QueueAsync(OpenFile open, long offset, ReadOnlyMemory<byte> data,
-        bool keepsTime, bool appends)
+        bool keepsTime, bool appends, bool isPaging)
     {
         if (data.Length == 0)
         {
             return 0;
         }
         await _times.BeforeChangeAsync(open.Handle, keepsTime);
-        Errno error = await _files.WriteAsync(open, (ulong)offset, data.Span, keepSetId: false, appends);
+        Errno error = await (isPaging && !appends
+            ? _files.WritePagesAsync(open, (ulong)offset, data.Span, keepSetId: false)
+            : _files.WriteAsync(open, (ulong)offset, data.Span, keepSetId: false, appends));
         return error != Errno.Ok ? error : data.Length;
     }
 

@@ -6,98 +6,96 @@ namespace BfsClient.WriteBack;
 
 /// <summary>
 /// Keeps a lost mutation from costing more than itself (docs/client-cache.md, "Late changes"). A program that was told
-/// that its copy exists goes on to remove the original, so what follows a loss may add to the drive, but not destroy.
+/// that its copy exists may remove the original at any later time. So a loss makes the mount read-only until a user
+/// accepts it, and what the mount has taken by then may add to the drive, but not destroy.
 /// </summary>
-/// <param name="after">Runs an action after a delay.</param>
-internal sealed class LossGuard(Action<TimeSpan, Action> after)
+internal sealed class LossGuard
 {
-    /// <summary>Programs that were blocked in a lookup send their removals only after the loss is known.</summary>
-    public static readonly TimeSpan HoldTime = TimeSpan.FromSeconds(10);
-
-    // Files whose content lacks a mutation, and those of them that were to be truncated.
+    // Files whose content lacks a mutation.
     private readonly HashSet<FileHandle> _incomplete = [];
-    private readonly HashSet<FileHandle> _untruncated = [];
-
-    // Files whose own change the replicas have refused. Their programs may write them again at once.
-    private readonly HashSet<FileHandle> _refused = [];
     private long _losses;
+    private long _acceptedLosses;
     private long _lossesAtRollback;
-    private int _recentLosses;
+    private bool _isEvicted;
 
-    /// <summary>Posted when new removals and overwrites begin to be refused.</summary>
-    public EventQueue<Unit> Holds { get; } = new();
+    /// <summary>Posted when the mount becomes read-only.</summary>
+    public EventQueue<Unit> Stops { get; } = new();
 
-    /// <summary>Records what a mutation may destroy, and which losses precede it.</summary>
+    public bool IsReadOnly => _acceptedLosses != _losses;
+
+    /// <summary>Whether a new mutation fails with EROFS.</summary>
+    public bool Refuses(Mutation mutation) =>
+        // The write buffer has acknowledged its data earlier, and an orphan has no name to lose.
+        IsReadOnly && mutation is not WriteMutation && mutation.Op != FileOp.ReleaseOrphan;
+
+    /// <summary>Records whether a mutation destroys anything, and which losses its program may know of.</summary>
     /// <param name="file">The last known attributes of its file; default if there are none.</param>
     public void Begin(Mutation mutation, in FileAttributes file)
     {
-        mutation.Harm = HarmOf(mutation, file.Handle == mutation.File ? file.SizeBytes : ulong.MaxValue);
-        mutation.KnownLosses = _losses;
+        mutation.IsDestructive = Destroys(mutation, file.Handle == mutation.File ? file.SizeBytes : ulong.MaxValue);
+        mutation.AcceptedLosses = _acceptedLosses;
     }
 
-    /// <summary>Whether a mutation must not be sent.</summary>
-    public bool Blocks(Mutation mutation)
-    {
-        bool changesFile = mutation is WriteMutation or SetAttrMutation;
-        if (mutation.KnownLosses != _losses
-            && (mutation.Harm != Harm.None || (changesFile && _incomplete.Contains(mutation.File))))
-        {
-            return true;
-        }
-        return _recentLosses > 0 && mutation.Harm switch
-        {
-            Harm.Removal => true,
-            Harm.Overwrite => !_refused.Contains(mutation.File) || _untruncated.Contains(mutation.File),
-            // Data that was meant for an emptied file would be added to its former content.
-            _ => changesFile && _untruncated.Contains(mutation.File),
-        };
-    }
+    /// <summary>Whether a mutation must not be sent, because it may rely on a lost one.</summary>
+    public bool Blocks(Mutation mutation) => mutation.AcceptedLosses != _losses
+        && (mutation.IsDestructive || (ChangesFile(mutation) && _incomplete.Contains(mutation.File)));
 
     /// <summary>An acknowledged mutation has not taken effect.</summary>
-    public void NoteLoss(Mutation mutation, Errno status)
+    public void NoteLoss(Mutation mutation)
     {
-        if (mutation.KnownLosses == _losses && _recentLosses == 0)
+        if (mutation.AcceptedLosses == _losses)
         {
             // The mutations that followed earlier losses all have their results.
             _incomplete.Clear();
-            _untruncated.Clear();
-            _refused.Clear();
         }
-        if (status != Errno.ECANCELED)
-        {
-            _refused.Add(mutation.File);
-        }
-        if (mutation is WriteMutation or SetAttrMutation)
+        if (ChangesFile(mutation))
         {
             _incomplete.Add(mutation.File);
         }
-        if (mutation is SetAttrMutation { Harm: Harm.Removal })
+        // A power failure hits every mount, and the drive must continue without an operator.
+        if (mutation.AcceptedLosses < _lossesAtRollback || _isEvicted)
         {
-            _untruncated.Add(mutation.File);
-        }
-        _losses++;
-        if (mutation.KnownLosses < _lossesAtRollback)
-        {
-            // After a power failure, programs must be free to write their files again.
+            CountWithoutStopping();
             return;
         }
-        _recentLosses++;
-        after(HoldTime, () => _recentLosses--);
-        if (_recentLosses == 1)
+        bool stops = !IsReadOnly;
+        _losses++;
+        if (stops)
         {
-            Holds.Post(default);
+            Stops.Post(default);
         }
     }
 
     /// <summary>A power failure has undone mutations, on which those that still wait may rely.</summary>
-    public void NoteRollback() => _lossesAtRollback = ++_losses;
-
-    private static Harm HarmOf(Mutation mutation, ulong sizeBytes) => mutation switch
+    public void NoteRollback()
     {
-        RemoveMutation or RenameMutation => Harm.Removal,
-        SetAttrMutation { Reshapes: true } set when set.Attributes.SizeBytes < sizeBytes => Harm.Removal,
-        WriteMutation write when write.Bundle.Overwrites(sizeBytes) => Harm.Overwrite,
-        OpaqueMutation { Reshapes: true } when sizeBytes > 0 => Harm.Overwrite,
-        _ => Harm.None,
+        CountWithoutStopping();
+        _lossesAtRollback = _losses;
+    }
+
+    /// <summary>Every call fails with EIO from now on, and no user can resume the mount.</summary>
+    public void NoteEviction() => _isEvicted = true;
+
+    /// <summary>A user knows of the losses so far. Mutations that have begun stay blocked.</summary>
+    public void Accept() => _acceptedLosses = _losses;
+
+    private void CountWithoutStopping()
+    {
+        if (!IsReadOnly)
+        {
+            _acceptedLosses++;
+        }
+        _losses++;
+    }
+
+    private static bool ChangesFile(Mutation mutation) => mutation is WriteMutation or SetAttrMutation;
+
+    private static bool Destroys(Mutation mutation, ulong sizeBytes) => mutation switch
+    {
+        RemoveMutation or RenameMutation => true,
+        SetAttrMutation { Reshapes: true } set => set.Attributes.SizeBytes < sizeBytes,
+        WriteMutation write => write.Bundle.Overwrites(sizeBytes),
+        OpaqueMutation { Reshapes: true } => sizeBytes > 0,
+        _ => false,
     };
 }

@@ -135,10 +135,10 @@ internal sealed class MutationBatch(byte[] head)
         }
     }
 
-    /// <summary>How many may be sent late together: a harmful mutation needs the results of all before it.</summary>
+    /// <summary>How many may be sent late together: a destructive mutation needs all earlier results.</summary>
     public int CountNextPart(LossGuard guard)
     {
-        int end = _mutations.FindIndex(1, entry => entry.Mutation.Harm != Harm.None || guard.Blocks(entry.Mutation));
+        int end = _mutations.FindIndex(1, entry => entry.Mutation.IsDestructive || guard.Blocks(entry.Mutation));
         return end < 0 ? _mutations.Count : end;
     }
 
@@ -167,7 +167,7 @@ internal sealed class MutationBatch(byte[] head)
             status = status == Errno.Ok && actual.Existed ? Errno.EIO : status;
             if (LostMutation.IsLoss(mutation, status))
             {
-                guard.NoteLoss(mutation, status);
+                guard.NoteLoss(mutation);
             }
             if (!isSame || !result.IsLeased)
             {

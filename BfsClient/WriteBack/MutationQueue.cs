@@ -57,7 +57,7 @@ internal sealed class MutationQueue(IInvoker inner, Credentials self, Action<Tim
     // When that was granted or last extended, on the agreed clock.
     private long _grantedNanos;
 
-    public LossGuard Guard { get; } = new(after);
+    public LossGuard Guard { get; } = new();
 
     public EventQueue<Mismatch> Mismatches { get; } = new();
 

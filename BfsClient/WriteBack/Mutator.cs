@@ -92,6 +92,10 @@ internal sealed class Mutator
             bool linksOut = mutation.Op == FileOp.Link && !mutation.SecondDirectory.IsOfSnapshot();
             return new(linksOut ? Errno.EXDEV : Errno.EROFS);
         }
+        if (_queue.Guard.Refuses(mutation))
+        {
+            return new(Errno.EROFS);
+        }
         _queue.Guard.Begin(mutation, _cache.Inodes.Find(mutation.File)?.Last ?? default);
         if (mutation.IsBulk || _queue.Guard.Blocks(mutation))
         {

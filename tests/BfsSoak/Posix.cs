@@ -20,6 +20,7 @@ internal sealed class PosixException(string call, int errno) : IOException($"{Na
         1 => "EPERM",
         Interrupted => "EINTR",
         5 => "EIO",
+        30 => "EROFS",
         TryAgain => "EAGAIN",
         13 => "EACCES",
         BadAddress => "EFAULT",

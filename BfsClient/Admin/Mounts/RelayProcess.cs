@@ -111,11 +111,11 @@ internal static class RelayProcess
         try
         {
             return new RelayControl(ControlEndpoint.Of(directory, client, Environment.ProcessId), relay.RequestUnmount,
-                monitor.SnapshotAsync, relay.InvokeAsync);
+                monitor.SnapshotAsync, relay.InvokeAsync, relay.ResumeAsync);
         }
         catch (IOException e)
         {
-            warn($"bfs top and bfs snapshot cannot reach this mount: {e.Message}");
+            warn($"bfs top, bfs resume and bfs snapshot cannot reach this mount: {e.Message}");
             return null;
         }
     }

@@ -191,6 +191,16 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
             return call();
         });
         writes.ForEach(write => write.EndedMicros = status == Errno.Ok ? process.Tree.NowMicros : long.MaxValue);
+        if (status == Errno.EROFS)
+        {
+            process.Tree.Tally.Add("writes refused after a loss");
+            // The kernel has copied the data into its page, which a store through a map may dirty again.
+            writes.ForEach(write => write.IsRefused = _scenario.MapsPerMille == 0 || !File.IsLocked);
+        }
+        if (name == "store" && writes is [var store] && process.Mount.WasStoppedSince(store.BeganMicros))
+        {
+            store.MayBeCancelled = true;
+        }
         if (file.WasWriteOvertaken)
         {
             file.WasWriteOvertaken = false;
@@ -208,7 +218,7 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         Func<Task<Outcome<T>>> call, Errno expected = Errno.Ok)
     {
         long began = 0;
-        Outcome<T> outcome = await process.CallAsync(name, $"{File} {arguments}", now =>
+        Outcome<T> outcome = await process.TryAsync(name, $"{File} {arguments}", now =>
         {
             began = now;
             return call();
@@ -217,6 +227,8 @@ internal sealed class Descriptor(UserProcess process, KernelFile file, Opening o
         {
             Errno.Ok or FileCalls.BehindEnd => true,
             Errno.EIO when name is "close" or "fsync" && File.MayReportLoss(opening.Mount) => true,
+            Errno.EROFS => name is "write" or "ftruncate" && process.Mount.WasStoppedSince(began),
+            Errno.EIO when name is "write" or "ftruncate" && process.Mount.HasStoppedSince(began) => true,
             Errno.EIO or Errno.ESTALE => opening.MayFail,
             Errno.EINTR => Thread.IsKilled || (expected == Errno.EINTR && Thread.HasSignal),
             var other => other == expected,

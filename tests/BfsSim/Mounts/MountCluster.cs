@@ -1,6 +1,9 @@
 using System.Runtime.ExceptionServices;
 using BfsClient;
 using BfsCore;
+using BfsCore.Crypto;
+using BfsCore.FileProtocol;
+using BfsCore.Messages;
 using BfsCore.Replication;
 using BfsReplica.Snfsd;
 using BfsSim.Mounts.Kernel;
@@ -24,12 +27,17 @@ internal sealed class MountCluster : IReplicaObserver, IDisposable
         (_events, _random) = (events, random);
         Scheduler = NewScheduler(stallsPerMille: 0);
         Network = new VirtualNetwork(options, random.Fork(), events);
+        // The administrator evicts. The file service also takes snapshots only if an administrator could delete them.
         ClusterConfig config = options.BuildConfig(driveBytes);
-        // The file service takes snapshots only if an administrator could delete them.
-        ClusterConfig service = config with { Administrator = AdministratorKey.PublicKey };
+        config = config with
+        {
+            Administrator = AdministratorKey.PublicKey,
+            // A place without a key counts as free. To the simulated key exchange, zeros are a founding key.
+            Clients = [.. config.Clients.Select(c => c with { PublicKey = new byte[PublicKeys.PointBytes] })],
+        };
         ulong secret = random.NextUInt64();
         Replicas = [.. Enumerable.Range(0, config.N).Select(i => new ReplicaNode(i, config, events, random.Fork(),
-            options, Network, NewKeys, () => new FileService(service), this))];
+            options, Network, NewKeys, () => new FileService(config), this))];
         Mounts = [.. mounts.Select((mount, i) => new MountNode(i, mount, config, Network, NewKeys(), events,
             new KernelModel(NewScheduler(stallsPerMille), random.Fork()), random.Fork()))];
 
@@ -70,6 +78,22 @@ internal sealed class MountCluster : IReplicaObserver, IDisposable
             }
         }
         _failure?.Throw();
+    }
+
+    /// <summary>As "bfs client evict" does: repeats the signed change until a quorum has it in force.</summary>
+    /// <param name="from">The address of the administrator's machine.</param>
+    public async Task EvictAsync(MountNode mount, int from)
+    {
+        ClusterConfig members = Replicas[0].Replica.MembersInForce;
+        MemberChange change = AdministratorKey.Sign(
+            ChangeOf.Command(new EvictCommand(members.Clients[mount.Index].Id).Encode()).ProposedTo(members));
+        byte[] buffer = new byte[MemberMessage.MaxExtendedBytes];
+        byte[] message = buffer[..MemberMessage.Write(buffer, null, 0, default, change.Bytes.Span)];
+        while (Replicas.Count(node => node.Replica.MembersInForce.Changes.Count == change.Number) < members.Quorum)
+        {
+            Array.ForEach(Replicas, node => Network.Carry(from, node.Address, message));
+            await Scheduler.SleepAsync(100_000);
+        }
     }
 
     public void Dispose() => Array.ForEach(Replicas, replica => replica.Dispose());

@@ -28,6 +28,8 @@ internal sealed class MountNode : SimNode
     private long _timersAdded;
     private long _lastRequestMicros;
     private long _lastNamingMicros;
+    private long _stoppedMicros = long.MinValue;
+    private long _resumedMicros = long.MinValue;
     private bool _isSuspended;
     private Action<string>? _trace;
 
@@ -95,8 +97,17 @@ internal sealed class MountNode : SimNode
 
     public long LostMutations => _stack.LostMutations;
 
-    /// <summary>When it last logged that a change is lost, by the simulation's clock.</summary>
-    public long LastLossMicros { get; private set; } = long.MinValue / 2;
+    /// <summary>Called when a lost change makes it read-only.</summary>
+    public Action? Stopped { get; set; }
+
+    /// <summary>While it is false, nobody resumes the mount.</summary>
+    public bool IsAttended { get; set; } = true;
+
+    /// <summary>Whether a lost change has kept it read-only at some time since then.</summary>
+    public bool WasStoppedSince(long micros) => _stack.IsStopped || _resumedMicros >= micros;
+
+    /// <summary>Whether it has become read-only since then.</summary>
+    public bool HasStoppedSince(long micros) => _stoppedMicros >= micros;
 
     public void TraceTo(Action<string> trace)
     {
@@ -127,6 +138,14 @@ internal sealed class MountNode : SimNode
             await Kernel.Scheduler.SleepAsync(5_000);
         }
         return created.Status;
+    }
+
+    /// <summary>As "bfs resume" does.</summary>
+    public async Task AcceptLossesAsync()
+    {
+        await EnterLoopAsync();
+        _ = await _stack.ResumeAsync(new CallToken());
+        await Kernel.Scheduler.SleepAsync(1);
     }
 
     /// <summary>Programs, kernel and relay stand still. The relay's clock goes on, as CLOCK_BOOTTIME does.</summary>
@@ -183,13 +202,18 @@ internal sealed class MountNode : SimNode
     /// <summary>Runs in the relay's event loop, and completes outside it.</summary>
     private async Task<RawReply> InvokeAsync(byte[] operation)
     {
-        TaskCompletionSource inLoop = new();
-        After(TimeSpan.Zero, inLoop.SetResult);
-        WakeUpSoon();
-        await inLoop.Task;
+        await EnterLoopAsync();
         RawReply reply = await _stack.Snapshots.InvokeAsync(operation, new CallToken());
         await Kernel.Scheduler.SleepAsync(1);
         return reply;
+    }
+
+    private Task EnterLoopAsync()
+    {
+        TaskCompletionSource inLoop = new();
+        After(TimeSpan.Zero, inLoop.SetResult);
+        WakeUpSoon();
+        return inLoop.Task;
     }
 
     /// <summary>Completes in the relay's event loop.</summary>
@@ -212,9 +236,14 @@ internal sealed class MountNode : SimNode
     private void Log(string line)
     {
         _trace?.Invoke($"relay logs: {line}");
-        if (line.Contains("an acknowledged change is lost", StringComparison.Ordinal))
+        if (line.Contains("is read-only now", StringComparison.Ordinal))
         {
-            LastLossMicros = _events.NowMicros;
+            _stoppedMicros = _events.NowMicros;
+            Stopped?.Invoke();
+        }
+        if (line.Contains("has resumed", StringComparison.Ordinal))
+        {
+            _resumedMicros = _events.NowMicros;
         }
         if (line.StartsWith("internal error", StringComparison.Ordinal))
         {

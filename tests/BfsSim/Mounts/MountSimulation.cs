@@ -1,4 +1,5 @@
 using BfsCore;
+using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;
 
 namespace BfsSim.Mounts;
@@ -14,6 +15,8 @@ internal sealed class MountSimulation : ISimulation
 
     /// <summary>A run in which no system call returns for this long hangs: no fault or pause lasts as long.</summary>
     private const long PatienceMicros = 600 * Second;
+
+    private const int StepsAfterLoss = 12;
 
     private readonly long _seed;
     private readonly EventQueue _events = new();
@@ -39,6 +42,10 @@ internal sealed class MountSimulation : ISimulation
         _cluster = new MountCluster(scenario.Cluster, scenario.DriveMegabytes << 20, scenario.Mounts,
             scenario.StallsPerMille, _events, _random);
         (_scheduler, _mounts) = (_cluster.Scheduler, _cluster.Mounts);
+        foreach (MountNode mount in _mounts)
+        {
+            mount.Stopped = () => _scheduler.Spawn(AttendAsync(mount));
+        }
         if (scenario.EarlierMount is { } earlier)
         {
             _mounts[earlier].Invoker.IsOfEarlierRelease = true;
@@ -79,15 +86,7 @@ internal sealed class MountSimulation : ISimulation
         Task directing = phases.RunAsync();
         _scheduler.Spawn(ReclaimAsync(directing));
         await directing;
-        // Not awaited: a task with a second continuation may run that on another thread.
-        while (!running.TrueForAll(program => program.IsCompleted))
-        {
-            await _scheduler.SleepAsync(Second / 10);
-        }
-        foreach (MountNode mount in _mounts)
-        {
-            await NewProgram(mount).AuditAsync();
-        }
+        await AuditAfterAsync(running);
         while (_mounts.Any(mount => mount.Leftovers > 0))
         {
             await _scheduler.SleepAsync(Second / 10);
@@ -99,7 +98,53 @@ internal sealed class MountSimulation : ISimulation
         if (_mounts is [MountNode first, MountNode second, ..])
         {
             await new CutOffMove(first, second, _tree, _cluster.Network, _random.Fork()).RunAsync();
+            if (first.WasStoppedSince(_events.NowMicros))
+            {
+                await WorkAfterLossAsync();
+            }
+            await new Eviction(first, second, _tree, _cluster, _random.Fork()).RunAsync();
         }
+    }
+
+    private async Task AuditAfterAsync(List<Task> running)
+    {
+        // Not awaited: a task with a second continuation may run that on another thread.
+        while (!running.TrueForAll(program => program.IsCompleted))
+        {
+            await _scheduler.SleepAsync(Second / 10);
+        }
+        foreach (MountNode mount in _mounts)
+        {
+            await NewProgram(mount).AuditAsync();
+        }
+    }
+
+    /// <summary>Random faults seldom lose a change, so the programs run once more while a mount is read-only.</summary>
+    private async Task WorkAfterLossAsync()
+    {
+        List<Task> running = [];
+        foreach (MountNode mount in _mounts.SelectMany(mount => Enumerable.Repeat(mount, _tree.Scenario.Processes)))
+        {
+            int stepsLeft = StepsAfterLoss;
+            running.Add(NewProgram(mount, () => Task.FromResult(stepsLeft-- > 0)).RunAsync());
+        }
+        running.ForEach(_scheduler.Spawn);
+        await AuditAfterAsync(running);
+    }
+
+    /// <summary>A mount has become read-only. Its programs go on, and a user resumes it sooner or later.</summary>
+    private async Task AttendAsync(MountNode mount)
+    {
+        foreach (FileHistory file in _tree.Files)
+        {
+            file.NoteStop(mount.Absences);
+        }
+        do
+        {
+            await _scheduler.SleepAsync(_random.Choose(Second / 100, 5 * Second, 30 * Second));
+        }
+        while (!mount.IsAttended);
+        await mount.AcceptLossesAsync();
     }
 
     private async Task RunProgramsAsync(MountNode mount, Phases phases)

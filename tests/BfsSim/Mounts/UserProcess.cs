@@ -11,8 +11,7 @@ internal sealed class KilledException() : Exception("the process was killed");
 /// <summary>A process on a mount: it makes system calls, and checks what those on paths return.</summary>
 internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom random)
 {
-    /// <summary>For so long after a mount has lost a change, it may refuse calls that destroy anything.</summary>
-    private const long HoldMicros = 10_000_000;
+    private const long RetryMicros = 1_000_000;
 
     private long _longestCallMicros;
 
@@ -33,17 +32,29 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
     /// <summary>The system call that it is in; null if none.</summary>
     public string? Call { get; private set; }
 
-    /// <summary>Makes a system call, after a moment of thought.</summary>
+    /// <summary>Makes a call that may change a name, and repeats it while a lost change makes it fail.</summary>
     /// <param name="call">Gets the time at which it begins.</param>
     public async Task<Outcome<T>> CallAsync<T>(string name, string arguments, Func<long, Task<Outcome<T>>> call)
     {
+        while (true)
+        {
+            long began = tree.NowMicros;
+            Outcome<T> outcome = await TryAsync(name, arguments, call);
+            if (!IsRefusal(name, arguments, outcome.Error) || !mount.WasStoppedSince(began))
+            {
+                return outcome;
+            }
+            tree.Tally.Add("calls repeated after a loss");
+            await mount.Kernel.Scheduler.SleepAsync(RetryMicros);
+        }
+    }
+
+    /// <summary>Makes a system call once, after a moment of thought.</summary>
+    /// <param name="call">Gets the time at which it begins.</param>
+    public async Task<Outcome<T>> TryAsync<T>(string name, string arguments, Func<long, Task<Outcome<T>>> call)
+    {
         await mount.Kernel.Scheduler.SleepAsync(1 + random.Below(random.PerMille(200)
             ? tree.Scenario.LongestThinkMicros : 20));
-        // The histories of files do not model overwrites that a mount refuses after a loss.
-        while (name is "write" or "store" && tree.NowMicros < mount.LastLossMicros + HoldMicros)
-        {
-            await mount.Kernel.Scheduler.SleepAsync(HoldMicros);
-        }
         if (Thread.IsKilled)
         {
             throw new KilledException();
@@ -56,12 +67,6 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
         (long began, Call) = (tree.NowMicros, $"{name} {arguments}");
         tree.Trace?.Invoke($"{this} calls {Call}");
         Outcome<T> outcome = await call(began);
-        while (outcome.Error == Errno.EIO && MayDestroy(name, arguments) && began < mount.LastLossMicros + HoldMicros)
-        {
-            tree.Tally.Add("calls repeated after a loss");
-            await mount.Kernel.Scheduler.SleepAsync(HoldMicros);
-            outcome = await call(began = tree.NowMicros);
-        }
         tree.Trace?.Invoke($"{this} ends {Call}: {outcome.Error}");
         tree.Tally.Add($"call {name}");
         tree.Tally.Add(SimResult.OperationsName);
@@ -132,7 +137,11 @@ internal sealed class UserProcess(MountNode mount, SharedTree tree, SimRandom ra
 
     public override string ToString() => $"{mount.Name} process {Thread.Pid}";
 
-    private static bool MayDestroy(string call, string arguments) => call is "rename" or "remove" or "ftruncate"
+    /// <summary>A destructive call that was waiting when the loss became known gives EIO.</summary>
+    private static bool IsRefusal(string call, string arguments, Errno error) =>
+        error == Errno.EROFS || (error == Errno.EIO && MayDestroy(call, arguments));
+
+    private static bool MayDestroy(string call, string arguments) => call is "rename" or "remove"
         || (call == "open" && arguments.Contains(nameof(OpenFlags.Truncate), StringComparison.Ordinal));
 
     private async Task SignalAsync(long afterMicros)

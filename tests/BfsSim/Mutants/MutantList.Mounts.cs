@@ -120,8 +120,10 @@ public static partial class MutantList
         new("late-batch-goes-whole", "a late change that destroys waits for the results of those before it",
             "semantics.md, Errors", $"{WriteBackFiles}MutationBatch.cs", "return end < 0 ? _mutations.Count : end;",
             "return Math.Max(end, _mutations.Count);"),
-        new("removal-follows-a-loss", "a mount refuses removals for a while after it has lost a change",
-            "semantics.md, Errors", $"{WriteBackFiles}LossGuard.cs", "return _recentLosses > 0",
-            "return _recentLosses < 0"),
+        new("removal-follows-a-loss", "a mount stays read-only after a lost change until a user resumes it",
+            "semantics.md, Errors", $"{WriteBackFiles}LossGuard.cs", "Stops.Post(default);",
+            "Stops.Post(default); Accept();"),
+        new("eviction-does-not-fence", "the replicas refuse an evicted mount", "file-protocol.md",
+            "BfsReplica/Snfsd/Sessions/EndedSessions.cs", "volume.ChangeSuper().Evicted.Add(client);", ""),
     ];
 }

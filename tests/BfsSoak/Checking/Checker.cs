@@ -37,7 +37,7 @@ internal sealed class Checker
         || Held(Step.Rollback, _exposedSince.GetValueOrDefault(actor))
         || Held(Step.Full, _exposedSince.GetValueOrDefault(actor));
 
-    /// <param name="isHolding">Whether the mount has just lost a change, and so refuses to destroy anything.</param>
+    /// <param name="isHolding">Whether a lost change keeps the mount read-only, or has just done so.</param>
     public void WatchHolds(string mount, Func<bool> isHolding) => _holds[mount] = isHolding;
 
     /// <returns>The violation that this line shows, or null.</returns>
@@ -126,7 +126,7 @@ internal sealed class Checker
         {
             // ENOENT: the file or directory itself was not synced yet.
             "EIO" or "ESTALE" or "ENOENT" when Held(Step.Rollback, since) => true,
-            "EIO" or "FAILED" when _holds.TryGetValue(entry.Mount, out Func<bool>? isHolding) && isHolding() => true,
+            "EROFS" or "EIO" or "FAILED" when _holds.GetValueOrDefault(entry.Mount)?.Invoke() == true => true,
             "ESTALE" when CopyModel.Split(entry.Subject).Copy is { } copy => !_copies.ContainsKey(copy),
             "ESTALE" => _files.GetValueOrDefault(entry.Subject) is { Removed: true },
             "ENOSPC" => Held(Step.Full, since),

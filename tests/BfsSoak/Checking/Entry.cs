@@ -35,7 +35,7 @@ internal enum Step
     Guest,
 
     /// <summary>
-    /// The mount's relay is about to be killed, or its client revoked: its calls may fail from now on.
+    /// The mount's relay is about to be killed, or its client revoked or evicted: its calls may fail from now on.
     /// </summary>
     Doomed,
 

@@ -83,6 +83,7 @@ internal sealed class RoundModel(string directory, Func<string, Excuse> excusesO
         Excuse enough = line.Entry.Word(0) switch
         {
             "EIO" or "ESTALE" or "EFAULT" => Excuse.CutOff | Excuse.Rollback | Excuse.Full,
+            "EROFS" => Excuse.CutOff,
             "ENOENT" or "EEXIST" => Excuse.Rollback,
             "EPERM" or "EACCES" when line.Entry.Word(1) == "link" => Excuse.Guest,
             "ENOSPC" => Excuse.Full,

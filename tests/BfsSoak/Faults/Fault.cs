@@ -20,6 +20,7 @@ internal enum Fault
     Replace,
     Add,
     Revoke,
+    Evict,
     Config,
     Names,
     Restore,
@@ -99,7 +100,8 @@ internal static class FaultRules
     /// <summary>It has no targets: it leaves all replicas as it found them.</summary>
     public static bool HitsNoReplica(this Fault fault) => fault is Fault.Primary or Fault.Relay or Fault.Add
         or Fault.Revoke or Fault.Rotate or Fault.Set or Fault.Invite or Fault.Typo or Fault.Invalid or Fault.Keys
-        or Fault.Used or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Resize || fault.UsesSnapshots();
+        or Fault.Used or Fault.Timeout or Fault.Dry or Fault.Force or Fault.Resize or Fault.Evict
+        || fault.UsesSnapshots();
 
     /// <summary>Whether the two may be in one episode. BFS promises nothing with more than f faulty replicas.</summary>
     public static bool CombinesWith(this Fault one, Fault other) =>

@@ -57,6 +57,7 @@ internal sealed class Injector(Run run, Cluster cluster, Clients clients, Snapsh
                 oldOneRuns: variant % 2 == 0 || impaired.Any(id => id != targets[0].Id)),
             Fault.Add => clients.AddGuest() is { } added ? new ActiveFault(added) : null,
             Fault.Revoke => clients.RevokeGuest() is { } revoked ? new ActiveFault(revoked) : null,
+            Fault.Evict => clients.EvictGuest() is { } evicted ? new ActiveFault(evicted) : null,
             Fault.Config => Misconfigure(targets, variant),
             Fault.Names => LoseName(targets[0]),
             Fault.Restore => RestoreOldDirectory(targets[0]),

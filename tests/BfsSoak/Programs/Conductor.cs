@@ -26,8 +26,9 @@ internal sealed class Conductor(Run run, Cluster cluster)
     public void Play(Round round, Mount[] mounts)
     {
         // A fault excuses the programs' errors only in its own round.
-        run.Await("the mounts to allow removals again",
-            () => mounts.FirstOrDefault(m => m.Losses.IsHolding()) is { } held ? $"mount {held.Name} does not" : null);
+        run.Await("the mounts to take changes again",
+            () => mounts.FirstOrDefault(m => !m.IsDoomed && m.Losses.IsHolding()) is { } held
+                ? $"mount {held.Name} does not" : null);
         int Losses() => mounts.Sum(m => m.Client.Machine.LostDelegations);
         int before = Losses();
         bool excused = false;

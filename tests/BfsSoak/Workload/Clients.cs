@@ -12,6 +12,9 @@ internal sealed partial class Clients(Run run, Cluster cluster)
     private const int FreshClient = FirstClient + 2;
     private const int MaxGuests = 2;
 
+    /// <summary>Each writer of an evicted mount tries several times in this time.</summary>
+    private const int FencedMillis = 2000;
+
     private readonly Lock _lock = new();
     private readonly List<Mount> _mounts = [];
     private readonly List<Client> _unmounted = [];
@@ -126,6 +129,33 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         return $"revoked client {mount.Client.Id} of mount {mount.Name}";
     }
 
+    /// <summary>Evicts a guest while it works, and checks the fence. <see cref="Remount"/> brings it back.</summary>
+    /// <returns>What was done; null if there is no guest and no place for one.</returns>
+    public string? EvictGuest()
+    {
+        if (!Working.Any(m => m.Client.IsGuest) && AddGuest() is null)
+        {
+            return null;
+        }
+        Mount mount = Working.First(m => m.Client.IsGuest);
+        mount.Doom();
+        cluster.Administration.Decide("client evict", $"{mount.Client.Id}");
+        // The checker now treats its writes and reads as those of a revoked client.
+        run.History.Add("soak", Step.Revoked, mount.Name);
+        run.Await($"mount {mount.Name} to log its eviction", () =>
+        {
+            if (!Command.Run("sync", mount.Client.MountPoint).Failed)
+            {
+                throw new SoakFailure($"mount {mount.Name} was evicted, but can sync the drive");
+            }
+            return mount.Losses.WasEvicted ? null : "it has not";
+        });
+        run.Sleep(FencedMillis);
+        Drop(mount);
+        _unmounted.Add(mount.Client);
+        return $"evicted client {mount.Client.Id} of mount {mount.Name}";
+    }
+
     public void KillRelay(Mount mount)
     {
         Drop(mount);
@@ -133,7 +163,7 @@ internal sealed partial class Clients(Run run, Cluster cluster)
         run.Holders.NoteKill(cluster.Sessions(), mount.Client.Id);
     }
 
-    /// <summary>Mounts again where a relay was killed.</summary>
+    /// <summary>Mounts again where a relay was killed or evicted.</summary>
     public void Remount()
     {
         _unmounted.ForEach(client => Employ(Attach(client)));

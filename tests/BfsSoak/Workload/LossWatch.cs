@@ -3,30 +3,47 @@ using BfsSoak.Machines;
 
 namespace BfsSoak.Workload;
 
-/// <summary>Follows the lost changes that a machine's relay logs. After one, it refuses removals for a while.</summary>
+/// <summary>Follows the lost changes that a mount logs, and resumes the mount when one has made it read-only.</summary>
 internal sealed class LossWatch(Machine machine)
 {
-    private static readonly TimeSpan s_holdTime = TimeSpan.FromSeconds(10);
+    private const string Loss = "an acknowledged change is lost";
+    private const string Stop = "is read-only now";
+    private const string Eviction = "has evicted this mount";
+
+    /// <summary>A script reports its failure some time after the call that was refused.</summary>
+    private static readonly TimeSpan s_reportTime = TimeSpan.FromSeconds(10);
 
     private readonly Lock _lock = new();
-    private readonly int _atStart = CountIn(machine);
-    private int _seen = CountIn(machine);
-    private Stopwatch? _sinceLast;
+    private readonly int _lossesAtStart = Count(machine, Loss);
+    private readonly int _evictionsAtStart = Count(machine, Eviction);
+    private int _resumedStops = Count(machine, Stop);
+    private Stopwatch? _sinceResumed;
 
-    public bool HasAny => CountIn(machine) > _atStart;
+    public bool HasAny => Count(machine, Loss) > _lossesAtStart;
 
-    /// <summary>A loss counts from when it is first seen here.</summary>
+    public bool WasEvicted => Count(machine, Eviction) > _evictionsAtStart;
+
+    /// <summary>Whether the mount is read-only, or has just been.</summary>
     public bool IsHolding()
     {
         lock (_lock)
         {
-            if (CountIn(machine) is var count && count != _seen)
-            {
-                (_seen, _sinceLast) = (count, Stopwatch.StartNew());
-            }
-            return _sinceLast?.Elapsed < s_holdTime;
+            return Count(machine, Stop) != _resumedStops || _sinceResumed?.Elapsed < s_reportTime;
         }
     }
 
-    private static int CountIn(Machine machine) => machine.RelayLog.AsSpan().Count("an acknowledged change is lost");
+    /// <summary>One attempt: the command fails while the replicas are unavailable.</summary>
+    public void ResumeIfStopped(string mountPoint)
+    {
+        int stops = Count(machine, Stop);
+        if (stops != _resumedStops && !machine.Bfs("resume", mountPoint).Failed)
+        {
+            lock (_lock)
+            {
+                (_resumedStops, _sinceResumed) = (stops, Stopwatch.StartNew());
+            }
+        }
+    }
+
+    private static int Count(Machine machine, string text) => machine.RelayLog.AsSpan().Count(text);
 }

@@ -8,6 +8,8 @@ namespace BfsSoak.Workload;
 /// <summary>One life of a mount, from "bfs mount" to the end of its relay, and the processes on it.</summary>
 internal sealed class Mount
 {
+    private const int AttendMillis = 1000;
+
     private readonly Run _run;
     private readonly Process _worker;
     private readonly Lock _lock = new();
@@ -31,6 +33,7 @@ internal sealed class Mount
             _finished |= line == Worker.Finish;
             run.History.Add("soak", Step.Note, name, line);
         });
+        new Thread(() => run.Guard(Attend)) { IsBackground = true }.Start();
     }
 
     public Client Client { get; }
@@ -43,7 +46,7 @@ internal sealed class Mount
     /// <summary>The random programs, once they are started.</summary>
     public ProgramProcess[] Programs { get; private set; } = [];
 
-    /// <summary>Its relay was killed or its client revoked.</summary>
+    /// <summary>Its relay was killed, or its client revoked or evicted.</summary>
     public bool IsDoomed => _doomed;
 
     public bool HasFinished => _finished;
@@ -122,5 +125,14 @@ internal sealed class Mount
                 && outcome.Output.Contains("had acknowledged are lost", StringComparison.Ordinal);
             return outcome.Failed && !reportsLosses ? outcome.Output : null;
         });
+    }
+
+    /// <summary>The mount's user, who resumes it after each lost change.</summary>
+    private void Attend()
+    {
+        for (; !_doomed && !_worker.HasExited && !_run.IsOver; Thread.Sleep(AttendMillis))
+        {
+            Losses.ResumeIfStopped(Client.MountPoint);
+        }
     }
 }

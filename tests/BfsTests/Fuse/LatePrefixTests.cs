@@ -1,6 +1,5 @@
 using BfsClient.Rpc;
 using BfsClient.Vfs;
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.PartialHolders;
 using static BfsTests.Fuse.VolatileMount;
@@ -57,24 +56,64 @@ public sealed class LatePrefixTests : IDisposable
     [InlineData("remove")]
     [InlineData("replace")]
     [InlineData("truncate")]
-    public void Removals_fail_for_a_while_after_the_loss(string how)
+    public void A_removal_fails_after_the_loss_until_the_mount_is_resumed(string how)
     {
         CutOffAndCopy();
         LoseTheCopy();
-        Assert.Equal((Errno.EIO, "x"), (Drive.Wait(Destroy(how)), Load(Other, Home, "warm7")));
-        Assert.Equal(1, Holder.Log.Count("removals, renames, truncations"));
-        Drive.Idle(LossGuard.HoldTime.TotalSeconds);
-        Assert.Equal(Errno.Ok, Drive.Wait(Destroy(how)));
+        Drive.Idle(60);
+        Assert.Equal((Errno.EROFS, "x"), (Drive.Wait(Destroy(how)), Load(Other, Home, "warm7")));
+        Assert.Equal(1, Holder.Log.Count("is read-only now"));
+        Assert.Equal((Errno.Ok, Errno.Ok), (Resume(), Drive.Wait(Destroy(how))));
     }
 
     [Fact]
-    public void An_overwrite_right_after_the_loss_fails_at_close()
+    public void A_write_after_the_loss_fails_at_once_and_is_not_counted_as_lost()
     {
         CutOffAndCopy();
         LoseTheCopy();
-        OpenFile original = Holder.Open(Holder.Find("warm7", Home).Value.Handle);
-        Holder.Write(original, 0, "y");
+        long lost = Holder.Stack.LostMutations;
+        OpenFile original = OpenOriginal();
+        Assert.Equal(Errno.EROFS, Drive.Wait(Holder.Files.WriteAsync(original, 0, "y"u8, keepSetId: false)));
+        Assert.Equal((Errno.Ok, "x"), (Holder.Flush(original), Load(Other, Home, "warm7")));
+        Assert.Equal(lost, Holder.Stack.LostMutations);
+    }
+
+    [Fact]
+    public void Mapped_pages_that_are_buffered_at_the_resumption_are_reported_as_lost()
+    {
+        CutOffAndCopy();
+        LoseTheCopy();
+        long lost = Holder.Stack.LostMutations;
+        OpenFile original = OpenOriginal();
+        Assert.Equal(Errno.Ok, Drive.Wait(Holder.Files.WritePagesAsync(original, 0, "y"u8, keepSetId: false)));
+        Assert.Equal(Errno.Ok, Resume());
         Assert.Equal((Errno.EIO, "x"), (Holder.Flush(original), Load(Other, Home, "warm7")));
+        Assert.Equal(lost + 1, Holder.Stack.LostMutations);
+    }
+
+    [Fact]
+    public void A_power_failure_does_not_resume_the_mount()
+    {
+        CutOffAndCopy();
+        _holders.Save(Holder, Home, "later", "undone");
+        LoseTheCopy();
+        Drive.LosePower();
+        Drive.Idle(10);
+        Assert.Equal((1, Errno.EROFS), (Holder.Log.Count("rollback:"), Drive.Wait(Destroy("remove"))));
+    }
+
+    [Fact]
+    public void A_resumption_that_its_user_has_given_up_leaves_the_mount_read_only()
+    {
+        CutOffAndCopy();
+        LoseTheCopy();
+        Drive.CutOff(0);
+        CallToken call = new();
+        ValueTask<Errno> resuming = Holder.Stack.ResumeAsync(call);
+        call.Interrupted = true;
+        Drive.Reconnect(0);
+        Drive.Wait(resuming);
+        Assert.Equal(Errno.EROFS, Drive.Wait(Destroy("remove")));
     }
 
     [Fact]
@@ -150,6 +189,10 @@ public sealed class LatePrefixTests : IDisposable
         Drive.Reconnect(0);
         Drive.Idle(0.5);
     }
+
+    private Errno Resume() => Drive.Wait(Holder.Stack.ResumeAsync(new CallToken()));
+
+    private OpenFile OpenOriginal() => Holder.Open(Holder.Find("warm7", Home).Value.Handle);
 
     private ValueTask<Errno> Destroy(string how) => how switch
     {

@@ -39,10 +39,15 @@ public sealed class SharingTests : IDisposable
             echo all there
             """);
         Assert.Equal("all there\n", output);
-        CommandResult unmount = _cluster.Bfs("unmount", first);
+        // The call waits for the results of all late changes.
+        _cluster.Work(first, "sync . || true");
         bool hasLost = File.ReadAllText(Path.Combine(_cluster.Files.Clients, MountCommand.LogName))
             .Contains("change is lost", StringComparison.Ordinal);
-        Assert.Equal(hasLost ? 1 : 0, unmount.ExitCode);
+        Assert.Equal(hasLost, _cluster.Work(first, "LC_ALL=C mkdir probe 2>&1 || true")
+            .Contains("Read-only file system", StringComparison.Ordinal));
+        _cluster.Bfs("resume", first).Succeeded();
+        _cluster.Work(first, "rm f1");
+        Assert.Equal(hasLost ? 1 : 0, _cluster.Bfs("unmount", first).ExitCode);
     }
 
     [Fact]

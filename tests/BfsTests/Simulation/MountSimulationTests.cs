@@ -33,6 +33,7 @@ public sealed class MountSimulationTests
             "attribute replies that the kernel discarded", "calls repeated after ESTALE", "invalidations of pages",
             "call load", "call lock", "FUSE Interrupt", "operation Changes", "operation Recall", "operation KeepOpen",
             "returns of some inodes", "batches of partial holders", "waivers", "moves whose copy was lost",
+            "evictions", "writes refused after a loss", "calls repeated after a loss",
         ], name => Assert.True(total[name] > 0, $"no seed had {name}"));
     }
 

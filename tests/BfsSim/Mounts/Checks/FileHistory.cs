@@ -33,6 +33,12 @@ internal sealed class FileWrite(Opening? by, long value, HeldLock? under, long b
     /// <summary>Its mount may not have sent it before it stalled with the delegation: it may be refused.</summary>
     public bool IsInDoubt { get; set; }
 
+    /// <summary>Its mount lost a change before it was synced. If it is dropped, close and fsync must fail.</summary>
+    public bool MayBeCancelled { get; set; }
+
+    /// <summary>Its call gave EROFS: it must never take effect.</summary>
+    public bool IsRefused { get; set; }
+
     /// <summary>It was made under a lock, and a later holder did not see it: it must never take effect.</summary>
     public bool WasMissed { get; set; }
 
@@ -116,8 +122,17 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
         }
     }
 
+    /// <summary>A mount has lost a change, so it sends none of its buffered overwrites.</summary>
+    public void NoteStop(Absences mount)
+    {
+        foreach (FileWrite write in WritesOf(mount).Where(w => w.SyncedMicros == long.MaxValue))
+        {
+            write.MayBeCancelled = true;
+        }
+    }
+
     /// <summary>Refused writes are reported also to descriptors that are opened later.</summary>
-    public bool MayReportLoss(Absences mount) => WritesOf(mount).Any(w => w.IsInDoubt);
+    public bool MayReportLoss(Absences mount) => WritesOf(mount).Any(w => w.IsInDoubt || w.MayBeCancelled);
 
     /// <param name="value">0 also if the file ends before the record.</param>
     public void CheckRead(FileRead read, int record, long value)
@@ -129,6 +144,10 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
             if (seen.IsFenced && seen.By!.Mount != read.By.Mount)
             {
                 problem = $"a write under a lost lock: {seen}";
+            }
+            else if (seen.IsRefused && seen.By!.Mount != read.By.Mount)
+            {
+                problem = $"a write that gave EROFS: {seen}";
             }
             else if (seen.WasMissed && seen.By!.Mount != read.By.Mount)
             {
@@ -193,7 +212,7 @@ internal sealed class FileHistory(int number, Discipline discipline, Tally tally
         bool isSynced = write.SyncedMicros < read.BeganMicros;
         return write.SyncedMicros < read.By.BeganMicros ? "after close and open"
             : read.TrustsPages && write.By?.Mount == read.By.Mount && read.BeganMicros < write.HiddenUntilMicros ? null
-            : write.EndedMicros >= read.BeganMicros || (!isSynced && write.By!.MayFail) ? null
+            : write.EndedMicros >= read.BeganMicros || (!isSynced && (write.MayBeCancelled || write.By!.MayFail)) ? null
             : write.Under is not null && read.Under is { MayBeLost: false } held && held.Covers(record) ? "under a lock"
             : write.By!.Mount == read.By.Mount ? "on the writer's mount"
             : null;
