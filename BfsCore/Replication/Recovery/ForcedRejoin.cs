@@ -17,6 +17,11 @@ internal sealed class ForcedRejoin(ReplicaCore core, StateMachine machine, Retai
     private ulong _heard;
     private ulong _ahead;
 
+    /// <summary>
+    /// The latest view that another replica is in. A single survivor could not make blank replicas follow it there.
+    /// </summary>
+    public View LatestView { get; private set; }
+
     public void Start()
     {
         // What it has retained may be all that is left.
@@ -24,13 +29,18 @@ internal sealed class ForcedRejoin(ReplicaCore core, StateMachine machine, Retai
         _lastProgress = (machine.LastCommitted, core.NowMicros);
     }
 
-    public void NoteStatus(ReplicaId replica, SeqNum committed)
+    public void NoteStatus(ReplicaId replica, View view, SeqNum committed)
     {
         if (core.Mode.IsListening)
         {
             ulong bit = 1UL << replica.Value;
             _heard |= bit;
             _ahead = committed > machine.LastCommitted ? _ahead | bit : _ahead & ~bit;
+            // A liar must not use up the numbers of views.
+            if (view > LatestView && view.Value <= Limits.MaxNumber / 2)
+            {
+                LatestView = view;
+            }
         }
     }
 

@@ -133,7 +133,8 @@ internal sealed class Rejoin(ReplicaCore core, StateMachine machine, Agreement a
         core.Mode.Enter(ColdRestart.LeavingView);
         core.Mode.ResumeVoting();
         queries.Stop();
-        core.Agenda.PostLeave(core.View.Current.Next, ViewChangeReason.Forgotten);
+        View latest = forced.LatestView > core.View.Current ? forced.LatestView : core.View.Current;
+        core.Agenda.PostLeave(latest.Next, ViewChangeReason.Forgotten);
     }
 
     private void OnBoundFound(SeqNum bound)

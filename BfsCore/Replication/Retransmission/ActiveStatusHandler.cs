@@ -25,7 +25,7 @@ internal sealed class ActiveStatusHandler(ReplicaCore core, Reproposals repropos
             return;
         }
         exit.NoteStatus(status.View);
-        forced.NoteStatus(from, status.LastExecuted);
+        forced.NoteStatus(from, status.View, status.LastExecuted);
         provisional.NoteStable(from, status.StableCheckpoint);
         checkpoints.Resend(from, status.StableCheckpoint);
         diskReports.Resend(from);

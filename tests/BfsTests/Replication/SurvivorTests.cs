@@ -47,10 +47,32 @@ public sealed class SurvivorTests
         Assert.DoesNotContain(cluster.Replicas, replica => replica.IsSilent);
     }
 
+    /// <summary>As in combined seed 810225. Each view on the way would take a timeout.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Blank_replicas_that_are_told_to_vote_join_the_survivor_in_a_distant_view(bool isOneGone)
+    {
+        using InMemoryCluster cluster = WithSurvivor(operations: 5, leavesView: false, views: 40);
+        if (isOneGone)
+        {
+            cluster.Ended.Add(0);
+        }
+        cluster.Restart(Survivor, vote: true);
+        cluster.Pass(70 * Second, stepMicros: Second / 10);
+        Assert.Equal(6, Add(cluster));
+        Assert.Single(cluster.Replicas.Skip(1).Select(replica => replica.View).Distinct());
+    }
+
     /// <summary>The survivor is down, and the others have just been started to vote.</summary>
-    private static InMemoryCluster WithSurvivor(int operations, bool leavesView)
+    private static InMemoryCluster WithSurvivor(int operations, bool leavesView, int views = 0)
     {
         InMemoryCluster cluster = new InMemoryCluster(c => c with { CheckpointPeriod = 8, LogSize = 16 }).Start();
+        for (int i = 0; i < views; i++)
+        {
+            cluster.Replicas.ForEach(replica => replica.LeaveView());
+            cluster.Run();
+        }
         for (int i = 0; i < operations; i++)
         {
             Assert.NotNull(cluster.Invoke(s_add));
