@@ -240,12 +240,13 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
     }
 
     /// <summary>
-    /// The proposed time must agree with this replica's clocks (§5.4, pitfall 11). A batch with f+1 votes satisfied a
-    /// correct replica when it was new, and may be older by now.
+    /// The proposed time must agree with this replica's clocks (§5.4, pitfall 11). A batch with f+1 votes, the
+    /// primary's among them, satisfied a correct replica when it was new, and may be older by now. Where no replica
+    /// lies, the primary's clock still needs one backup's vote.
     /// </summary>
     private bool IsTimeAcceptable(LogEntry entry, in PrePrepare prePrepare) =>
         time.IsAcceptable(prePrepare.TimeNanos, core.Clock.Now)
-        || entry.Prepares.Count(prePrepare.Digest) >= core.Quorums.Weak
+        || entry.Prepares.Count(prePrepare.Digest) >= Math.Max(1, core.Quorums.RestOfWeak)
         || entry.Commits.Count(prePrepare.Digest) >= core.Quorums.Weak;
 
     /// <summary>

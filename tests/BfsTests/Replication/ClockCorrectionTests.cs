@@ -33,6 +33,20 @@ public sealed class ClockCorrectionTests
         Assert.True(before.TimeNanos < corrected.TimeNanos && corrected.TimeNanos < _seen.Last.TimeNanos);
     }
 
+    /// <summary>Agreed time then lags by almost the allowed skew, which is too much for the fastest clock.</summary>
+    [Fact]
+    public void Three_replicas_whose_clocks_differ_keep_their_view_after_the_clocks_were_set_forward()
+    {
+        using var a = new AdministeredCluster();
+        a.Work(2);
+        a.Cluster.Ended.Add(3);
+        SetClocks(a, 2 * Hour);
+        a.Cluster.AheadNanos[1] += 3 * Second;
+        a.Work(5);
+        Assert.NotEqual(0, a.Replicas[1].Counters.Dropped(DropReason.BadTime));
+        Assert.All(a.Replicas, r => Assert.Equal(0, r.View.Value));
+    }
+
     [Fact]
     public void A_replica_recovers_again_after_the_clocks_were_set_back()
     {
