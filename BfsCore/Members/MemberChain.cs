@@ -109,6 +109,15 @@ internal sealed class MemberChain(ClusterConfig members)
         }
     }
 
+    /// <summary>Takes the longest authorized chain as confirmed, on the word of an operator.</summary>
+    public void TrustHead()
+    {
+        for (int i = 0; i < _vouched.Length; i++)
+        {
+            Vouch(new ReplicaId(i), _tree.Head.Number, _tree.Head.Digest);
+        }
+    }
+
     /// <summary>Takes a MEMBER message from anybody.</summary>
     /// <param name="isAuthentic">It has a valid MAC of the replica that it names.</param>
     /// <returns>As <see cref="Take"/>.</returns>

@@ -57,7 +57,8 @@ internal sealed class MemberConfirmation(ReplicaCore core, StateMachine machine,
     /// <summary>A chain that the others confirm is applied, unless the state has another one.</summary>
     public void OnAnswer(in MemberMessage answer)
     {
-        IReadOnlyList<MemberChange> chain = _follower.Hear(answer, core.NowMicros);
+        bool seeksSurvivor = core.Mode.IsListening && core.Mode.IsBlank;
+        IReadOnlyList<MemberChange> chain = _follower.Hear(answer, needsVouching: !seeksSurvivor, core.NowMicros);
         if (chain.Zip(members.InForce.Changes).Any(pair => pair.First.Digest != pair.Second.Digest))
         {
             _follower.Reset(core.Peers.Applied);

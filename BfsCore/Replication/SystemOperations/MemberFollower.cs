@@ -43,11 +43,16 @@ internal sealed class MemberFollower(ReplicaId id, ClusterConfig members, Replic
     }
 
     /// <summary>Handles a MEMBER message that claims to be from a replica.</summary>
+    /// <param name="needsVouching">False after --vote: the only survivor may be an unknown successor.</param>
     /// <returns>The whole chain, if more of it is now confirmed; otherwise empty.</returns>
-    public IReadOnlyList<MemberChange> Hear(in MemberMessage message, long nowMicros)
+    public IReadOnlyList<MemberChange> Hear(in MemberMessage message, bool needsVouching, long nowMicros)
     {
         _announcer.Hear(message);
         Chain.Hear(message, isAuthentic: keys.VerifyFrom(message.Replica, message.Header, message.Mac), nowMicros);
+        if (!needsVouching)
+        {
+            Chain.TrustHead();
+        }
         SendQueries();
         return Chain.Advance(nowMicros).Count > 0 ? Chain.Members.Changes : [];
     }

@@ -25,7 +25,8 @@ public static partial class MutantList
             Seeds = 5000,
         },
         new("replica-chain", "a replica that missed replacements follows the signed chain", "protocol.md, Members",
-            Engine("SystemOperations/MemberConfirmation"), "_follower.Hear(answer, core.NowMicros)", "[]")
+            Engine("SystemOperations/MemberConfirmation"),
+            "_follower.Hear(answer, needsVouching: !seeksSurvivor, core.NowMicros)", "[]")
         {
             Stops = true,
         },

@@ -64,6 +64,27 @@ public sealed class SurvivorTests
         Assert.Single(cluster.Replicas.Skip(1).Select(replica => replica.View).Distinct());
     }
 
+    /// <summary>As in combined seed 810366. No quorum can vouch for the replacement.</summary>
+    [Fact]
+    public void Blank_replicas_with_outdated_members_find_a_survivor_that_is_a_successor()
+    {
+        using var a = new AdministeredCluster(period: 4);
+        a.Replace(Survivor);
+        a.Work(40);
+        a.Pass(Second);
+        for (int i = 0; i < Survivor; i++)
+        {
+            a.LoseDisk(i);
+            a.MemberFiles[i].Clear();
+            a.Boot(i);
+        }
+        foreach (int i in (int[])[Survivor, 0, 1, 2])
+        {
+            a.Restart(i, vote: true);
+        }
+        Assert.True(a.Add(timeoutMicros: 90 * Second) == 41, a.ToString());
+    }
+
     /// <summary>The survivor is down, and the others have just been started to vote.</summary>
     private static InMemoryCluster WithSurvivor(int operations, bool leavesView, int views = 0)
     {
