@@ -74,7 +74,7 @@ internal static class SnapshotCommands
         command.SetAction(parsed =>
         {
             using DriveConnection drive = options.Connect(parsed);
-            SnapshotList list = new DriveSnapshots(drive.Invoke).Ask();
+            SnapshotList list = new SnapshotLister(drive).Ask();
             if (parsed.GetValue(json))
             {
                 Output.Say(JsonSerializer.Serialize(SnapshotRows.Of(list), SnapshotRowsJson.Default.SnapshotRows));

@@ -4,6 +4,7 @@ using BfsClient.Admin.Snapshots;
 using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsCore.Sessions;
 
 namespace BfsClient.Commands;
 
@@ -38,12 +39,13 @@ internal static class SnapshotDeleteCommand
 
     private static void Delete(DriveConnection drive, string[] names, Caution caution, bool waits)
     {
-        var snapshots = new DriveSnapshots(drive.Invoke);
+        var snapshots = new SnapshotLister(drive);
         SnapshotList before = snapshots.Ask();
         SnapshotInfo[] chosen = [.. names.Select(before.Named).Distinct()];
         RefuseProtected(chosen);
         caution.Accept(chosen.Where(s => before.IsRestoring && (s.Id == before.Restore.Source
             || s.Id == before.Restore.Undo)).Select(s => $"the running restore uses \"{s.Name}\". Wait until it ends"));
+        WarnOfMounts(snapshots.Mounts(), chosen);
 
         var changes = new MemberChanges(drive.Directory, caution)
         {
@@ -74,6 +76,16 @@ internal static class SnapshotDeleteCommand
         }
     }
 
+    private static void WarnOfMounts(IEnumerable<SnapshotMount> mounts, SnapshotInfo[] chosen)
+    {
+        foreach (SnapshotMount mount in mounts.Where(mount => chosen.Any(s => s.Name == mount.Snapshot)))
+        {
+            string place = UserText.Of($"{mount.Host}:{mount.MountPoint}");
+            Output.Warn($"warning: \"{mount.Snapshot}\" is mounted on {place}; programs that read it there, such as a "
+                + "backup, get errors once it is deleted");
+        }
+    }
+
     private static void RefuseProtected(SnapshotInfo[] chosen)
     {
         string[] lines = [.. chosen.Where(s => s.ProtectedNanos > 0).Select(s =>
@@ -87,7 +99,7 @@ internal static class SnapshotDeleteCommand
         }
     }
 
-    private static SnapshotList AwaitSpace(DriveSnapshots snapshots, HashSet<uint> ids)
+    private static SnapshotList AwaitSpace(SnapshotLister snapshots, HashSet<uint> ids)
     {
         using var status = new StatusLine("freeing");
         return snapshots.Watch().First(list =>

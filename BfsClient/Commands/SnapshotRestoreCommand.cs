@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Runtime.InteropServices;
+using System.Text;
 using System.Text.Json;
 using BfsClient.Admin.Machine;
 using BfsClient.Admin.Replicas;
@@ -23,16 +24,21 @@ internal static class SnapshotRestoreCommand
             Arity = ArgumentArity.ZeroOrOne,
         };
         Option<bool> cancel = new("--cancel") { Description = "End the restore that is running, as Ctrl-C does" };
-        Option<bool> force = new("--force") { Description = "Begin although the files may not fit" };
+        Option<bool> force = new("--force")
+        {
+            Description = "Begin although the files may not fit, and remove a PATH that the snapshot lacks",
+        };
+        Option<bool> dryRun = new("--dry-run") { Description = "Show what would change and whether it fits" };
+        Option<bool> yes = new("--yes", "-y") { Description = "Restore the whole drive without asking" };
         Option<bool> json = SnapshotCommands.JsonOption();
         DriveOptions options = new();
         Command command = new Command("restore", "Make a path equal to its state in a snapshot, removing what was "
             + "added since. A new snapshot keeps the present state.")
         {
-            name, path, cancel, force, json,
+            name, path, cancel, force, dryRun, yes, json,
         }.WithExamples("""
             bfs snapshot restore before-upgrade ~/bfs/projects
-            bfs snapshot restore auto-2026-03-01-0900
+            bfs snapshot restore auto-2026-03-01-0900 --dry-run
             bfs snapshot restore --cancel
             """);
         options.AddTo(command);
@@ -43,12 +49,17 @@ internal static class SnapshotRestoreCommand
                 throw new CommandException("give either a snapshot's NAME (see \"bfs snapshot list\") or --cancel")
                 { ExitCode = 2 };
             }
-            string? typed = parsed.GetValue(path) is { } word ? HomePath.Expand(word) : null;
+            if (parsed.GetValue(cancel) && parsed.GetValue(dryRun))
+            {
+                throw new CommandException("--cancel has no dry run; \"bfs snapshot list\" shows the running restore")
+                { ExitCode = 2 };
+            }
+            string? typed = parsed.GetValue(path) is { } word ? HomePath.Expand(RawPath.OfArgument(word)) : null;
             using DriveConnection drive = options.Connect(parsed, typed);
             if (parsed.GetValue(name) is { } source)
             {
-                Restore(drive, source, typed, new Caution(DryRun: false, parsed.GetValue(force)),
-                    parsed.GetValue(json));
+                Restore(drive, source, typed, new Caution(parsed.GetValue(dryRun), parsed.GetValue(force)),
+                    asks: !parsed.GetValue(yes) && !Console.IsInputRedirected, parsed.GetValue(json));
             }
             else
             {
@@ -59,21 +70,27 @@ internal static class SnapshotRestoreCommand
         return command;
     }
 
-    private static void Restore(DriveConnection drive, string name, string? typed, Caution caution, bool json)
+    private static void Restore(DriveConnection drive, string name, string? typed, Caution caution, bool asks,
+        bool json)
     {
         var snapshots = new DriveSnapshots(drive.Invoke);
         SnapshotList list = snapshots.Ask();
         SnapshotInfo source = list.Named(name);
-        var paths = new RestorePath(drive.MountPoints, DriveOptions.MountPoints, DriveOptions.Resolve)
+        var paths = new RestorePath(drive.MountPoints, DriveOptions.MountPoints,
+            given => DriveOptions.Resolve(RawPath.InWorkingDirectory(given)))
         {
             OfOtherSnapshots = drive.MountPointsOfSnapshotsBut(source.Name),
         };
         string path = typed is null ? "" : paths.Parse(typed, list.IsHidden ? null : source.Name);
-        if (!caution.Force)
+        if (snapshots.Report() is null)
         {
-            caution.Accept(Shortage(drive, list, source, path));
+            CheckWithoutPlan(drive, source, path, caution);
         }
         SnapshotText.WarnIfIncomplete(source);
+        if (path.Length == 0 && asks && !caution.DryRun)
+        {
+            Confirm(source);
+        }
 
         using var interrupt = new CancellationTokenSource();
         using var signal = PosixSignalRegistration.Create(PosixSignal.SIGINT, context =>
@@ -82,46 +99,81 @@ internal static class SnapshotRestoreCommand
             context.Cancel = !interrupt.IsCancellationRequested;
             interrupt.Cancel();
         });
-        uint undo = snapshots.BeginRestore(source, path);
-        list = snapshots.AwaitRestore(undo, interrupt.Token);
-        SnapshotText.WarnIfIncomplete(list.Find(undo));
+        uint undo = snapshots.BeginRestore(source, path, OptionsFor(source, caution));
+        Conclude(snapshots.AwaitRestore(undo, interrupt.Token), source, RawPath.Encode(path), json);
+    }
+
+    /// <summary>A path that the snapshot lacks may be a mistake, unless a restore that created it is undone.</summary>
+    private static RestoreOptions OptionsFor(SnapshotInfo source, Caution caution)
+    {
+        bool undoes = Encoding.UTF8.GetBytes(source.Name).AsSpan().StartsWith(SnapshotWire.UndoPrefix);
+        return (caution.DryRun ? RestoreOptions.DryRun : 0) | (caution.Force ? RestoreOptions.Force : 0)
+            | (caution.Force || undoes ? RestoreOptions.MayRemovePath : 0);
+    }
+
+    private static void Confirm(SnapshotInfo source)
+    {
+        Console.Error.Write($"Roll the whole drive back to \"{source.Name}\" of {SnapshotText.Time(source.Time)} UTC, "
+            + "for all users? [y/N] ");
+        if (Console.ReadLine()?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
+        {
+            throw new CommandException("nothing was changed. To restore only a part, add its PATH");
+        }
+    }
+
+    private static void Conclude(SnapshotList list, SnapshotInfo source, byte[] path, bool json)
+    {
+        SnapshotText.WarnIfIncomplete(list.Find(list.Restore.Undo));
         if (json)
         {
             PrintJson(list);
         }
         if (list.Restore.Error != Errno.Ok)
         {
-            throw SnapshotErrors.OfRestore(list.Restore.Error, SnapshotText.NameOf(list, undo));
+            throw SnapshotErrors.OfRestore(list, path);
         }
-        if (!json)
+        foreach (string note in RestoreText.Notes(list.Report))
         {
-            Output.Say($"restored {(path.Length == 0 ? "the whole drive" : "/" + UserText.Of(path))} from "
-                + $"{source.Name}: {SnapshotText.Progress(list.Restore)}\n"
-                + $"the snapshot {SnapshotText.NameOf(list, undo)} has the state before; to undo this, restore "
-                + (path.Length == 0 ? "it" : "the same path from it"));
+            Output.Warn($"warning: {note}");
         }
+        if (json)
+        {
+            return;
+        }
+        if (list.Report?.Plan is { HasBegun: false } plan)
+        {
+            Output.Say($"restoring {RestoreText.Subject(path)} from {source.Name}: {RestoreText.Changes(plan)}\n"
+                + $"it {RestoreText.Needs(plan)}\n"
+                + $"dry run: nothing was changed. \"bfs snapshot diff {source.Name}\" lists the paths that differ");
+            return;
+        }
+        Output.Say($"restored {RestoreText.Subject(path)} from {source.Name}: {SnapshotText.Progress(list.Restore)}"
+            + (list.Report is { } report ? $"; {RestoreText.Changes(report.Plan)}" : "")
+            + $"\nto undo this: {RestoreText.Undo(list, path)}");
     }
 
-    /// <summary>
-    /// The snapshot that a restore takes first would hold the files that have filled the drive, so they must go before.
-    /// </summary>
-    private static IEnumerable<string> Shortage(DriveConnection drive, SnapshotList list, SnapshotInfo source,
-        string path)
+    /// <summary>Replicas before version 9 make no plan, and copy even what was only moved.</summary>
+    private static void CheckWithoutPlan(DriveConnection drive, SnapshotInfo source, string path, Caution caution)
     {
+        if (caution.DryRun)
+        {
+            throw new CommandException("--dry-run needs protocol version 9: \"bfs status\" says which builds the "
+                + "replicas are. Until then, see \"bfs snapshot diff\"");
+        }
+        if (caution.Force)
+        {
+            return;
+        }
         RawReply reply = drive.Invoke(DriveCall.On(FileOp.Statfs, FileHandle.Root));
         long available = reply.Status == Errno.Ok ? AvailableBytes(reply.Reader)
             : throw SnapshotErrors.Of(reply.Status);
-        long held = list.HeldBlocks * SnapshotQueries.BlockBytes;
-        if (held <= available)
-        {
-            return [];
-        }
         var diff = new TreeDiff(drive.Invoke);
         diff.Run(source.Root, FileHandle.Root, path);
-        long needed = Math.Min(held, diff.Differences.Sum(difference => difference.OldBytes));
-        return needed <= available ? [] : [$"the restore needs up to {ByteSize.Text(needed)}, but "
-            + $"{ByteSize.Text(available)} are free, and its snapshot of the present state would hold all that fills "
-            + $"the drive now. {SnapshotErrors.MakeSpace} ({Errno.ENOSPC})"];
+        if (diff.Differences.Sum(difference => difference.OldBytes) is var needed && needed > available)
+        {
+            caution.Accept([$"the restore needs up to {ByteSize.Text(needed)}, and {ByteSize.Text(available)} are "
+                + $"free. {SnapshotErrors.MakeSpaceFor(source.Name)} ({Errno.ENOSPC})"]);
+        }
     }
 
     private static long AvailableBytes(WireReader statfs)
@@ -143,6 +195,10 @@ internal static class SnapshotRestoreCommand
         if (json)
         {
             PrintJson(list);
+        }
+        else if (list.Report is { Plan.HasBegun: false })
+        {
+            Output.Say("the restore has ended before it changed anything");
         }
         else
         {

@@ -74,7 +74,7 @@ internal sealed class SnapshotScheduleCommand
         _ = Checked([.. counts.Select(count => count ?? 0)], 0);
 
         using DriveConnection drive = _drive.Connect(parsed);
-        var snapshots = new DriveSnapshots(drive.Invoke);
+        var snapshots = new SnapshotLister(drive);
         SnapshotList list = snapshots.Ask();
         SnapshotSchedule now = list.Schedule;
         SnapshotSchedule next = Checked(

@@ -118,7 +118,7 @@ public sealed class Relay : IDisposable
 
     /// <summary>For a drive of a cluster, between <see cref="Mount"/> and <see cref="Run"/>.</summary>
     internal RelayMonitor StartMonitor(SessionTicket ticket, AccusationLog accusations) =>
-        new(_loop, _cluster!, _stack, _front!, _options.MountPoint, ticket,
+        new(_loop, _cluster!, _stack, _front!, _options.MountPoint, _options.Mount.Snapshot, ticket,
             new WaitLog(_options.MountPoint, line => Warn?.Invoke(line), line => Inform?.Invoke(line)), accusations);
 
     /// <summary>Serves the drive until it is unmounted and the last writes are at the replicas.</summary>

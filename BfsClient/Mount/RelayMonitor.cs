@@ -27,12 +27,12 @@ internal sealed class RelayMonitor
     private readonly long _startMicros = CallCounters.NowMicros;
 
     public RelayMonitor(EventLoop loop, ClusterInvoker cluster, MountStack stack, IFrontEnd front, string mountPoint,
-        SessionTicket ticket, WaitLog waitLog, AccusationLog accusations)
+        string? snapshot, SessionTicket ticket, WaitLog waitLog, AccusationLog accusations)
     {
         (_loop, _cluster, _stack, _front, _mountPoint) = (loop, cluster, stack, front, mountPoint);
         (_waitLog, _accusations) = (waitLog, accusations);
         _waits = new WaitWatch(cluster, stack, front, ticket);
-        _beacons = new BeaconSender(ticket, Environment.MachineName, mountPoint);
+        _beacons = new BeaconSender(ticket, Environment.MachineName, mountPoint, snapshot);
         SendBeacons();
         loop.AddTimer(s_interval, OnSecond);
     }

@@ -14,7 +14,9 @@ internal enum SnapshotFlags : byte
     /// <summary>It cannot be read any more, and its blocks are being freed.</summary>
     Deleted = 2,
 
-    /// <summary>A mount did not write back its changes in time, so they are not in it.</summary>
+    /// <summary>
+    /// A mount had not written back its changes, so they may not be in it. Changes that arrive later set this too.
+    /// </summary>
     MissesMount = 4,
 
     /// <summary>The number of its exclusive blocks is still rising, after another snapshot was deleted.</summary>
@@ -74,11 +76,17 @@ internal readonly record struct RestoreStatus(RestorePhase Phase, uint Source, u
 internal sealed record SnapshotList(int Count, long HeldBlocks, bool IsHidden, SnapshotSchedule Schedule,
     RestoreStatus Restore, IReadOnlyList<SnapshotInfo> Snapshots)
 {
+    private const int HiddenBit = 1;
+    private const int ReportBit = 2;
+
+    /// <summary>In place of the snapshots, if the caller has asked for it; null before version 9.</summary>
+    public RestoreReport? Report { get; init; }
+
     public void Write(ref WireWriter writer)
     {
         writer.U16((ushort)Count);
         writer.I64(HeldBlocks);
-        writer.U8(IsHidden ? (byte)1 : (byte)0);
+        writer.U8((byte)((IsHidden ? HiddenBit : 0) | (Report is null ? 0 : ReportBit)));
         Schedule.Write(ref writer);
         writer.U8((byte)Restore.Phase);
         writer.U32(Restore.Source);
@@ -86,19 +94,27 @@ internal sealed record SnapshotList(int Count, long HeldBlocks, bool IsHidden, S
         writer.I32((int)Restore.Error);
         writer.I64(Restore.Files);
         writer.I64(Restore.Bytes);
+        Report?.Write(ref writer);
         foreach (SnapshotInfo snapshot in Snapshots)
         {
             snapshot.Write(ref writer);
         }
     }
 
-    public static SnapshotList Read(WireReader reader)
+    public static SnapshotList Read(WireReader reader) => Read(ref reader);
+
+    /// <summary>Reads up to the end. Any bytes are allowed; the reader shows whether they were a list.</summary>
+    public static SnapshotList Read(ref WireReader reader)
     {
         List<SnapshotInfo> snapshots = [];
-        var list = new SnapshotList(reader.U16(), reader.I64(), reader.U8() != 0, SnapshotSchedule.Read(ref reader),
+        (int count, long held, int flags) = (reader.U16(), reader.I64(), reader.U8());
+        var list = new SnapshotList(count, held, (flags & HiddenBit) != 0, SnapshotSchedule.Read(ref reader),
             new RestoreStatus((RestorePhase)reader.U8(), reader.U32(), reader.U32(), (Errno)reader.I32(), reader.I64(),
-                reader.I64()), snapshots);
-        while (reader.Remaining > 0)
+                reader.I64()), snapshots)
+        {
+            Report = (flags & ReportBit) != 0 ? RestoreReport.Read(ref reader) : null,
+        };
+        while (reader.Ok && reader.Remaining > 0)
         {
             snapshots.Add(SnapshotInfo.Read(ref reader));
         }

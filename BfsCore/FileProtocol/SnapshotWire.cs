@@ -28,6 +28,9 @@ internal static class SnapshotWire
     /// <summary>Clients cannot take names that begin so: the replicas give them to their own snapshots.</summary>
     public static ReadOnlySpan<byte> ScheduledPrefix => "auto-"u8;
 
+    /// <summary>Begins the name of the snapshot that a restore takes first.</summary>
+    public static ReadOnlySpan<byte> UndoPrefix => "before-restore-"u8;
+
     /// <summary>Whether a handle names <see cref="Directory"/> or a file in a snapshot. None can be changed.</summary>
     public static bool IsOfSnapshot(this FileHandle handle) => (handle.Inode & InodeBit) != 0;
 

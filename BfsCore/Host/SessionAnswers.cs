@@ -49,12 +49,19 @@ internal sealed class SessionAnswers : IStatusQuery
             }
             return true;
         }
-        if (!SessionProtocol.TryReadQuery(message, out ulong nonce, out int offset, out ulong id, out ticket))
+        return TryAnswer(ReportKind.Sessions, message, source) || TryAnswer(ReportKind.Snapshots, message, source);
+    }
+
+    private bool TryAnswer(ReportKind kind, ReadOnlySpan<byte> message, SourceAddress source)
+    {
+        if (!SessionProtocol.TryReadQuery(message, out ulong nonce, out int offset, out ulong id,
+            out ReadOnlySpan<byte> ticket, kind))
         {
             return false;
         }
         bool isNew = offset == 0;
-        byte[]? report = ticket.IsEmpty ? PublicReport(isNew) : MemberReport(ticket, id, isNew);
+        byte[]? report = ticket.IsEmpty && kind == ReportKind.Sessions ? PublicReport(isNew)
+            : MemberReport(kind, ticket, id, isNew);
         if (report is not null && offset >= 0 && offset < report.Length)
         {
             Span<byte> answer = stackalloc byte[SessionProtocol.SizeBytes];
@@ -75,32 +82,48 @@ internal sealed class SessionAnswers : IStatusQuery
         if (isNew && NowMicros - _publicMicros >= ReportMicros)
         {
             _publicMicros = NowMicros;
-            _public = Read(forMember: false, asker: null) is { } plain
+            _public = Read(() => Sessions(forMember: false, asker: null)) is { } plain
                 ? SessionCipher.Public.Seal(plain, SessionProtocol.ContextOf(0)) : null;
         }
         return _public;
     }
 
-    private byte[]? MemberReport(ReadOnlySpan<byte> ticket, ulong id, bool isNew)
+    private byte[]? MemberReport(ReportKind kind, ReadOnlySpan<byte> ticket, ulong id, bool isNew)
     {
         ClusterConfig members = _replica.MembersInForce;
-        if (_tickets.Find(ticket, members, NowMicros) is not { } cipher)
+        if (ticket.IsEmpty || _tickets.Find(ticket, members, NowMicros) is not { } cipher)
         {
             return null;
         }
+        int principal = SessionTicket.PrincipalOf(ticket);
         byte[]? report = _cached.FirstOrDefault(cached => cached.Cipher == cipher && cached.Id == id).Report;
         if (report is null && isNew && _budget.TrySpend(new ReplicaId(0), 1, NowMicros)
-            && Read(forMember: true, members.FindClient(new ClientId(SessionTicket.PrincipalOf(ticket)))) is { } plain)
+            && Read(() => kind == ReportKind.Snapshots ? Snapshots()
+                // An administrator's key gives no right to see the names of files.
+                : Sessions(forMember: principal >= 0, members.FindClient(new ClientId(principal)))) is { } plain)
         {
             report = cipher.Seal(plain, SessionProtocol.ContextOf(id));
             _cached.Enqueue((cipher, id, report));
-            _ = _cached.Count > MaxCached && _cached.TryDequeue(out _);
+            if (_cached.Count > MaxCached)
+            {
+                _cached.Dequeue();
+            }
         }
         return report;
     }
 
+    private byte[] Sessions(bool forMember, ClientInfo? asker)
+    {
+        SessionReport held = _service?.ReadSessions(forMember, asker) ?? new SessionReport([], []);
+        return (held with { Clients = _presence.AddTo(held.Clients, forMember, NowMicros) }).Encode();
+    }
+
+    private byte[]? Snapshots() =>
+        _service?.ReadSnapshots(_replica.VersionInForce ?? 0, _loop.Now.WallNanos) is { } list
+            ? new SnapshotReport(list, _presence.SnapshotMounts(NowMicros)).Encode() : null;
+
     /// <returns>Null while the state cannot be read.</returns>
-    private byte[]? Read(bool forMember, ClientInfo? asker)
+    private byte[]? Read(Func<byte[]?> report)
     {
         if (!_replica.StateIsWhole)
         {
@@ -108,8 +131,7 @@ internal sealed class SessionAnswers : IStatusQuery
         }
         try
         {
-            SessionReport held = _service?.ReadSessions(forMember, asker) ?? new SessionReport([], []);
-            return (held with { Clients = _presence.AddTo(held.Clients, forMember, NowMicros) }).Encode();
+            return report();
         }
         catch (DamagedStateException)
         {

@@ -111,6 +111,10 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
     SessionReport ISessionState.ReadSessions(bool withLocks, ClientInfo? asker) =>
         new SessionReader(config, Volume, Directories).Read(withLocks, asker);
 
+    SnapshotList? ISessionState.ReadSnapshots(int version, long clockNanos) => !Feature.Snapshots.IsIn(version) ? null
+        : SnapshotListing.Of(Volume, Directories, first: 0, SnapshotCatalog.MaxCount,
+            Volume.Super.Snapshots.Age.NanosAt(clockNanos));
+
     private static int WriteStatus(Errno status, Span<byte> result)
     {
         var head = new WireWriter(result);

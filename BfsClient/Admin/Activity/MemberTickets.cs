@@ -32,4 +32,18 @@ internal static class MemberTickets
         }
         return null;
     }
+
+    /// <summary>For the snapshots, which the administrators may list too.</summary>
+    public static SessionTicket? CreateWithAnyKey(ClusterDirectory directory, ClusterConfig config)
+    {
+        if (File.Exists(directory.AdministratorKey))
+        {
+            using KeySigner key = KeyFiles.Open(directory.AdministratorKey);
+            if (config.Administrators.IndexOf(key.PublicKey) is >= 0 and var index)
+            {
+                return new SessionTicket(SessionTicket.PrincipalOfAdministrator(index), key);
+            }
+        }
+        return Create(directory, config, out _);
+    }
 }

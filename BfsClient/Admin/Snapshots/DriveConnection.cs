@@ -3,6 +3,7 @@ using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
+using BfsCore.Sessions;
 
 namespace BfsClient.Admin.Snapshots;
 
@@ -71,6 +72,11 @@ internal sealed class DriveConnection : IDisposable
 
     /// <summary>Where this machine has the drive mounted.</summary>
     public IReadOnlyList<string> MountPoints => [.. _mounts.Select(relay => relay.MountPoint)];
+
+    public bool HasClientKey => _config.Clients.Any(c => !c.IsRevoked && File.Exists(Directory.ClientKey(c.Id)));
+
+    public IEnumerable<SnapshotMount> SnapshotMounts => _mounts.Where(relay => relay.Snapshot is not null)
+        .Select(relay => new SnapshotMount(relay.Snapshot, Environment.MachineName, relay.MountPoint));
 
     /// <summary>Where it has snapshots mounted, apart from this one.</summary>
     public IReadOnlyList<string> MountPointsOfSnapshotsBut(string name) =>

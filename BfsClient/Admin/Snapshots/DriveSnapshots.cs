@@ -25,6 +25,9 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
         return List();
     }
 
+    /// <summary>The plan of the last restore; null if the replicas' version makes none, and ignores options.</summary>
+    public RestoreReport? Report() => Page(first: 0, wantsReport: true).Report;
+
     /// <summary>Lists the snapshots again and again, at first quickly.</summary>
     public IEnumerable<SnapshotList> Watch()
     {
@@ -52,28 +55,24 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
     }
 
     /// <returns>The id of the snapshot that is taken first.</returns>
-    public uint BeginRestore(SnapshotInfo source, string path)
+    public uint BeginRestore(SnapshotInfo source, string path, RestoreOptions options = RestoreOptions.None)
     {
         using var status = new StatusLine("requesting the restore");
-        RawReply reply = Request(Restore(source.Id, path));
+        RawReply reply = Request(Restore(source.Id, path, options));
         return reply.Status == Errno.Ok ? reply.Reader.U32()
-            : throw SnapshotErrors.OfRestoreRequest(reply.Status, source.Name, path);
+            : throw SnapshotErrors.OfRestoreRequest(reply.Status, source.Name, RawPath.Encode(path));
     }
 
-    /// <summary>Returns when the restore has ended and its changes are durable.</summary>
+    /// <summary>Returns when the restore has ended and its changes are durable, with its report.</summary>
     /// <param name="undo">Identifies the restore.</param>
     /// <param name="interrupt">Cancels it.</param>
     public SnapshotList AwaitRestore(uint undo, CancellationToken interrupt)
     {
         using var status = new StatusLine("restoring");
         bool isCancelled = false;
-        return AwaitDurable(status, list =>
+        SnapshotList ended = AwaitDurable(status, list =>
         {
-            if (list.Restore.Undo != undo)
-            {
-                throw new CommandException("another restore has followed this one, or a power failure of the replicas "
-                    + "has undone it; \"bfs snapshot diff\" shows what is left to do");
-            }
+            RequireRestore(list, undo);
             if (interrupt.IsCancellationRequested && !isCancelled && list.IsRestoring)
             {
                 isCancelled = true;
@@ -84,11 +83,14 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
                 : $"restoring: {SnapshotText.Progress(list.Restore)}";
             return !list.IsRestoring;
         });
+        SnapshotList reported = Page(first: 0, wantsReport: true);
+        RequireRestore(reported, undo);
+        return ended with { Report = reported.Report };
     }
 
     public void CancelRestore()
     {
-        if (invoke(Restore(0, "")).Status is not Errno.Ok and var error)
+        if (invoke(Restore(0, "", RestoreOptions.None)).Status is not Errno.Ok and var error)
         {
             throw SnapshotErrors.Of(error);
         }
@@ -103,11 +105,22 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
         }
     }
 
-    private static DriveCall Restore(uint id, string path) => new(FileOp.RestoreSnapshot, (ref writer) =>
+    private static void RequireRestore(SnapshotList list, uint undo)
     {
-        writer.U32(id);
-        writer.Name(Encoding.UTF8.GetBytes(path));
-    });
+        if (list.Restore.Undo != undo)
+        {
+            throw new CommandException("another restore has followed this one, or a power failure of the replicas "
+                + "has undone it; \"bfs snapshot diff\" shows what is left to do");
+        }
+    }
+
+    private static DriveCall Restore(uint id, string path, RestoreOptions options) =>
+        new(FileOp.RestoreSnapshot, (ref writer) =>
+        {
+            writer.U32(id);
+            writer.Name(RawPath.Encode(path));
+            writer.U8((byte)options);
+        });
 
     /// <summary>Waits until something is so before and after a sync: a power failure can undo it until then.</summary>
     private SnapshotList AwaitDurable(StatusLine status, Func<SnapshotList, bool> isDone)
@@ -158,11 +171,15 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
         }
     }
 
-    private SnapshotList Page(int first)
+    private SnapshotList Page(int first, bool wantsReport = false)
     {
         for (var watch = Stopwatch.StartNew(); ; Thread.Sleep(MaxPauseMillis))
         {
-            RawReply reply = invoke(new DriveCall(FileOp.GetSnapshots, (ref writer) => writer.U16((ushort)first)));
+            RawReply reply = invoke(new DriveCall(FileOp.GetSnapshots, (ref writer) =>
+            {
+                writer.U16((ushort)first);
+                writer.U8(wantsReport ? (byte)1 : (byte)0);
+            }));
             if (reply.Status != Errno.ENOSYS || watch.Elapsed > s_agreeTime)
             {
                 return reply.Status == Errno.Ok ? SnapshotList.Read(reply.Reader)

@@ -1,4 +1,3 @@
-using System.Text;
 using BfsClient.Admin.Mounts;
 using BfsCore.FileProtocol;
 
@@ -56,7 +55,7 @@ internal sealed class RestorePath(IReadOnlyList<string> mountPoints, IReadOnlyLi
                 : throw Misuse($"{typed} is not in the snapshot \"{snapshot}\"; name the same snapshot in both");
         }
         string path = string.Join('/', names);
-        return Encoding.UTF8.GetByteCount(path) <= SnapshotWire.MaxPathBytes ? path
+        return RawPath.Encode(path).Length <= SnapshotWire.MaxPathBytes ? path
             : throw Misuse($"PATH has more than {SnapshotWire.MaxPathBytes} bytes; restore a directory above it");
     }
 

@@ -62,14 +62,13 @@ internal static class SignedEffects
     private static DriveCommand? CommandOf(MemberChange change) =>
         change.Kind == ChangeKind.Command ? DriveCommand.Read(change.Command.Span) : null;
 
-    /// <summary>An administrator's machine need not be a client.</summary>
     private static SnapshotList? TryList(ClusterDirectory directory, out string problem)
     {
         try
         {
             using var drive = new DriveConnection(directory);
             problem = "";
-            return new DriveSnapshots(drive.Invoke).Ask();
+            return new SnapshotLister(drive).Ask();
         }
         catch (Exception e) when (e is CommandException or ClusterFileException or UnauthorizedAccessException)
         {

@@ -32,6 +32,10 @@ internal sealed record ScheduleRow(int Minutely, int Hourly, int Daily, int Week
 /// <param name="Source">Null if that snapshot has been deleted; likewise <paramref name="Undo"/>.</param>
 internal sealed record RestoreRow(string State, string? Source, string? Undo, string? Error, long Files, long Bytes)
 {
+    /// <summary>Only in the result of "bfs snapshot restore".</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public PlanRow? Plan { get; init; }
+
     public static RestoreRow Of(SnapshotList list)
     {
         RestoreStatus restore = list.Restore;
@@ -39,13 +43,26 @@ internal sealed record RestoreRow(string State, string? Source, string? Undo, st
         {
             (RestorePhase.Waiting, _) => "waiting",
             (RestorePhase.Running, _) => "running",
+            (RestorePhase.None, Errno.Ok) => "planned",
             (_, Errno.Ok) => "done",
             (_, Errno.EINTR) => "cancelled",
             _ => "failed",
         };
         return new(state, list.Find(restore.Source)?.Name, list.Find(restore.Undo)?.Name,
-            restore.Error == Errno.Ok ? null : restore.Error.ToString(), restore.Files, restore.Bytes);
+            restore.Error == Errno.Ok ? null : restore.Error.ToString(), restore.Files, restore.Bytes)
+        {
+            Plan = list.Report is { } report ? PlanRow.Of(report) : null,
+        };
     }
+}
+
+/// <param name="HasBegun">False if the live drive is unchanged.</param>
+internal sealed record PlanRow(bool HasBegun, long Moved, long Created, long Changed, long Removed, long NeededBytes,
+    long FreeBytes, IReadOnlyList<string> Warnings)
+{
+    public static PlanRow Of(RestoreReport report) => new(report.Plan.HasBegun, report.Plan.Moved, report.Plan.Created,
+        report.Plan.Changed, report.Plan.Removed, report.Plan.NeededBlocks * SnapshotQueries.BlockBytes,
+        report.Plan.FreeBlocks * SnapshotQueries.BlockBytes, [.. RestoreText.Notes(report)]);
 }
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]

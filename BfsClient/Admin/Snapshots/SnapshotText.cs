@@ -25,10 +25,10 @@ internal static class SnapshotText
         {
             Output.Say($"restoring {NameOf(list, list.Restore.Source)}: {Progress(list.Restore)}");
         }
-        else if (list.Restore.Error != Errno.Ok)
+        else if (list.Restore is { Phase: RestorePhase.Ended, Error: not Errno.Ok })
         {
             Output.Say($"the last restore, of {NameOf(list, list.Restore.Source)}, "
-                + (list.Restore.Error == Errno.EINTR ? "was cancelled" : $"has stopped with {list.Restore.Error}"));
+                + (list.Restore.Error == Errno.EINTR ? "was cancelled" : $"has failed with {list.Restore.Error}"));
         }
     }
 

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json.Serialization;
 using BfsClient.Admin.Terminal;
 using BfsClient.Rpc;
@@ -104,7 +103,7 @@ internal sealed class TreeDiff
         foreach (string name in path.Split('/', StringSplitOptions.RemoveEmptyEntries))
         {
             found = found.Status != Errno.Ok ? found : _invoke(
-                [DriveCall.On(FileOp.Lookup, found.Reader.Attributes().Handle, Encoding.UTF8.GetBytes(name))])[0];
+                [DriveCall.On(FileOp.Lookup, found.Reader.Attributes().Handle, RawPath.Encode(name))])[0];
         }
         return found.Status == Errno.Ok ? found.Reader.Attributes() : null;
     }

@@ -23,8 +23,7 @@ internal sealed class AcceptedTickets(ISigner signer)
     public SessionCipher? Find(ReadOnlySpan<byte> ticket, ClusterConfig members, long nowMicros)
     {
         int principal = SessionTicket.PrincipalOf(ticket);
-        ReadOnlyMemory<byte> key = principal >= 0 && principal < members.N ? members.Replicas[principal].PublicKey
-            : members.FindClient(new ClientId(principal)) is { Exists: true } client ? client.PublicKey : default;
+        ReadOnlyMemory<byte> key = KeyOf(principal, members);
         if (key.IsEmpty)
         {
             return null;
@@ -50,6 +49,19 @@ internal sealed class AcceptedTickets(ISigner signer)
         known.Add(new Entry(ticket.ToArray(), key, cipher));
         known.RemoveRange(0, Math.Max(0, known.Count - PerMember));
         return cipher;
+    }
+
+    private static ReadOnlyMemory<byte> KeyOf(int principal, ClusterConfig members)
+    {
+        if (principal < 0)
+        {
+            return members.Administrators.Keys.ElementAtOrDefault(~principal)?.PublicKey ?? default;
+        }
+        if (principal < members.N)
+        {
+            return members.Replicas[principal].PublicKey;
+        }
+        return members.FindClient(new ClientId(principal)) is { Exists: true } client ? client.PublicKey : default;
     }
 
     private sealed record Entry(byte[] Ticket, ReadOnlyMemory<byte> PublicKey, SessionCipher Cipher);

@@ -6,7 +6,7 @@ namespace BfsCore.Sessions;
 /// Tells the replicas that a mount runs: an idle one sends nothing else. Beacons go from sockets of their own, on the
 /// thread pool, so that the mount's requests and keys are not affected.
 /// </summary>
-internal sealed class BeaconSender(SessionTicket ticket, string host, string mountPoint)
+internal sealed class BeaconSender(SessionTicket ticket, string host, string mountPoint, string? snapshot = null)
 {
     private static readonly TimeSpan s_noWait = TimeSpan.FromMilliseconds(1);
 
@@ -20,7 +20,7 @@ internal sealed class BeaconSender(SessionTicket ticket, string host, string mou
     /// <param name="keyCounter">Of the client's last NEW-KEY.</param>
     public Task SendAsync(ClusterConfig members, ulong keyCounter, bool isMounted)
     {
-        var beacon = new Beacon(keyCounter, ++_serial, isMounted, host, mountPoint);
+        var beacon = new Beacon(keyCounter, ++_serial, isMounted, host, mountPoint, snapshot);
         return Task.Run(() => Task.WhenAll(members.Replicas.Select(replica => SendAsync(replica, beacon))));
     }
 

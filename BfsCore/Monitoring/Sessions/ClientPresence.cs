@@ -71,6 +71,12 @@ internal sealed class ClientPresence(IReadOnlyList<ClientId> clients, Func<Clien
         return sessions;
     }
 
+    /// <summary>The present mounts of single snapshots.</summary>
+    public IReadOnlyList<SnapshotMount> SnapshotMounts(long nowMicros) => [.. _entries.Values
+        .Where(entry => entry.Beacon is { IsMounted: true, Snapshot: not null }
+            && nowMicros - entry.BeaconMicros <= SilenceMicros)
+        .Select(entry => new SnapshotMount(entry.Beacon!.Snapshot, entry.Beacon.Host, entry.Beacon.MountPoint))];
+
     private sealed class Entry
     {
         public ulong KeyCounter { get; set; }

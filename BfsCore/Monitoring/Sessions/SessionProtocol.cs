@@ -6,7 +6,18 @@ namespace BfsCore.Sessions;
 
 /// <summary>A mount's word that it runs, or that it has ended.</summary>
 /// <param name="KeyCounter">Of its last NEW-KEY. With <paramref name="Serial"/>, it orders a client's beacons.</param>
-internal sealed record Beacon(ulong KeyCounter, ulong Serial, bool IsMounted, string? Host, string? MountPoint);
+/// <param name="Snapshot">The name of the snapshot, if it shows only one.</param>
+internal sealed record Beacon(ulong KeyCounter, ulong Serial, bool IsMounted, string? Host, string? MountPoint,
+    string? Snapshot = null);
+
+/// <summary>What a query asks for; also the kind of its message.</summary>
+internal enum ReportKind : ushort
+{
+    Sessions = 64,
+
+    /// <summary>A <see cref="SnapshotReport"/>, which needs a ticket.</summary>
+    Snapshots = 67,
+}
 
 /// <summary>
 /// The messages about sessions, which start with the header of <see cref="MonitorProtocol"/>. A sealed
@@ -16,6 +27,7 @@ internal sealed record Beacon(ulong KeyCounter, ulong Serial, bool IsMounted, st
 ///     64 query    16 offset i32, report's id u64, ticket or zeros
 ///     65 answer   16 report's size i32, chunk
 ///     66 beacon   16 ticket, sealed beacon; has no answer
+///     67 query    as 64, for the snapshots
 /// </summary>
 internal static class SessionProtocol
 {
@@ -24,7 +36,6 @@ internal static class SessionProtocol
 
     public const int ChunkBytes = SizeBytes - ChunkAt;
 
-    private const ushort Query = 64;
     private const ushort Answer = 65;
     private const ushort BeaconKind = 66;
     private const int BodyAt = 16;
@@ -34,21 +45,22 @@ internal static class SessionProtocol
     private const int MaxBeaconBytes = 2048;
 
     /// <param name="ticket">Empty to ask for the public report.</param>
-    public static void WriteQuery(Span<byte> message, ulong nonce, int offset, ulong id, ReadOnlySpan<byte> ticket)
+    public static void WriteQuery(Span<byte> message, ulong nonce, int offset, ulong id, ReadOnlySpan<byte> ticket,
+        ReportKind kind = ReportKind.Sessions)
     {
         message.Clear();
-        MonitorProtocol.WriteHeader(message, Query, SizeBytes, nonce);
+        MonitorProtocol.WriteHeader(message, (ushort)kind, SizeBytes, nonce);
         BinaryPrimitives.WriteInt32LittleEndian(message[BodyAt..], offset);
         BinaryPrimitives.WriteUInt64LittleEndian(message[IdAt..], id);
         ticket.CopyTo(message[TicketAt..]);
     }
 
     public static bool TryReadQuery(ReadOnlySpan<byte> message, out ulong nonce, out int offset, out ulong id,
-        out ReadOnlySpan<byte> ticket)
+        out ReadOnlySpan<byte> ticket, ReportKind kind = ReportKind.Sessions)
     {
         (offset, id) = (0, 0);
         ticket = default;
-        if (!MonitorProtocol.TryReadHeader(message, Query, SizeBytes, out nonce))
+        if (!MonitorProtocol.TryReadHeader(message, (ushort)kind, SizeBytes, out nonce))
         {
             return false;
         }
@@ -90,6 +102,7 @@ internal static class SessionProtocol
         writer.U8(beacon.IsMounted ? (byte)1 : (byte)0);
         SessionReport.WriteText(ref writer, beacon.Host);
         SessionReport.WriteText(ref writer, beacon.MountPoint);
+        SessionReport.WriteText(ref writer, beacon.Snapshot);
         byte[] message = [.. new byte[BodyAt], .. ticket.Bytes, .. cipher.Seal(plain[..writer.Length], "beacon"u8)];
         MonitorProtocol.WriteHeader(message, BeaconKind, message.Length, nonce: 0);
         return message;
@@ -108,7 +121,7 @@ internal static class SessionProtocol
     {
         var reader = new WireReader(cipher.Open(message[(BodyAt + SessionTicket.SizeBytes)..], "beacon"u8));
         var beacon = new Beacon(reader.U64(), reader.U64(), reader.U8() != 0, SessionReport.ReadText(ref reader),
-            SessionReport.ReadText(ref reader));
+            SessionReport.ReadText(ref reader), reader.Remaining > 0 ? SessionReport.ReadText(ref reader) : null);
         return reader.Ok ? beacon : null;
     }
 }

@@ -22,13 +22,26 @@ internal static class SessionQuery
         SessionTicket? ticket = null)
     {
         int maxBytes = SessionCipher.OverheadBytes + SessionReport.MaxBytes(config.Clients.Count, ticket is not null);
-        SessionReport?[] reports = await Task.WhenAll(
-            config.Replicas.Select(replica => AskAsync(replica, timeout, ticket, maxBytes))).ConfigureAwait(false);
-        return DriveSessions.Merge([.. reports.OfType<SessionReport>()], config.Quorums);
+        byte[]?[] answers = await Task.WhenAll(config.Replicas.Select(replica =>
+            AskAsync(replica, ReportKind.Sessions, timeout, ticket, maxBytes))).ConfigureAwait(false);
+        return DriveSessions.Merge(
+            [.. answers.OfType<byte[]>().Select(bytes => SessionReport.Decode(bytes)).OfType<SessionReport>()],
+            config.Quorums);
     }
 
-    private static async Task<SessionReport?> AskAsync(ReplicaInfo replica, TimeSpan timeout, SessionTicket? ticket,
-        int maxBytes)
+    /// <returns>Null unless a quorum lists the same snapshots.</returns>
+    public static async Task<SnapshotReport?> AskForSnapshotsAsync(ClusterConfig config, TimeSpan timeout,
+        SessionTicket ticket)
+    {
+        byte[]?[] answers = await Task.WhenAll(config.Replicas.Select(replica => AskAsync(replica, ReportKind.Snapshots,
+            timeout, ticket, SessionCipher.OverheadBytes + SnapshotReport.MaxBytes))).ConfigureAwait(false);
+        return SnapshotReport.Merge(
+            [.. answers.OfType<byte[]>().Select(bytes => SnapshotReport.Decode(bytes)).OfType<SnapshotReport>()],
+            config.Quorums);
+    }
+
+    private static async Task<byte[]?> AskAsync(ReplicaInfo replica, ReportKind kind, TimeSpan timeout,
+        SessionTicket? ticket, int maxBytes)
     {
         long start = Stopwatch.GetTimestamp();
         ulong id = ticket is null ? 0 : BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
@@ -50,12 +63,11 @@ internal static class SessionQuery
                 report.AddRange(answer.Value.Chunk);
             }
         }
-        return cipher.Open([.. report[..size]], SessionProtocol.ContextOf(id)) is { } plain
-            ? SessionReport.Decode(plain) : null;
+        return cipher.Open([.. report[..size]], SessionProtocol.ContextOf(id));
 
         Task<(int, byte[])?> FetchAsync(int chunk) => MonitorClient.ExchangeAsync(replica, SessionProtocol.SizeBytes,
             timeout, (message, nonce) => SessionProtocol.WriteQuery(message, nonce, chunk * SessionProtocol.ChunkBytes,
-                id, ticket is null ? default : ticket.Bytes),
+                id, ticket is null ? default : ticket.Bytes, kind),
             (ReadOnlySpan<byte> message, ulong nonce, out (int, byte[])? answer) =>
                 (answer = SessionProtocol.ReadAnswer(message, nonce)) is not null);
     }

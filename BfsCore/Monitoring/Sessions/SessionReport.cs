@@ -10,6 +10,11 @@ internal interface ISessionState
     /// <param name="withLocks">Lists the locks, and does not only count them.</param>
     /// <param name="asker">Sees only the paths that it could list; null sees all.</param>
     SessionReport ReadSessions(bool withLocks, ClientInfo? asker);
+
+    /// <summary>Reads all snapshots in the same way.</summary>
+    /// <param name="clockNanos">The date, for what is left of their protection.</param>
+    /// <returns>Null if this version has no snapshots.</returns>
+    SnapshotList? ReadSnapshots(int version, long clockNanos);
 }
 
 /// <summary>What one replica says of the sessions.</summary>

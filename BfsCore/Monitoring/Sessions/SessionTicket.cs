@@ -41,6 +41,9 @@ internal sealed class SessionTicket
 
     public static int PrincipalOf(ReadOnlySpan<byte> ticket) => BinaryPrimitives.ReadInt32LittleEndian(ticket);
 
+    /// <summary>Administrators have no ids, so their tickets name their places in the list, from -1 down.</summary>
+    public static int PrincipalOfAdministrator(int index) => ~index;
+
     /// <summary>A replica's side. Any bytes of the right size are allowed.</summary>
     /// <returns>Null unless the owner of <paramref name="publicKey"/> has signed the ticket.</returns>
     public static SessionCipher? Accept(ReadOnlySpan<byte> ticket, ReadOnlySpan<byte> publicKey, ISigner replica)

@@ -57,6 +57,9 @@ internal ref struct Caller
 
     public readonly bool IsOfReplicas => Client == ReplicasClient;
 
+    /// <summary>A restore holds old and new names at once, so no quota or limit of links may stop it halfway.</summary>
+    public readonly bool IsAboveLimits => IsOfReplicas && Volume.Has(Feature.PlannedRestores);
+
     /// <summary>Whether the caller may take and restore snapshots, which concerns all users' files.</summary>
     public readonly bool MayManage(in Inode root) => (IsRoot || Uid == root.Uid) && !_client.RootSquash
         && _client.MayActAs(0);

@@ -41,7 +41,7 @@ internal sealed class InodeFactory(Volume volume, HandleResolver handles, Orphan
     public void Reserve(int count, scoped in Caller caller, ref WireWriter body)
     {
         ref readonly Superblock super = ref volume.Super;
-        uint unreserved = Math.Min(super.InodeCount / 4, UnreservedInodes);
+        long unreserved = Math.Min(super.InodeCount / 4, UnreservedInodes) + volume.Space.InodesForRestore;
         count = volume.Has(Feature.ReservationLimits) && count > 0 ? Math.Min(count, Reservable(caller)) : count;
         for (int i = 0; i < count && super.InodesFree > unreserved; i++)
         {

@@ -46,7 +46,7 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
     public bool HasHeadroom(Headroom headroom, long moreBlocks = 0)
     {
         long Lacking() => Volume.ReservedBlocks + volume.Space.BlocksForVersions + (int)headroom + moreBlocks
-            - volume.Zones.FreeIn(Reach.Wide);
+            + volume.Space.BlocksForRestore - volume.Zones.FreeIn(Reach.Wide);
         if (Lacking() > 0)
         {
             // Blocks that a snapshot contains do not become free, so more may have to be tried than are lacking.
@@ -63,12 +63,13 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
 
     /// <summary>For an operation on names, which may also need an inode.</summary>
     public bool HasRoomForNames(long blocks, bool takesInode, scoped in Caller caller) =>
-        HasBlocks(blocks, caller, forName: true) && (!takesInode || InodeFitsDisks(blocks, caller));
+        HasBlocks(blocks, caller, forName: true) && (!takesInode || HasRoomForInode(blocks, caller));
 
-    /// <summary>Whether the disks have space for an inode with these blocks.</summary>
-    public bool InodeFitsDisks(long blocks, scoped in Caller caller) => FitsDisks(
-        Inode.SizeBytes + (volume.Has(Feature.SingleSpaceCheck) ? blocks * Volume.BlockBytes : 0), caller,
-        forName: true);
+    /// <summary>Whether a restore can spare an inode, and the disks have space for it with these blocks.</summary>
+    public bool HasRoomForInode(long blocks, scoped in Caller caller) =>
+        (volume.Space.InodesForRestore == 0 || volume.Space.InodesAvailable > 0)
+        && FitsDisks(Inode.SizeBytes + (volume.Has(Feature.SingleSpaceCheck) ? blocks * Volume.BlockBytes : 0), caller,
+            forName: true);
 
     /// <summary>
     /// For a file's content. A file that is truncated and extended faster than its blocks are freed must not overflow

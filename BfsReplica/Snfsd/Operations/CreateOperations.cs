@@ -123,7 +123,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         {
             return Errno.EDQUOT;
         }
-        uint number = space.InodeFitsDisks(blocks, caller) ? volume.AllocateInode() : 0;
+        uint number = space.HasRoomForInode(blocks, caller) ? volume.AllocateInode() : 0;
         if (number == 0)
         {
             return Errno.ENOSPC;
@@ -198,7 +198,7 @@ internal sealed class CreateOperations(Volume volume, Directory directories, Han
         ref readonly Inode inode = ref volume.GetInode(number);
         return inode.IsDirectory || inode.IsProtected || !caller.MayLink(inode) ? Errno.EPERM
             : inode.Nlink == 0 && !(inode.IsUnnamed && inode.OrphanOwner == caller.Client + 1) ? Errno.ENOENT
-            : inode.Nlink >= FileRules.MaxLinks ? Errno.EMLINK
+            : inode.Nlink >= FileRules.MaxLinks && !caller.IsAboveLimits ? Errno.EMLINK
             : trees.CheckLink(number, parent) is not Errno.Ok and var refusal ? refusal
             : quota.AllowsName(parent, name, caller) ? Errno.Ok : Errno.EDQUOT;
     }

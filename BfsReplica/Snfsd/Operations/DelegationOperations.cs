@@ -28,6 +28,8 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     /// <summary>The pause after a revocation, and the longest one.</summary>
     private const long MaxPauseNanos = PartialDelegations.RevocationPauseNanos;
 
+    private readonly SilentHolders _silent = new(volume);
+
     public bool IsHolder(scoped in Caller caller) => volume.Super.DelegatedTo == caller.Client + 1;
 
     /// <summary>The free blocks that the caller may rely on for its queued changes.</summary>
@@ -63,6 +65,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     {
         volume.ChangeSuper().DelegatedChanges += IsHolder(caller) ? count : 0;
         partial.CountChanges(count, caller);
+        _silent.NoteChanges(caller.Client);
     }
 
     public Errno Delegate(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -85,7 +88,8 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         long shift = volume.Super.Clock.ShiftNanos;
         // The holder must enforce quotas and its client's limits, and predict dates, which earlier builds cannot.
         if (quotas.IsCounting || (quotas.IsUsed && !knowsQuotas) || (shift != 0 && !knowsShift)
-            || (caller.LimitedClient is not null && !knowsClientLimits) || !TryGrant(request, caller))
+            || (caller.LimitedClient is not null && !knowsClientLimits) || MustAwaitSnapshot(request, caller)
+            || !TryGrant(request, caller))
         {
             return Errno.EAGAIN;
         }
@@ -107,6 +111,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
 
     public Errno Return(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
+        _silent.NoteAnswer(caller.Client);
         if (!volume.Own.Exists || !IsSelective(ref reader))
         {
             return Return(caller);
@@ -116,22 +121,41 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     }
 
     /// <summary>
-    /// Makes the pending snapshot wait for the present holders, which have confirmed changes that it must contain. They
-    /// may begin a new delegation at once. The requester's mount has sent its changes already, and is awaited only if
-    /// the space that it was promised may not last.
+    /// Makes the pending snapshot wait for the present holders, which have confirmed changes that it must contain. The
+    /// requester's mount has sent its changes already. It is awaited only if the space that it was promised may not
+    /// last, or if another mount could overtake what it has queued since.
     /// </summary>
     public void AwaitHolders(scoped in Caller requester)
     {
         ref SnapshotState snapshots = ref volume.ChangeSuper().Snapshots;
         bool isShort = partial.IsSpaceShort;
-        snapshots.AwaitsDrive = volume.Super.DelegatedTo != 0 && (isShort || !IsHolder(requester));
+        snapshots.AwaitsDrive = volume.Super.DelegatedTo != 0 && (isShort || !IsHolder(requester))
+            && !_silent.Contains((int)volume.Super.DelegatedTo - 1);
         for (int slot = 0; slot < DelegationMark.Slots; slot++)
         {
             DelegationSlot holder = volume.Super.Delegations.Slots[slot];
-            snapshots.AwaitedSlots |= holder.IsActive && (isShort || holder.Client != requester.Client + 1)
-                ? 1UL << slot : 0;
+            bool isExcused = holder.Client == requester.Client + 1 && !isShort && !volume.Has(Feature.ExactSnapshots);
+            if (holder.IsActive && !isExcused && !_silent.Contains(holder.Client - 1))
+            {
+                snapshots.AwaitedSlots |= 1UL << slot;
+            }
         }
         NotifyAwaited();
+    }
+
+    /// <summary>The pending snapshot is taken without the holders that it still awaits.</summary>
+    /// <returns>Whether a holder has fallen silent since the previous snapshot.</returns>
+    public bool GiveUpOnAwaited()
+    {
+        if (volume.Super.Snapshots.AwaitsDrive)
+        {
+            _silent.Add((int)volume.Super.DelegatedTo - 1);
+        }
+        for (ulong slots = volume.Super.Snapshots.AwaitedSlots; slots != 0; slots &= slots - 1)
+        {
+            _silent.Add(volume.Super.Delegations.Slots[(int)ulong.TrailingZeroCount(slots)].Client - 1);
+        }
+        return _silent.TakeUnreported();
     }
 
     /// <summary>Asks those holders to return their delegations.</summary>
@@ -153,6 +177,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         partial.BeginRequest(caller.Client);
         Return(caller);
         partial.ShortenPause(caller);
+        _silent.Remove(caller.Client);
     }
 
     /// <summary>Ends the caller's delegation, of either extent.</summary>
@@ -170,6 +195,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         long recalled = volume.Super.RecalledNanos, waited = caller.ElapsedNanos - recalled;
         waited = volume.Has(Feature.BoundedDelegationPause) ? Math.Min(waited, MaxPauseNanos / PausePerWait) : waited;
         long pause = Math.Max(MinPauseNanos, caller.Has(Rule.ProportionalPause) ? PausePerWait * waited : 0);
+        _silent.Remove(caller.Client);
         End(caller.ElapsedNanos, recalled != 0 ? caller.ElapsedNanos + pause : 0);
         return Errno.Ok;
     }
@@ -204,12 +230,18 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         {
             return Errno.EDELEGATED;
         }
+        _silent.Add((int)super.DelegatedTo - 1);
         End(caller.ElapsedNanos, caller.ElapsedNanos + MaxPauseNanos);
         return Errno.Ok;
     }
 
     private bool IsSelective(ref WireReader reader) =>
         volume.Has(Feature.PartialDelegations) && reader.Remaining > 0 && reader.U8() == DelegationWire.Selective;
+
+    /// <summary>A snapshot would lack what a new holder queues, but have what other mounts do after that.</summary>
+    private bool MustAwaitSnapshot(DelegationRequest request, scoped in Caller caller) =>
+        volume.Super.Snapshots.IsPending && volume.Has(Feature.ExactSnapshots) && !IsHolder(caller)
+        && request != DelegationRequest.Extend;
 
     /// <summary>Gives the caller a delegation, unless it has one: the whole drive if that disturbs nobody.</summary>
     private bool TryGrant(DelegationRequest request, scoped in Caller caller)
@@ -257,6 +289,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
 
     private void Grant(scoped in Caller caller)
     {
+        _silent.Remove(caller.Client);
         ref Superblock super = ref volume.ChangeSuper();
         (super.DelegatedTo, super.DelegatedChanges) = ((uint)caller.Client + 1, 0);
         super.DelegatedNanos = volume.Has(Feature.ClockSteps) ? times.NowNanos(caller) : 0;

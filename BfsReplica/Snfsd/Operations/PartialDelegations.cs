@@ -33,6 +33,8 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     /// <summary>The most inodes that one delegation is granted on request.</summary>
     private const int MaxGranted = 1 << 18;
 
+    private readonly SilentHolders _silent = new(volume);
+
     private ref readonly DelegationTable Table => ref volume.Super.Delegations;
 
     /// <summary>The holders could run out of space for what they have queued, if anybody went on writing.</summary>
@@ -58,6 +60,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         {
             return false;
         }
+        _silent.Remove(caller.Client);
         uint block = (uint)volume.AllocateSystemBlock();
         ref DelegationTable table = ref volume.ChangeSuper().Delegations;
         ref DelegationSlot taken = ref table.Slots[slot];
@@ -196,6 +199,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         volume.Touched?.Read(DelegationWire.RecallPart(slot));
         if (ends)
         {
+            _silent.Remove(caller.Client);
             End(slot);
         }
     }
@@ -204,6 +208,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     public void Return(scoped in Caller caller)
     {
         ChargeWait(volume.Own.Slot, caller);
+        _silent.Remove(caller.Client);
         End(volume.Own.Slot);
     }
 
@@ -275,6 +280,7 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         }
         ref long debtUntil = ref volume.ChangeSuper().Delegations.Slots[slot].DebtUntilNanos;
         debtUntil = Math.Max(debtUntil, caller.ElapsedNanos + MaxDebtNanos + pauseNanos);
+        _silent.Add(Table.Slots[slot].Client - 1);
         End(slot);
         return true;
     }

@@ -87,7 +87,8 @@ internal sealed class RenameOperation(Volume volume, Directory directories, Hand
         {
             return Errno.ENOENT;
         }
-        if (a.Target != 0 ? (a.Flags & RenameFlags.NoReplace) != 0 : volume.IsSnapshotsName(a.To, a.NewName))
+        if (a.Target != 0 ? (a.Flags & RenameFlags.NoReplace) != 0
+            : volume.IsSnapshotsName(a.To, a.NewName) && !caller.IsOfReplicas)
         {
             return Errno.EEXIST;
         }

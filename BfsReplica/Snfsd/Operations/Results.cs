@@ -66,6 +66,10 @@ internal static class Results
         {
             attributes.SetNames(inode.Entries);
         }
+        if (volume.SnapshotId != 0 && number == FileHandle.Root.Inode && volume.Has(Feature.SnapshotDates))
+        {
+            attributes.MtimeNanos = volume.SnapshotClockNanos;
+        }
         return attributes;
     }
 }

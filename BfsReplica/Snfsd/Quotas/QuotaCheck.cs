@@ -10,7 +10,7 @@ internal sealed class QuotaCheck(Volume volume, Directory directories, QuotaTabl
     /// <summary>As on Linux, root is exempt from user quotas but not from directory quotas.</summary>
     public bool Allows(uint uid, ushort tree, uint inodes, long blocks, scoped in Caller caller)
     {
-        if (!quotas.IsUsed)
+        if (!quotas.IsUsed || caller.IsAboveLimits)
         {
             return true;
         }

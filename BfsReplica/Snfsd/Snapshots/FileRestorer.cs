@@ -6,10 +6,14 @@ namespace BfsReplica.Snfsd;
 /// Gives one live file the content and attributes of one in a snapshot. It changes only what differs, so each method
 /// can be repeated after the <see cref="RestoreClient"/> has stopped.
 /// </summary>
+/// <param name="volume">The live drive; a plan only compares, and passes the snapshot of its present state.</param>
 internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient client)
 {
     /// <summary>Indirect blocks that one search for data reads.</summary>
     private const int MaxSeekBlocks = 4;
+
+    /// <summary>The blocks of a file that one indirect block maps, at least.</summary>
+    private const int MinFanout = 512;
 
     private const InodeFlags Protection = InodeFlags.Immutable | InodeFlags.AppendOnly;
 
@@ -49,6 +53,41 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
             return TargetOf(source).SequenceEqual(_present.AsSpan(0, (int)live.Size));
         }
         return !source.IsDevice || source.Rdev == live.Rdev;
+    }
+
+    /// <summary>Whether <see cref="RestoreAttributes"/> has nothing to do.</summary>
+    public bool HasAttributesOf(in Inode source, in Inode live) =>
+        (live.Uid, live.Gid, live.Mode, live.AtimeNanos, live.MtimeNanos, live.Flags & Protection)
+            == (source.Uid, source.Gid, source.Mode, source.AtimeNanos, source.MtimeNanos, source.Flags & Protection)
+        && HaveSameEntries(XattrEntries.Of(view, source), XattrEntries.Of(volume, live));
+
+    /// <summary>Adds what <see cref="RestoreContent"/> may allocate from an offset on, and advances that.</summary>
+    public void MeasureContent(in Inode source, in Inode live, ref ulong offset, ref ContentCost cost)
+    {
+        while (offset < source.Size && client.Spend(2))
+        {
+            offset = Math.Min(NextData(view, source, offset), NextData(volume, live, offset));
+            (Difference difference, int length) = ReadRun(source, live, offset);
+            offset += (ulong)length;
+            if (difference != Difference.None)
+            {
+                // A hole takes no block, but must count as a difference.
+                cost = WithRun(cost, difference == Difference.Data ? BlocksOf((ulong)length) : 1, BlocksOf(offset));
+            }
+        }
+    }
+
+    private static long BlocksOf(ulong bytes) => (long)((bytes + Volume.BlockBytes - 1) / Volume.BlockBytes);
+
+    /// <summary>Each indirect block above a run may be copied or created, once.</summary>
+    private static ContentCost WithRun(ContentCost cost, long blocks, long end)
+    {
+        if (end <= Math.Max(cost.MappedUntil, BlockMap.DirectCount))
+        {
+            return cost with { Blocks = cost.Blocks + blocks };
+        }
+        long mapped = BlockMap.DirectCount + ((end - BlockMap.DirectCount + MinFanout - 1) / MinFanout * MinFanout);
+        return new ContentCost(cost.Blocks + blocks + (2 * BlockMap.MaxIndirect), mapped);
     }
 
     /// <summary>Owner, mode and extended attributes, which must be right before a file gets its content.</summary>
@@ -115,8 +154,12 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
 
     private static ulong NextData(Volume of, in Inode file, ulong offset)
     {
+        if (file.IsInline)
+        {
+            return offset < Inode.InlineBytes ? offset : FileContent.MaxFileBytes;
+        }
         int budget = MaxSeekBlocks;
-        return file.IsInline ? offset : Volume.BlockBytes
+        return Volume.BlockBytes
             * (ulong)of.MapOf(file.Flags).Seek(file, (long)(offset / Volume.BlockBytes), SeekTarget.Data, ref budget);
     }
 
@@ -147,7 +190,13 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
         }
         client.Spend();
         _old.Read(source, offset, block);
-        _live.Read(live, offset, _present.AsSpan(0, block.Length));
+        // A plan compares before the live file has its size.
+        int within = (int)Math.Min((ulong)block.Length, live.Size - Math.Min(live.Size, offset));
+        _present.AsSpan(within).Clear();
+        if (within > 0)
+        {
+            _live.Read(live, offset, _present.AsSpan(0, within));
+        }
         return block.SequenceEqual(_present.AsSpan(0, block.Length)) ? Difference.None
             : old == 0 ? Difference.Hole : Difference.Data;
     }
@@ -180,6 +229,18 @@ internal sealed class FileRestorer(Volume volume, Volume view, RestoreClient cli
                     XattrEntries.ValueAt(wanted, at));
             }
         }
+    }
+
+    private static bool HaveSameEntries(ReadOnlySpan<byte> wanted, ReadOnlySpan<byte> present)
+    {
+        for (int at = 0; at < wanted.Length; at += XattrEntries.BytesAt(wanted, at))
+        {
+            if (!Contains(present, wanted, at))
+            {
+                return false;
+            }
+        }
+        return wanted.Length == present.Length;
     }
 
     private static bool Contains(ReadOnlySpan<byte> all, ReadOnlySpan<byte> others, int at) =>

@@ -9,9 +9,9 @@ internal delegate Errno OperationRunner(FileOp op, ref WireReader arguments, sco
     scoped in ExecutionContext context, ref WireWriter body);
 
 /// <summary>
-/// Changes the live drive for a restore, with ordinary operations of root. So delegations, leases, quotas, open files
-/// and the snapshots themselves need no rule of their own. After the first error, or once the step's budget is spent,
-/// it does nothing more: callers look at the state again in the next step.
+/// Changes the live drive for a restore, with ordinary operations of root. So delegations, leases, open files and the
+/// snapshots themselves need no rule of their own. After the first error, or once the step's budget is spent, it
+/// does nothing more: callers look at the state again in the next step.
 /// </summary>
 internal sealed class RestoreClient(Volume volume, OperationRunner run)
 {
@@ -43,6 +43,16 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run)
 
     public void Fail(Errno error) => Status = IsOk ? error : Status;
 
+    /// <summary>Goes on after an error that the caller has dealt with.</summary>
+    public void Resume() => Status = Errno.Ok;
+
+    /// <summary>Asks for the delegation of the whole drive, or for all of them.</summary>
+    public void Recall(bool all)
+    {
+        Run(FileOp.Recall, all ? [] : [DelegationWire.Selective]);
+        Fail(Errno.EAGAIN);
+    }
+
     /// <summary>Creates an empty file of the same kind, which only root can use until it gets its attributes.</summary>
     public void Create(FileHandle directory, ReadOnlySpan<byte> name, in Inode like, ReadOnlySpan<byte> target)
     {
@@ -66,6 +76,17 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run)
         writer.Handle(directory);
         writer.Name(name);
         Run(FileOp.Link, writer);
+    }
+
+    public void Rename(FileHandle from, ReadOnlySpan<byte> name, FileHandle to, ReadOnlySpan<byte> newName)
+    {
+        WireWriter writer = Begin(from);
+        writer.Name(name);
+        writer.Handle(to);
+        writer.Name(newName);
+        writer.U32((uint)RenameFlags.NoReplace);
+        writer.U16(0);
+        Run(FileOp.Rename, writer);
     }
 
     public void Remove(FileHandle directory, ReadOnlySpan<byte> name, bool isDirectory)

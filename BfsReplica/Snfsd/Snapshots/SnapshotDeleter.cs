@@ -36,6 +36,14 @@ internal sealed class SnapshotDeleter(Volume volume)
         volume.Touched?.ChangeObject(SnapshotWire.Directory.Inode);
     }
 
+    /// <summary>Takes back the snapshot of a restore that has changed nothing: it would only hold space.</summary>
+    public void Withdraw(int place, long clockNanos)
+    {
+        Catalog.Change(place).ProtectedUntilNanos = 0;
+        new SilentHolders(volume).ReportAgain(Catalog[place].Epoch);
+        Delete(place, clockNanos);
+    }
+
     public void Step()
     {
         if (volume.Super.Snapshots.IsDeleting)
@@ -47,6 +55,7 @@ internal sealed class SnapshotDeleter(Volume volume)
         {
             // A snapshot may be taken before this ends. Without versions, it does not matter which births are left.
             ref SnapshotState state = ref volume.ChangeSuper().Snapshots;
+            RestoreNotes.Free(volume);
             state.Catalog.Free(volume, int.MaxValue);
             state.Versions.Free(volume, MaxPerStep);
         }

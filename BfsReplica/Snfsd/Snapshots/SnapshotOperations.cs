@@ -1,4 +1,3 @@
-using System.Text;
 using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
@@ -27,56 +26,93 @@ internal sealed class SnapshotOperations(Volume volume, Directory directories, V
     /// <summary>Requests the snapshot that precedes a restore; the <see cref="Restorer"/> does the rest.</summary>
     public Errno Restore(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
-        uint source = reader.U32(), undo = 0;
+        uint source = reader.U32();
         ReadOnlySpan<byte> path = reader.Name();
-        Errno status = reader.Ok && path.Length <= SnapshotWire.MaxPathBytes ? CheckRights(caller) : Errno.EINVAL;
-        if (status == Errno.Ok && source == 0)
+        bool isPlanned = volume.Has(Feature.PlannedRestores);
+        RestoreOptions options = isPlanned && reader.Remaining > 0 ? (RestoreOptions)reader.U8() : RestoreOptions.None;
+        if (!reader.Ok || path.Length > SnapshotWire.MaxPathBytes || options > RestoreOptions.All)
+        {
+            return Errno.EINVAL;
+        }
+        if (CheckRights(caller) is not Errno.Ok and var refusal)
+        {
+            return refusal;
+        }
+        if (source == 0)
         {
             body.U32(State.Restore.Undo);
             RestoreJobs.End(volume, Errno.EINTR);
             return Errno.Ok;
         }
-        status = status != Errno.Ok ? status : State.RestoreBlock != 0 ? Errno.EBUSY : CheckPath(source, path);
-        status = status != Errno.Ok ? status : taker.Request(taker.NameAt("before-restore-"u8, caller.ClockNanos),
-            SnapshotPeriods.None, caller, out undo);
-        if (status == Errno.Ok)
+        if (State.RestoreBlock != 0)
         {
-            RestoreJobs.Begin(volume, source, undo, path);
+            return Errno.EBUSY;
+        }
+        Errno status = FindPath(source, path, out uint top);
+        if (status != Errno.Ok && !(status is Errno.ENOENT or Errno.ENOTDIR && MayRemove(path, options)))
+        {
+            return status;
+        }
+        status = taker.Request(taker.NameAt(SnapshotWire.UndoPrefix, caller.ClockNanos), SnapshotPeriods.None, caller,
+            out uint undo);
+        if (status != Errno.Ok)
+        {
+            return status;
+        }
+        RestoreJobs.Begin(volume, source, undo, path);
+        if (isPlanned)
+        {
+            RestoreJobs.Plan(volume, top, options);
         }
         body.U32(undo);
-        return status;
+        return Errno.Ok;
     }
 
     /// <summary>Touches no lease part, so that no mount caches the result.</summary>
     public Errno Get(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
         int first = reader.U16();
+        bool wantsReport = volume.Has(Feature.PlannedRestores) && reader.Remaining > 0 && reader.U8() != 0;
         if (!reader.Ok)
         {
             return Errno.EINVAL;
         }
-        List<SnapshotInfo> listed = [];
-        long age = State.Age.NanosAt(caller.ClockNanos);
-        for (int place = first; place < Math.Min(volume.Catalog.Count, first + SnapshotWire.MaxListed); place++)
+        SnapshotList list = SnapshotListing.Of(volume, directories, first, wantsReport ? 0 : SnapshotWire.MaxListed,
+            State.Age.NanosAt(caller.ClockNanos));
+        if (wantsReport)
         {
-            ref readonly Snapshot snapshot = ref volume.Catalog[place];
-            listed.Add(new SnapshotInfo(snapshot.Id, Encoding.UTF8.GetString(snapshot.Name),
-                snapshot.Flags | (State.IsDeleting && snapshot.IsReadable ? SnapshotFlags.Counting : 0),
-                snapshot.Periods, snapshot.ClockNanos, Math.Max(0, snapshot.ProtectedUntilNanos - age),
-                snapshot.IsDeleted ? 0 : snapshot.Exclusive));
+            // The notes name files that others may not be allowed to see.
+            bool maySee = caller.MayManage(volume.PeekInode(FileHandle.Root.Inode));
+            list = list with
+            {
+                Report = new RestoreReport(volume.Super.RestorePlan, maySee ? RestoreNotes.Read(volume) : []),
+            };
         }
-        bool isHidden = directories.Find(volume.PeekInode(FileHandle.Root.Inode), SnapshotWire.DirectoryName) != 0;
-        new SnapshotList(State.Count, State.HeldBlocks, isHidden, State.Schedule, State.Restore, listed)
-            .Write(ref body);
+        list.Write(ref body);
         return Errno.Ok;
+    }
+
+    /// <summary>The search has checked only the names up to the missing one.</summary>
+    private static bool MayRemove(ReadOnlySpan<byte> path, RestoreOptions options)
+    {
+        foreach (Range part in path.Split((byte)'/'))
+        {
+            if (Names.IsDots(path[part]) || Names.Check(path[part]) != Errno.Ok)
+            {
+                return false;
+            }
+        }
+        return (options & RestoreOptions.MayRemovePath) != 0;
     }
 
     private Errno CheckRights(scoped in Caller caller) => caller.IsWriteBack ? Errno.ENOSYS
         : !caller.MayManage(volume.PeekInode(FileHandle.Root.Inode)) ? Errno.EPERM
         : hasAdministrators ? Errno.Ok : Errno.EOPNOTSUPP;
 
-    private Errno CheckPath(uint source, ReadOnlySpan<byte> path)
+    /// <param name="top">The path's inode in the snapshot; 0 after an error.</param>
+    private Errno FindPath(uint source, ReadOnlySpan<byte> path, out uint top)
     {
+        top = 0;
         if (volume.Catalog.FindReadable(source) is not (>= 0 and var place))
         {
             return Errno.ESTALE;
@@ -93,6 +129,7 @@ internal sealed class SnapshotOperations(Volume volume, Directory directories, V
                 return status != Errno.Ok ? status : Errno.ENOENT;
             }
         }
+        top = number;
         return Errno.Ok;
     }
 }

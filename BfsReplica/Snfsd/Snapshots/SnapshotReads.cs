@@ -31,6 +31,7 @@ internal sealed class SnapshotReads(Volume volume, Volume view, HandleResolver h
         WireReader rest = reader;
         FileHandle handle = rest.Handle();
         volume.Touched?.ReadObject(handle.Inode);
+        view.Version = volume.Version;
         if (op is FileOp.Statfs or FileOp.GetQuotas)
         {
             return op == FileOp.Statfs ? quotas.Statfs(FileHandle.Root.Inode, ref body) : Errno.EINVAL;
@@ -43,7 +44,7 @@ internal sealed class SnapshotReads(Volume volume, Volume view, HandleResolver h
         {
             return Errno.ESTALE;
         }
-        (view.Version, view.Touched, caller.Volume) = (volume.Version, volume.Touched, Select(place));
+        (view.Touched, caller.Volume) = (volume.Touched, Select(place));
         handles.BeginRequest(caller.LimitedClient, caller.Client);
         Errno status = op is FileOp.Fsync or FileOp.GetLocks ? handles.Resolve(handle, out _)
             : op == FileOp.Access && (rest.U32() & Permission.Write) != 0 ? Errno.EROFS

@@ -85,6 +85,7 @@ internal sealed class SnapshotTaker(Volume volume, SpaceCheck space, DelegationO
         {
             return false;
         }
+        missesMount |= delegation.GiveUpOnAwaited();
         (state.IsPending, state.AwaitsDrive, state.AwaitedSlots) = (false, false, 0);
         // Freeing in steps needs the rules of later mounts, and the drive may never have had one.
         volume.ChangeSuper().Rules = FileLimits.Rules;
@@ -106,7 +107,10 @@ internal sealed class SnapshotTaker(Volume volume, SpaceCheck space, DelegationO
         int count = 0;
         for (int place = 0; place < volume.Catalog.Count; place++)
         {
-            count += volume.Catalog[place].Periods != SnapshotPeriods.None == isScheduled ? 1 : 0;
+            if (volume.Catalog[place].IsScheduled == isScheduled)
+            {
+                count++;
+            }
         }
         return count >= SnapshotWire.MaxPerOrigin || State.Epoch >= uint.MaxValue - 1;
     }

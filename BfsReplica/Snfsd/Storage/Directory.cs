@@ -62,6 +62,10 @@ internal sealed class Directory(Volume volume)
         return leaf.Length > 0 && Leaf.Find(leaf, key, name, out int at) ? Leaf.Inode(leaf, at) : 0;
     }
 
+    /// <summary>The file of a name; the default if it does not exist.</summary>
+    public FileHandle HandleOf(FileHandle directory, ReadOnlySpan<byte> name) =>
+        volume.HandleOf(Find(volume.PeekInode(directory.Inode), name));
+
     public bool IsFull(in Inode directory) =>
         volume.Has(Feature.DirectoryEntryLimit) && directory.Entries >= MaxEntries;
 

@@ -101,6 +101,18 @@ internal enum Feature
 
     /// <summary>The administrators can end a client's session.</summary>
     Eviction = BfsCore.FileProtocol.EvictCommand.FirstVersion,
+
+    /// <summary>A restore fits or is refused, moves back what was moved, and is exempt from quotas.</summary>
+    PlannedRestores = 9,
+
+    /// <summary>A snapshot is one moment across all mounts; see also <see cref="SilentHolders"/>.</summary>
+    ExactSnapshots = 9,
+
+    /// <summary>The root of a snapshot shows the snapshot's date as its modification time.</summary>
+    SnapshotDates = 9,
+
+    /// <summary>The reserve of snapshots reduces the drive's size, and does not count as used.</summary>
+    ReserveIsNotUsed = 9,
 }
 
 /// <summary>

@@ -3,19 +3,41 @@ using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
+/// <summary>
+/// Frozen numbers. A planned restore goes from <see cref="Locating"/> to <see cref="Admitting"/>, then through
+/// <see cref="Descending"/>, <see cref="Placing"/> and <see cref="Sweeping"/>.
+/// </summary>
 internal enum RestoreStage
 {
     /// <summary>Following the path, and creating the directories that are missing on it.</summary>
     Descending,
 
-    /// <summary>Removing the names that the snapshot's directory lacks.</summary>
+    /// <summary>Without a plan: removing the names that the snapshot's directory lacks.</summary>
     Pruning,
 
-    /// <summary>Restoring the names that it has.</summary>
+    /// <summary>Without a plan: restoring the names that it has.</summary>
     Copying,
 
     /// <summary>Freeing the job.</summary>
     Ending,
+
+    /// <summary>Finding the path in the present tree.</summary>
+    Locating,
+
+    /// <summary>Noting where the present tree has the snapshot's files.</summary>
+    Surveying,
+
+    /// <summary>Choosing the file for each of the snapshot's names, and counting the cost.</summary>
+    Planning,
+
+    /// <summary>Refusing the restore, or reserving its space.</summary>
+    Admitting,
+
+    /// <summary>Giving each of the snapshot's names its file.</summary>
+    Placing,
+
+    /// <summary>Removing the other names, and restoring the attributes of directories.</summary>
+    Sweeping,
 }
 
 /// <summary>Where a restore continues. It lies in a block of its own.</summary>
@@ -34,7 +56,11 @@ internal struct RestoreJob
 
     /// <summary>The snapshot's directory that contains the path's last name; 0 for the whole drive.</summary>
     public uint Container;
-    private readonly uint _unused;
+
+    /// <summary>False if it began under version 8; the fields after <see cref="Inodes"/> are then zero.</summary>
+    public bool IsPlanned;
+    public RestoreOptions Options;
+    private readonly ushort _unused;
     public FileHandle Live;
 
     /// <summary>The next name of the current directory.</summary>
@@ -55,15 +81,66 @@ internal struct RestoreJob
 
     /// <summary>
     /// A <see cref="RestoredInode"/> for each of the snapshot's inodes that is a directory above the current one, or
-    /// has several names.
+    /// has several names. In a planned restore, the <see cref="PlannedInode"/>s.
     /// </summary>
     public SystemFile Inodes;
+
+    /// <summary>The path's inode in the snapshot, and in the present tree; 0: it does not exist there.</summary>
+    public uint Top;
+    public uint PresentTop;
+
+    /// <summary>The last directory above the path that exists, and how many are missing below that.</summary>
+    public uint PresentContainer;
+    public int MissingAncestors;
+
+    /// <summary>How many directories the walk has entered. At 0, its only entry is the path's last name.</summary>
+    public int Depth;
+
+    /// <summary>The file that had the path's last name, if it was moved aside.</summary>
+    public uint TopAside;
+
+    /// <summary>A file that the plan moves back, but that a client has put out of reach.</summary>
+    public FileHandle Unreachable;
+
+    /// <summary>The plan's progress within the current file.</summary>
+    public ContentCost Content;
+    public RestoreCost Cost;
+
+    /// <summary>What other allocations must leave free.</summary>
+    public long ReservedBlocks;
+    public long ReservedInodes;
 }
 
-/// <summary>A position in a directory.</summary>
-/// <param name="Skipped">How many names with this key lie before it.</param>
+/// <summary>What a plan knows about an inode number. A file that has one name and stays there needs none.</summary>
 [StructLayout(LayoutKind.Sequential)]
-internal readonly record struct NameCursor(ulong Key, long Skipped);
+internal struct PlannedInode
+{
+    /// <summary>Of a directory that a walk has entered: where it continues in the parent.</summary>
+    public NameCursor After;
+
+    /// <summary>The key of a directory's name on the live drive.</summary>
+    public ulong LiveKey;
+
+    /// <summary>The live file that becomes the snapshot's inode; the default until a missing one is created.</summary>
+    public FileHandle Live;
+
+    /// <summary>How many names it has within the path, in the present tree.</summary>
+    public uint PresentNames;
+
+    /// <summary>The quota tree of <see cref="Live"/>.</summary>
+    public ushort Tree;
+
+    /// <summary>The plan has chosen <see cref="Live"/>.</summary>
+    public bool IsDecided;
+
+    /// <summary>That has its first name, and its content.</summary>
+    public bool IsPlaced;
+}
+
+/// <param name="Blocks">What restoring a file's content may allocate, up to the job's offset.</param>
+/// <param name="MappedUntil">The file's block up to which that includes indirect blocks.</param>
+[StructLayout(LayoutKind.Sequential)]
+internal readonly record struct ContentCost(long Blocks, long MappedUntil);
 
 [StructLayout(LayoutKind.Sequential, Size = 32)]
 internal readonly record struct RestoredInode(FileHandle Live, NameCursor Next);
@@ -88,6 +165,18 @@ internal static class RestoreJobs
         path.CopyTo(volume.ChangeSystemBlock(job.PathBlock));
         (job.Directory, job.Live) = (FileHandle.Root.Inode, FileHandle.Root);
     }
+
+    /// <summary>Makes the job that has just begun a planned one.</summary>
+    public static void Plan(Volume volume, uint top, RestoreOptions options)
+    {
+        ref RestoreJob job = ref Change(volume);
+        (job.IsPlanned, job.Options, job.Top, job.Stage) = (true, options, top, RestoreStage.Locating);
+        RestoreNotes.Free(volume);
+        volume.ChangeSuper().RestorePlan = new RestorePlan { UndoPathBytes = job.PathBytes };
+    }
+
+    public static ReadOnlySpan<byte> PathOf(Volume volume) =>
+        volume.SystemBlock(Get(volume).PathBlock)[..Get(volume).PathBytes];
 
     /// <summary>Stops it, if one runs. Background work then frees its blocks.</summary>
     public static void End(Volume volume, Errno error)

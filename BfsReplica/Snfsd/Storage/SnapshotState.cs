@@ -139,6 +139,8 @@ internal struct Snapshot
 
     public readonly bool IsDeleted => (Flags & SnapshotFlags.Deleted) != 0;
 
+    public readonly bool IsScheduled => Periods != SnapshotPeriods.None;
+
     [UnscopedRef]
     public readonly ReadOnlySpan<byte> Name => _name[..Math.Min((int)_nameBytes, SnapshotWire.MaxNameBytes)];
 

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using BfsCore.FileProtocol;
 
 namespace BfsReplica.Snfsd;
 
@@ -125,6 +126,12 @@ internal struct Superblock
 
     /// <summary>Clients whose operations are refused until they mount again.</summary>
     public ClientSet Evicted;
+
+    public SilentHolderTable SilentHolders;
+
+    /// <summary>Of the last restore; likewise the block of its <see cref="RestoreNotes"/>, or 0.</summary>
+    public RestorePlan RestorePlan;
+    public long RestoreNotesBlock;
 
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>
     public readonly bool HasZones => InodesEnd != 0;

@@ -69,18 +69,29 @@ internal sealed class Volume
     /// <summary>The snapshot that this instance reads; 0 for the live drive.</summary>
     public uint SnapshotId { get; private set; }
 
+    /// <summary>The date of that snapshot.</summary>
+    public long SnapshotClockNanos { get; private set; }
+
     /// <summary>Another instance over the same region, in which a snapshot can be selected.</summary>
     public Volume NewView() => new(_region, _layout) { Version = Version };
 
     /// <summary>From now on inodes and blocks read as they were in a snapshot, and must not be changed.</summary>
     public Volume Select(in Snapshot snapshot)
     {
-        (SnapshotId, _epoch) = (snapshot.Id, snapshot.Epoch);
+        (SnapshotId, _epoch, SnapshotClockNanos) = (snapshot.Id, snapshot.Epoch, snapshot.ClockNanos);
         return this;
     }
 
     public FileHandle HandleOf(uint number, in Inode inode) =>
         SnapshotId == 0 ? new FileHandle(number, inode.Generation) : SnapshotWire.HandleOf(SnapshotId, number);
+
+    /// <summary>The handle that a file has, or had, on the live drive; the default for the number 0.</summary>
+    public FileHandle HandleOf(uint number) =>
+        number == 0 ? default : new FileHandle(number, PeekInode(number).Generation);
+
+    /// <summary>Whether the file with a handle of the live drive has a name in this instance.</summary>
+    public bool IsLive(FileHandle file) =>
+        PeekInode(file.Inode) is { Nlink: > 0 } inode && inode.Generation == file.Generation;
 
     /// <summary>Whether an entry of a directory would take the name of the snapshots' directory.</summary>
     public bool IsSnapshotsName(uint directory, scoped ReadOnlySpan<byte> name) => directory == FileHandle.Root.Inode

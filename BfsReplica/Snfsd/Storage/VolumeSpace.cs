@@ -28,8 +28,17 @@ internal sealed class VolumeSpace(Volume volume)
     public long BlocksForVersions =>
         SystemFile.MaxBlocksFor<PageVersion>(volume.Layout.Pages) - Super.Snapshots.Versions.Blocks;
 
-    /// <summary>Free blocks that no allocation but a copy for a snapshot may take.</summary>
-    public long BlocksForSnapshots => volume.HasSnapshots ? BlocksForVersions + (int)Headroom.Operation : 0;
+    /// <summary>Free blocks that are kept for a running restore.</summary>
+    public long BlocksForRestore => Super.Snapshots.RestoreBlock == 0 ? 0 : RestoreJobs.Get(volume).ReservedBlocks;
+
+    /// <summary>Free inodes, and those of retained files that can be evicted, less those kept for a restore.</summary>
+    public long InodesAvailable => Super.InodesFree + Super.Unclaimed.Inodes - InodesForRestore;
+
+    public long InodesForRestore => Super.Snapshots.RestoreBlock == 0 ? 0 : RestoreJobs.Get(volume).ReservedInodes;
+
+    /// <summary>Free blocks that no allocation but a copy for a snapshot, or a restore, may take.</summary>
+    public long BlocksForSnapshots =>
+        volume.HasSnapshots ? BlocksForVersions + BlocksForRestore + (int)Headroom.Operation : 0;
 
     /// <summary>Deferred blocks that are sure to become free: a snapshot may contain any of them.</summary>
     public long BlocksBeingFreed => volume.HasSnapshots ? 0 : Super.DeferredBlocks;
@@ -41,7 +50,11 @@ internal sealed class VolumeSpace(Volume volume)
     public long BlocksFree => Math.Min(BlocksUnused, BlocksOnDisks);
 
     /// <summary>The size of the drive in blocks, reduced to what the hosts' disks can hold.</summary>
-    public long BlockCount => Zones.Blocks + BlocksAfterUpgrade - BlocksUnused + BlocksFree;
+    public long BlockCount => Zones.Blocks + BlocksAfterUpgrade - BlocksUnused + BlocksFree - BlocksSetAside;
+
+    /// <summary>The reserve of snapshots holds nothing, so it reduces the size instead of counting as used.</summary>
+    private long BlocksSetAside => volume.Has(Feature.ReserveIsNotUsed)
+        ? Math.Min(BlocksForSnapshots, Zones.FreeIn(Reach.Wide) + BlocksAfterUpgrade) : 0;
 
     /// <summary>Free blocks, plus deferred ones and those of retained files that can be evicted.</summary>
     private long BlocksUnused => Math.Max(0,
@@ -59,7 +72,8 @@ internal sealed class VolumeSpace(Volume volume)
 
     /// <summary>Bytes left under the limit once the deferred blocks are free; negative above the limit.</summary>
     public long LeftBytes => LimitBytes is { } limit
-        ? limit - UsedBytes + ((BlocksBeingFreed - DiskBlocksForVersions) * BlockBytes) : long.MaxValue;
+        ? limit - UsedBytes + ((BlocksBeingFreed - DiskBlocksForVersions - BlocksForRestore) * BlockBytes)
+        : long.MaxValue;
 
     /// <summary>
     /// The disks cannot hold what is allocated, by more than names and write-back may exceed the limit. Blocks of zeros

@@ -2,14 +2,15 @@ using System.Text;
 using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
+using BfsReplica.Snfsd;
 using ExecutionContext = BfsCore.ExecutionContext;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsSim.Services;
 
-/// <summary>Reads a drive as root, with read-only operations of the file protocol and nothing else.</summary>
+/// <summary>Reads a drive as root, with read-only operations of the file protocol.</summary>
 /// <param name="context">Names a client that may act as root.</param>
-internal sealed class DriveReader(IService service, Func<ExecutionContext> context)
+internal sealed class DriveReader(FileService service, Func<ExecutionContext> context)
 {
     private static readonly Credentials s_root = new(0, 0, []);
 
@@ -36,7 +37,14 @@ internal sealed class DriveReader(IService service, Func<ExecutionContext> conte
     public FileAttributes AttributesOf(FileHandle file) =>
         Require(FileOp.GetAttr, (ref WireWriter w) => w.Handle(file)).Attributes();
 
-    public TreeNode ReadSnapshot(uint id) => Read(SnapshotWire.HandleOf(id, FileHandle.Root.Inode));
+    /// <summary>Its root shows the snapshot's date, so the time that a restore brings back is read directly.</summary>
+    public TreeNode ReadSnapshot(uint id)
+    {
+        TreeNode root = Read(SnapshotWire.HandleOf(id, FileHandle.Root.Inode));
+        Volume view = service.Volume.NewView().Select(service.Volume.Catalog[service.Volume.Catalog.Find(id)]);
+        root.Attributes = root.Attributes with { MtimeNanos = view.PeekInode(FileHandle.Root.Inode).MtimeNanos };
+        return root;
+    }
 
     public TreeNode Read(FileHandle top) => Read(AttributesOf(top), []);
 

@@ -30,6 +30,9 @@ internal sealed record SnapshotHistory
     public string? Restoring { get; init; }
     public long LastChangeNanos { get; init; }
 
+    /// <summary>The holders that a snapshot has given up on, and that have not answered since.</summary>
+    public ClientId[] Silent { get; init; } = [];
+
     /// <summary>The <see cref="RestoreStatus.Undo"/> of the last restore that has ended.</summary>
     public uint LastRestore { get; init; }
 }
@@ -37,8 +40,8 @@ internal sealed record SnapshotHistory
 /// <summary>
 /// Checks each ordered execution of the file service. A snapshot equals the live drive when it is taken, waits for
 /// the holders of delegations or says that it has not, and never changes. It disappears only by a command or by its
-/// schedule, and not before its minimum age. A restore that no client disturbs makes its path equal to the snapshot's.
-/// It does not check that a schedule takes any.
+/// schedule, and not before its minimum age, unless its restore has changed nothing. A restore that no client disturbs
+/// makes its path equal to the snapshot's. It does not check that a schedule takes any.
 /// </summary>
 /// <param name="count">Told of each event of <see cref="Events"/>.</param>
 internal sealed class SnapshotChecker(FileService service, ClusterConfig config, Action<string> count)
@@ -47,7 +50,7 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         Waited = "snapshots that waited for holders", Deleted = "deleted snapshots", Expired = "expired snapshots",
         Protected = "refused deletions of snapshots", Restored = "restores", Compared = "compared restores";
 
-    private const int FirstVersion = 8;
+    private const int FirstVersion = 8, PlanningVersion = 9;
     private const long MinuteNanos = 60_000_000_000, LongestStepNanos = 5 * MinuteNanos;
 
     private static readonly (SnapshotPeriods Period, long Minutes)[] s_periods = [(SnapshotPeriods.Minutely, 1),
@@ -59,6 +62,8 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         [Requested, Scheduled, Waited, Deleted, Expired, Protected, Restored, Compared];
 
     private DriveReader Reader => field ??= new DriveReader(service, () => _context);
+
+    private RestorePlan Plan => service.Volume.Super.RestorePlan;
 
     /// <summary>Checks the execution that has just ended.</summary>
     public SnapshotHistory After(SnapshotHistory before, in ExecutionContext context, ReadOnlySpan<byte> operation,
@@ -88,7 +93,7 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         // The requester has sent its changes, and a Delegate may end one delegation and begin the next.
         ClientId excused =
             op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.Delegate ? context.Client : default;
-        ClientId[] holders = [.. Holders().Where(holder => holder != excused)];
+        ClientId[] holders = [.. Holders().Where(holder => holder != excused).Except(before.Silent)];
         after = after with
         {
             Snapshots = Readable(list).ToImmutableSortedDictionary(info => info.Id, info =>
@@ -96,9 +101,17 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
             Restoring = context.Client == default ? before.Restoring : RestoredPath(operation, result)
                 ?? (mayHaveChanged ? null : before.Restoring),
         };
-        foreach (KnownSnapshot known in before.Snapshots.Values)
+        uint withdrawn = context.Version >= PlanningVersion && list.Restore.Phase == RestorePhase.Ended
+            && !Plan.HasBegun ? list.Restore.Undo : 0;
+        foreach (KnownSnapshot known in before.Snapshots.Values.Where(known => known.Info.Id != withdrawn))
         {
             CheckFate(known, after, isNamed: command?.Deleted.Contains(known.Info.Id) == true);
+        }
+        bool hasAnswered = op is FileOp.Changes or FileOp.Return && context.Client != default
+            && BitConverter.ToInt32(result) == 0;
+        if (context.Version >= PlanningVersion)
+        {
+            after = after with { Silent = SilentAfter(before, after, hasAnswered ? context.Client : default) };
         }
         return list.Restore.Phase == RestorePhase.Ended ? EndRestore(after, list.Restore, canReadLive) : after;
     }
@@ -126,6 +139,13 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         reader.Bytes((2 + reader.U16()) * sizeof(uint));
         return op == FileOp.RestoreSnapshot && BitConverter.ToInt32(result) == 0 && reader.U32() != 0
             ? Encoding.Latin1.GetString(reader.Name()) : null;
+    }
+
+    private ClientId[] SilentAfter(SnapshotHistory before, SnapshotHistory after, ClientId answering)
+    {
+        bool hasGivenUp = after.Snapshots.Values.Any(known => known.Info.Flags.HasFlag(SnapshotFlags.MissesMount)
+            && before.Snapshots.GetValueOrDefault(known.Info.Id)?.Tree is null);
+        return [.. Holders().Where(holder => hasGivenUp || (holder != answering && before.Silent.Contains(holder)))];
     }
 
     private IEnumerable<ClientId> Holders() => config.Clients.Select(client => client.Id).Where((_, index) =>
@@ -199,6 +219,10 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
                 withLinks: !service.Quotas.IsUsed);
             count(Compared);
         }
+        // Once it has begun, only a cancellation, a deletion or disks that shrink can stop it.
+        SimulationException.Require(history.Restoring is null || !Plan.HasBegun
+            || status.Error is Errno.Ok or Errno.EINTR or Errno.ESTALE or Errno.ENOSPC,
+            $"a restore has stopped halfway with {status.Error}");
         CountIf(status.Error == Errno.Ok && status.Undo != history.LastRestore, Restored);
         return history with { Restoring = null, LastRestore = status.Undo };
     }

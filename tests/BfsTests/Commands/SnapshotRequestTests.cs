@@ -119,7 +119,7 @@ public sealed class SnapshotRequestTests : IDisposable
 
         SnapshotList list = Snapshots.AwaitRestore(Snapshots.BeginRestore(taken, "file"), CancellationToken.None);
 
-        Assert.Equal([FileOp.Fsync, FileOp.GetSnapshots], _sent[^2..]);
+        Assert.Equal([FileOp.Fsync, FileOp.GetSnapshots, FileOp.GetSnapshots], _sent[^3..]);
         Assert.Equal("done", RestoreRow.Of(list).State);
         Assert.Empty(Diff(taken.Root, s_root).Differences);
         Refused("choose another name (EEXIST)", () => Snapshots.Create("a"));
@@ -167,7 +167,55 @@ public sealed class SnapshotRequestTests : IDisposable
 
         SnapshotList list = Snapshots.AwaitRestore(Snapshots.BeginRestore(taken, "dir/file"), CancellationToken.None);
 
-        Refused("Restore that name", () => throw SnapshotErrors.OfRestore(list.Restore.Error, "undo"));
+        Refused("Restore that name", () => throw SnapshotErrors.OfRestore(list, [.. "dir/file"u8]));
+    }
+
+    [Fact]
+    public void A_restore_that_does_not_fit_says_so_and_advises_keeping_its_source()
+    {
+        File(s_root, "file", 8 << 20);
+        SnapshotInfo taken = Snapshots.Create("a").Snapshot;
+        _volume.Unlink(s_root, "file");
+
+        SnapshotList list = Snapshots.AwaitRestore(Snapshots.BeginRestore(taken, ""), CancellationToken.None);
+
+        string message = SnapshotErrors.OfRestore(list, []).Message;
+        Assert.Matches("^nothing was changed: the restore needs up to .* Keep the snapshot \"a\"", message);
+        Assert.DoesNotContain("delete", message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_path_that_is_not_utf_8_is_restored_and_its_undo_is_quoted()
+    {
+        byte[] name = [.. "caf"u8, 0xe9];
+        Assert.Equal(Errno.Ok, _volume.Call(FileOp.Mkdir, (ref WireWriter w) =>
+        {
+            w.Handle(s_root);
+            w.Name(name);
+            w.U32(0x1ed);
+        }).Status);
+        SnapshotInfo taken = Snapshots.Create("a").Snapshot;
+        _volume.Call(FileOp.Rmdir, (ref WireWriter w) =>
+        {
+            w.Handle(s_root);
+            w.Name(name);
+            w.U16(0);
+        });
+        string typed = RawPath.Recover("caf\uFFFD", [.. "bfs\0restore\0"u8, .. name, 0]);
+
+        SnapshotList list = Snapshots.AwaitRestore(Snapshots.BeginRestore(taken, typed), CancellationToken.None);
+
+        Assert.Equal(1, list.Report!.Plan.Created);
+        Assert.Empty(Diff(taken.Root, s_root).Differences);
+        Assert.EndsWith(@" $'/caf\351'", RestoreText.Undo(list, name), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Replicas_of_version_8_show_that_they_would_ignore_a_dry_run()
+    {
+        Assert.NotNull(Snapshots.Report());
+        _volume.Version = 8;
+        Assert.Null(Snapshots.Report());
     }
 
     private static void Refused(string message, Action request) =>

@@ -115,7 +115,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     }
 
     [Fact]
-    public void The_mount_of_another_snapshot_is_no_path_to_restore()
+    public void A_mounted_snapshot_is_no_path_to_restore_and_its_deletion_warns()
     {
         _ = Drive;
         Snapshot("create", "first");
@@ -124,10 +124,27 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         string mounted = Cluster.Mount("second", "-o", "snapshot=second", "--client", $"{Limits.FirstClientId + 2}");
 
         CommandResult result = Cluster.Bfs("snapshot", "restore", "first", mounted);
+        // The administrator's machine has neither the mount nor a client's key.
+        string administrator = Machine(Cluster, "administrator", client: null);
+        File.Copy(Cluster.Files.AdministratorKey, new ClusterDirectory(administrator).AdministratorKey);
+        CommandResult deletion = Cluster.Bfs("snapshot", "delete", "second", "--cluster", administrator).Succeeded();
 
         Cluster.Bfs("unmount", mounted).Succeeded();
+        Assert.Contains($":{mounted}; programs that read it", deletion.Error, StringComparison.Ordinal);
+        Assert.Contains("deleted second", deletion.Output, StringComparison.Ordinal);
         Assert.Contains("on the mount of another snapshot", result.Error, StringComparison.Ordinal);
     }
+
+    [Fact]
+    public void The_printed_undo_removes_a_path_that_is_not_utf_8() =>
+        Assert.Equal("dry run\nback\ngone\n", Cluster.Work(Drive, $"""
+            {s_bfs}
+            mkdir $'caf\351'; cd $'caf\351'; echo back > $'\377 x'
+            bfs snapshot create latin > /dev/null; rm $'\377 x'
+            bfs snapshot restore latin $'\377 x' --dry-run | grep -o '^dry run'; ls
+            undo=$(bfs snapshot restore latin $'\377 x' | sed -n 's/^to undo this: //p'); cat $'\377 x'
+            eval "$undo" > /dev/null; ls; echo gone
+            """));
 
     [Fact]
     public void A_removed_working_directory_is_named_as_the_problem() =>
@@ -187,7 +204,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
             bfs snapshot list --json
             """);
 
-        Assert.Contains("the drive cannot be asked from here", output, StringComparison.Ordinal);
+        Assert.Contains(" is \"a\" of ", output, StringComparison.Ordinal);
         Assert.Contains("""{"minutely":0,"hourly":0,"daily":3,"weekly":0,"keepAtLeastSeconds":172800}""", output,
             StringComparison.Ordinal);
         Assert.DoesNotContain("\"name\":\"a\"", output, StringComparison.Ordinal);

@@ -78,6 +78,18 @@ public sealed class PartialDelegationTests : IDisposable
         return reply.Status == Errno.Ok ? (Errno)BitConverter.ToInt32(reply.Body, sizeof(long)) : reply.Status;
     }
 
+    /// <summary>Otherwise it could have another mount's change, and lack an earlier one of the requester.</summary>
+    [Fact]
+    public void A_snapshot_waits_for_the_partial_delegation_of_its_requester_too()
+    {
+        Hold(0, _mine);
+        _volume.CreateSnapshot("a");
+        Assert.Equal(SnapshotFlags.Pending, _volume.Reader.Snapshots().Snapshots[0].Flags);
+        _volume.Return();
+        _volume.FinishBackgroundWork();
+        Assert.Equal(SnapshotFlags.None, _volume.Reader.Snapshots().Snapshots[0].Flags);
+    }
+
     [Fact]
     public void The_table_and_a_delegation_fit_their_pages() => Assert.InRange(
         Math.Max(Unsafe.SizeOf<Superblock>(), Unsafe.SizeOf<PartialDelegation>()), 1, Volume.BlockBytes);

@@ -12,6 +12,12 @@ internal sealed class SnapshotDrive(long sizeBytes = 32 << 20) : IDisposable
 
     public TestVolume Files { get; } = new(sizeBytes);
 
+    public RestorePlan Plan => Files.Service.Volume.Super.RestorePlan;
+
+    /// <summary>What the last restore could not bring back.</summary>
+    public string[] Notes => [.. RestoreNotes.Read(Files.Service.Volume)
+        .Select(note => $"{note.Kind} {System.Text.Encoding.UTF8.GetString(note.Path)}")];
+
     public SnapshotList List() => SnapshotList.Read(
         new WireReader(Files.Call(FileOp.GetSnapshots, (ref WireWriter w) => w.U16(0)).Body));
 
@@ -34,9 +40,18 @@ internal sealed class SnapshotDrive(long sizeBytes = 32 << 20) : IDisposable
             w.Name(TestVolume.Bytes(path));
         });
 
-    public RestoreStatus Restore(FileHandle snapshot, string path = "")
+    public void WorkUntil(Func<bool> isDone)
     {
-        Assert.Equal(Errno.Ok, RequestRestore(snapshot, path).Status);
+        while (!isDone())
+        {
+            Assert.True(Files.HasBackgroundWork);
+            Files.DoBackgroundWork();
+        }
+    }
+
+    public RestoreStatus Restore(FileHandle snapshot, string path = "", RestoreOptions options = RestoreOptions.None)
+    {
+        Assert.Equal(Errno.Ok, Files.RestoreSnapshot(snapshot.Generation, path, options).Status);
         Files.FinishBackgroundWork();
         return List().Restore;
     }

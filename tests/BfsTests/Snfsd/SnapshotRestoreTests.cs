@@ -121,6 +121,7 @@ public sealed class SnapshotRestoreTests : IDisposable
         uint part = Assert.Single(Files.Parts.Touched.ToArray()) >> 1;
         Files.SetAttr(_large, SetAttrMask.Size, size: 0);
         _drive.RequestRestore(_snapshot, "a/b/large");
+        _drive.WorkUntil(() => _drive.Plan.HasBegun);
         for (int step = 0; step < 3; step++)
         {
             Files.DoBackgroundWork();
@@ -141,8 +142,9 @@ public sealed class SnapshotRestoreTests : IDisposable
     }
 
     [Fact]
-    public void It_stops_on_a_full_drive_and_goes_on_when_there_is_room()
+    public void Version_8_stops_on_a_full_drive_and_goes_on_when_there_is_room()
     {
+        Files.Version = 8;
         Files.Unlink(_folder, "large");
         _drive.Fill(Files.NewFile(s_root, "junk"), 64 << 20, 9);
         Files.SetAttr(_drive.Find(s_root, "junk"), SetAttrMask.Size, size: 46 << 20);
@@ -152,6 +154,20 @@ public sealed class SnapshotRestoreTests : IDisposable
         _drive.Delete(SnapshotWire.HandleOf(failed.Undo, 1));
         Assert.Equal(Errno.Ok, _drive.Restore(_snapshot).Error);
         Assert.Equal(_before, _drive.Describe(s_root));
+    }
+
+    [Fact]
+    public void A_restore_of_version_8_ends_under_version_9()
+    {
+        RemoveAll(s_root);
+        Files.Version = 8;
+        _drive.RequestRestore(_snapshot);
+        Files.DoBackgroundWork();
+        Assert.Equal(RestorePhase.Running, _drive.List().Restore.Phase);
+        Files.Version = 9;
+        Files.FinishBackgroundWork();
+        Assert.Equal(_before, _drive.Describe(s_root));
+        Assert.Equal(2, _drive.Names().Length);
     }
 
     [Fact]
@@ -174,7 +190,7 @@ public sealed class SnapshotRestoreTests : IDisposable
         FileHandle extra = Files.NewDirectory(_folder, "extra"), inner = Files.NewDirectory(extra, "inner");
         Enumerable.Range(0, 500).ToList().ForEach(i => Files.NewFile(inner, $"f{i}"));
         _drive.RequestRestore(_snapshot, "a");
-        Files.DoBackgroundWork();
+        _drive.WorkUntil(() => Files.ListAll(inner).Count < 500);
         Assert.Equal(Errno.Ok, Files.Rename(extra, "inner", s_root, "saved").Status);
         Files.NewFile(extra, "more");
         Files.FinishBackgroundWork();

@@ -21,6 +21,8 @@ public sealed class SnapshotTests : IDisposable
         Assert.InRange(Unsafe.SizeOf<Superblock>(), 0, Volume.BlockBytes);
         Assert.Equal((128, 32, 32), (Unsafe.SizeOf<Snapshot>(), Unsafe.SizeOf<PageVersion>(),
             Unsafe.SizeOf<RestoredInode>()));
+        Assert.Equal((40, 80, 8), (Unsafe.SizeOf<PlannedInode>(), Unsafe.SizeOf<RestorePlan>(),
+            Unsafe.SizeOf<SilentHolder>()));
     }
 
     [Fact]
@@ -144,8 +146,10 @@ public sealed class SnapshotTests : IDisposable
         Files.Client = 0;
         Files.NewFile(s_root, "queued");
         Files.Return();
-        Assert.Equal(Errno.Ok, Files.Delegate().Status);
+        // The snapshot would lack what it queues next, but have what other mounts do after that.
+        Assert.Equal(Errno.EAGAIN, Files.Delegate().Status);
         Files.DoBackgroundWork();
+        Assert.Equal(Errno.Ok, Files.Delegate().Status);
 
         Files.Client = 1;
         Assert.Equal(SnapshotFlags.None, _drive.List().Snapshots[0].Flags);
@@ -163,6 +167,31 @@ public sealed class SnapshotTests : IDisposable
         Assert.Equal(SnapshotFlags.Pending, _drive.List().Snapshots[0].Flags);
         _drive.Jump(SnapshotDrive.Second);
         Assert.Equal(SnapshotFlags.MissesMount, _drive.List().Snapshots[0].Flags);
+    }
+
+    [Fact]
+    public void The_reserve_of_snapshots_does_not_count_as_used()
+    {
+        long Used()
+        {
+            var statfs = new WireReader(Files.Call(FileOp.Statfs, (ref WireWriter w) => w.Handle(s_root)).Body);
+            statfs.U64();
+            return statfs.I64() - statfs.I64();
+        }
+        long before = Used();
+        _drive.Take("a");
+        // The list of snapshots takes one block.
+        Assert.Equal(before + 1, Used());
+    }
+
+    [Fact]
+    public void Each_entry_of_the_directory_has_the_date_of_its_snapshot()
+    {
+        _drive.Take("a");
+        _drive.Jump(SnapshotDrive.Hour);
+        _drive.Take("b");
+        Assert.Equal(_drive.List().Snapshots.Select(snapshot => snapshot.TimeNanos),
+            Files.ListAll(SnapshotWire.Directory).Skip(2).Select(entry => entry.Attributes.MtimeNanos));
     }
 
     [Fact]

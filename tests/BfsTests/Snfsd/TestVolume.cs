@@ -553,11 +553,13 @@ internal sealed class TestVolume : IDisposable
     public Reply CreateSnapshot(string name) => Call(FileOp.CreateSnapshot, (ref WireWriter w) => w.Name(Bytes(name)));
 
     /// <summary>The body is the id of the snapshot that is taken first.</summary>
-    public Reply RestoreSnapshot(uint id, string path = "") => Call(FileOp.RestoreSnapshot, (ref WireWriter w) =>
-    {
-        w.U32(id);
-        w.Name(Bytes(path));
-    });
+    public Reply RestoreSnapshot(uint id, string path = "", RestoreOptions options = RestoreOptions.None) =>
+        Call(FileOp.RestoreSnapshot, (ref WireWriter w) =>
+        {
+            w.U32(id);
+            w.Name(Bytes(path));
+            w.U8((byte)options);
+        });
 
     public Reply Protect(FileHandle file, AttributeFlags flags) => Call(FileOp.Protect, (ref WireWriter w) =>
     {

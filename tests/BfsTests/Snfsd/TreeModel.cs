@@ -52,7 +52,10 @@ internal sealed class TreeModel(TestVolume volume, SimRandom random)
     }
 
     /// <summary>Writes until the drive has no space left.</summary>
-    public void Fill()
+    public void Fill() => FillUpTo(0);
+
+    /// <summary>Writes until so many blocks are left.</summary>
+    public void FillUpTo(long blocks)
     {
         if (Create(Root, $"filler{_names++}") is not { } file)
         {
@@ -60,9 +63,32 @@ internal sealed class TreeModel(TestVolume volume, SimRandom random)
         }
         foreach (int bytes in (int[])[FileLimits.MaxTransferBytes, (int)Block])
         {
-            while (Write(file, file.Attributes.SizeBytes, Data(bytes)))
+            while ((blocks == 0 || volume.Service.Volume.Space.BlocksAvailable - (bytes / (int)Block) >= blocks)
+                && Write(file, file.Attributes.SizeBytes, Data(bytes)))
             {
             }
+        }
+    }
+
+    /// <summary>Renames and exchanges files and directories.</summary>
+    public void Shuffle()
+    {
+        for (int i = random.Between(1, 6); i > 0; i--)
+        {
+            _all = [.. Root.Walk()];
+            Rename(random.Choose([Root, .. _all.Select(e => e.Node).Where(node => node.Names.Count > 0)]));
+        }
+    }
+
+    /// <summary>Sets a quota that is used up at once, or soon.</summary>
+    public void Limit()
+    {
+        _all = [.. Root.Walk()];
+        (TreeNode directory, HasQuotas) = (AnyDirectory(), true);
+        (ulong bytes, ulong files) = (random.Choose(Block, 1ul << 20), random.Choose(0ul, 5ul));
+        if (Succeeded(volume.SetQuota(directory.Handle, null, bytes, files)))
+        {
+            Refresh(directory);
         }
     }
 

@@ -13,11 +13,13 @@ namespace BfsTests.Snfsd;
 internal sealed class TreeModelDriver : IDisposable
 {
     public const string Taken = "snapshots", Freed = "deletions that freed what was listed",
-        RestoredAll = "whole restores", RestoredPath = "restores of a path", Stopped = "restores that stopped early",
-        Resized = "resizes", Guessed = "reads by guessed handles";
+        RestoredAll = "whole restores", RestoredPath = "restores of a path", Refused = "refused restores",
+        Tight = "restores on a nearly full drive", UnderQuota = "restores under quotas", Moved = "files moved back",
+        Undone = "undone restores", Resized = "resizes", Guessed = "reads by guessed handles";
 
     private const long MaxBytes = 32 << 20;
     private const int MaxSnapshots = 12;
+    private const int TightBlocks = 40;
 
     private readonly SimRandom _random;
     private readonly TestVolume _volume;
@@ -39,6 +41,10 @@ internal sealed class TreeModelDriver : IDisposable
     public Tally Events => _model.Refusals;
 
     private DriveReader Reader => _volume.Reader;
+
+    private Volume Drive => _volume.Service.Volume;
+
+    private RestorePlan Plan => Drive.Super.RestorePlan;
 
     public void Dispose() => _volume.Dispose();
 
@@ -133,41 +139,108 @@ internal sealed class TreeModelDriver : IDisposable
         Array.ForEach(ids, id => _snapshots.Remove(id));
     }
 
+    /// <summary>Often after renames, under a new quota, or with just the space that a dry run asks for.</summary>
     private void Restore()
     {
-        if (_snapshots.Count is 0 or >= MaxSnapshots)
+        if (_snapshots.Count is 0 or >= MaxSnapshots - 2)
         {
             return;
         }
-        (uint id, TreeNode source) = _random.Choose([.. _snapshots]);
-        string path = _random.PerMille(400) ? "" : _random.Choose([.. source.Walk().DistinctBy(e => e.Node)]).Path;
-        if (path.Length > SnapshotWire.MaxPathBytes || !NoteTaken(_volume.RestoreSnapshot(id, path)))
+        bool isRecent = _random.PerMille(400) && NoteTaken(_volume.CreateSnapshot($"s{_volume.NextTime}"));
+        if (isRecent || _random.PerMille(500))
+        {
+            _model.Shuffle();
+        }
+        if (_random.PerMille(100))
+        {
+            _model.Limit();
+        }
+        uint id = isRecent ? Reader.Snapshots().Snapshots[^1].Id : _random.Choose([.. _snapshots.Keys]);
+        TreeNode named = _random.PerMille(150) ? _model.Root : _snapshots[id];
+        string path = _random.PerMille(400) ? "" : _random.Choose([.. named.Walk().DistinctBy(e => e.Node)]).Path;
+        if (path.Length > SnapshotWire.MaxPathBytes)
         {
             return;
+        }
+        if (_random.PerMille(500) && Restore(id, path, RestoreOptions.DryRun) is { Error: Errno.Ok })
+        {
+            _model.FillUpTo(Plan.NeededBlocks + _random.Below(40));
+        }
+        if (Restore(id, path, RestoreOptions.None) is { Error: Errno.Ok } done && _random.PerMille(300)
+            && Restore(done.Undo, path[..Plan.UndoPathBytes], RestoreOptions.None) is { Error: Errno.Ok })
+        {
+            Events.Add(Undone);
+        }
+    }
+
+    /// <returns>Null if the drive is too full for its snapshot.</returns>
+    private RestoreStatus? Restore(uint id, string path, RestoreOptions options)
+    {
+        _volume.FinishBackgroundWork();
+        long free = Drive.Zones.FreeIn(Reach.Wide) - Drive.Space.BlocksForVersions;
+        if (!NoteTaken(_volume.RestoreSnapshot(id, path, options | RestoreOptions.MayRemovePath)))
+        {
+            return null;
         }
         _volume.FinishBackgroundWork();
         RestoreStatus status = Reader.Snapshots().Restore;
-        Assert.Equal((RestorePhase.Ended, id), (status.Phase, status.Source));
+        Assert.Equal((options == RestoreOptions.DryRun ? RestorePhase.None : RestorePhase.Ended, id),
+            (status.Phase, status.Source));
+        if (status.Error == Errno.Ok && options == RestoreOptions.None)
+        {
+            Assert.InRange(free - Drive.Zones.FreeIn(Reach.Wide) + Drive.Space.BlocksForVersions, long.MinValue,
+                Plan.NeededBlocks);
+            RequireRestored(_snapshots[id].Find(path), path);
+        }
+        else
+        {
+            RequireUnchanged(status, path, isInSource: _snapshots[id].Find(path) is not null);
+        }
+        return status;
+    }
+
+    private void RequireUnchanged(RestoreStatus status, string path, bool isInSource)
+    {
         TreeNode[] above = [.. _model.Root.Walk().Where(e => e.Path != path && IsIn(path, e.Path)).Select(e => e.Node)];
-        Assert.True(status.Error switch
+        Assert.True(!Plan.HasBegun && status.Error switch
         {
             Errno.Ok => true,
-            Errno.ENOSPC => _model.IsShortOfSpace,
-            Errno.EDQUOT => _model.HasQuotas,
+            Errno.ENOSPC => Plan.NeededBlocks > Plan.FreeBlocks || Plan.NeededInodes > Plan.FreeInodes
+                || (Plan.NeededBlocks == 0 && _model.IsShortOfSpace),
+            Errno.ENOENT => !isInSource && _model.Root.Find(path) is null,
             Errno.ENOTDIR => !above[^1].IsDirectory,
             Errno.EPERM => (above[^1].Attributes.Flags & AttributeFlags.Protection) != 0,
             _ => false,
-        }, $"the restore of /{path} ends with {status.Error}");
+        }, $"the restore of /{path} ends with {status.Error}: {Plan}");
+        _snapshots.Remove(status.Undo);
+        _deleted.Add(status.Undo);
+        CompareAll();
+        Events.Add(Refused, status.Error == Errno.ENOSPC ? 1 : 0);
+    }
+
+    /// <param name="source">Null if the snapshot lacks the path.</param>
+    private void RequireRestored(TreeNode? source, string path)
+    {
         TreeNode after = Reader.Read(FileHandle.Root);
-        if (status.Error == Errno.Ok)
+        Assert.Equal(source is null, after.Find(path) is null);
+        if (source is not null)
         {
-            TreeComparison.RequireRestored(source.Find(path)!,
-                after.Find(path) ?? throw new SimulationException($"/{path} is not restored"), $"restored /{path}",
-                withLinks: !_model.HasQuotas);
+            // Links may be lost only where the restore says so.
+            TreeComparison.RequireRestored(source, after.Find(path)!, $"restored /{path}",
+                withLinks: Plan.NoteCount == 0);
         }
-        RequireUntouchedOutside(path, _model.Root, after, source.Find(path)!);
+        if (path.Length == 0 && !_model.HasQuotas)
+        {
+            HashSet<FileHandle> surviving = [.. _model.Root.Walk().Select(e => e.Node.Handle)];
+            Assert.All(source!.Walk().Where(e => surviving.Contains(e.Node.Handle)),
+                e => Assert.Equal(e.Node.Handle, after.Find(e.Path)!.Handle));
+        }
+        RequireUntouchedOutside(path, _model.Root, after, source);
         _model.Adopt(after);
-        Events.Add(status.Error != Errno.Ok ? Stopped : path.Length == 0 ? RestoredAll : RestoredPath);
+        Events.Add(path.Length == 0 ? RestoredAll : RestoredPath);
+        Events.Add(Tight, Plan.FreeBlocks - Plan.NeededBlocks < TightBlocks ? 1 : 0);
+        Events.Add(UnderQuota, _model.HasQuotas ? 1 : 0);
+        Events.Add(Moved, (int)Plan.Moved);
     }
 
     private static bool IsIn(string inner, string outer) =>
@@ -177,12 +250,12 @@ internal sealed class TreeModelDriver : IDisposable
     /// Whatever is neither above nor below the restored path keeps its content and its attributes, unless it is another
     /// name of a restored file.
     /// </summary>
-    private static void RequireUntouchedOutside(string path, TreeNode before, TreeNode after, TreeNode source)
+    private static void RequireUntouchedOutside(string path, TreeNode before, TreeNode after, TreeNode? source)
     {
         List<(string Path, TreeNode Node)> Outside(TreeNode root) =>
             [.. root.Walk().Where(e => !IsIn(e.Path, path) && !IsIn(path, e.Path))];
-        HashSet<FileHandle> restored = [.. source.Walk().Where(e => !e.Node.IsDirectory).Select(e => e.Node.Handle)
-            .Intersect(before.Find(path)?.Walk().Select(e => e.Node.Handle) ?? [])];
+        HashSet<FileHandle> restored = [.. (source?.Walk() ?? []).Where(e => !e.Node.IsDirectory)
+            .Select(e => e.Node.Handle).Intersect(before.Find(path)?.Walk().Select(e => e.Node.Handle) ?? [])];
         Assert.Equal(Outside(before).Select(e => e.Path), Outside(after).Select(e => e.Path));
         foreach ((string other, TreeNode node) in Outside(before).DistinctBy(e => e.Node)
             .Where(e => !e.Node.Walk().Any(below => restored.Contains(below.Node.Handle))))
@@ -238,7 +311,8 @@ internal sealed class TreeModelDriver : IDisposable
     {
         _volume.FinishBackgroundWork();
         SnapshotState state = _volume.Service.Volume.Super.Snapshots;
-        long held = Reader.Snapshots().HeldBlocks + state.Catalog.Blocks + state.Versions.Blocks;
+        long held = Reader.Snapshots().HeldBlocks + state.Catalog.Blocks + state.Versions.Blocks
+            + (Drive.Super.RestoreNotesBlock == 0 ? 0 : 1);
         long used = _volume.Service.Volume.Space.UsedBytes;
         while (_snapshots.Count > 0)
         {

@@ -20,7 +20,8 @@ public sealed class TreeModelTests(ITestOutputHelper output)
         output.WriteLine(string.Join(", ", events.Counts.Select(count => $"{count.Value} {count.Key}")));
         string[] wanted = FuzzSeeds.AreChosen ? [] :
         [
-            TreeModelDriver.Freed, TreeModelDriver.RestoredAll, TreeModelDriver.RestoredPath, TreeModelDriver.Stopped,
+            TreeModelDriver.Freed, TreeModelDriver.RestoredAll, TreeModelDriver.RestoredPath, TreeModelDriver.Refused,
+            TreeModelDriver.Tight, TreeModelDriver.UnderQuota, TreeModelDriver.Moved, TreeModelDriver.Undone,
             TreeModelDriver.Resized, TreeModelDriver.Guessed, "ENOSPC",
         ];
         Assert.All(wanted, what => Assert.NotEqual(0, events[what]));

@@ -1,0 +1,94 @@
+using BfsCore.FileProtocol;
+
+namespace BfsTests.Snfsd;
+
+/// <summary>Which snapshots say that they miss a mount. Client 0 holds the drive, and does not answer.</summary>
+public sealed class SilentHolderTests : IDisposable
+{
+    private readonly SnapshotDrive _drive = new();
+
+    public SilentHolderTests()
+    {
+        Assert.Equal(Errno.Ok, Files.Delegate().Status);
+        Files.Client = 1;
+    }
+
+    private TestVolume Files => _drive.Files;
+
+    private string[] Marked =>
+        [.. _drive.List().Snapshots.Where(s => s.Flags == SnapshotFlags.MissesMount).Select(s => s.Name)];
+
+    public void Dispose() => _drive.Dispose();
+
+    [Fact]
+    public void Only_the_first_snapshot_waits_for_a_dead_holder()
+    {
+        _drive.Request("first");
+        _drive.Jump(5 * SnapshotDrive.Second);
+        _drive.Take("second");
+        Assert.Equal(["first"], Marked);
+    }
+
+    [Fact]
+    public void The_first_snapshot_after_a_revocation_is_marked()
+    {
+        Revoke();
+        _drive.Take("first");
+        _drive.Take("second");
+        Assert.Equal(["first"], Marked);
+    }
+
+    [Fact]
+    public void A_dry_run_leaves_the_mark_to_the_next_snapshot()
+    {
+        Files.Client = 0;
+        Files.Return();
+        FileHandle snapshot = _drive.Take("before");
+        Files.Delegate();
+        Files.Client = 1;
+        Revoke();
+        _drive.Restore(snapshot, "", RestoreOptions.DryRun);
+        _drive.Take("first");
+        Assert.Equal(["first"], Marked);
+    }
+
+    [Fact]
+    public void Late_changes_mark_exactly_the_snapshots_that_lack_them()
+    {
+        Files.Client = 0;
+        Files.Return();
+        _drive.Take("before");
+        Assert.Equal(Errno.Ok, Files.Delegate().Status);
+        Files.Client = 1;
+        Revoke();
+        _drive.Take("first");
+        _drive.Take("second");
+
+        Files.Client = 0;
+        byte[] changes = TestVolume.ChangesOperation(
+            new Change(0, default, Files.Encode(() => Files.Mkdir(FileHandle.Root, "queued"))));
+        // After the header of root without groups: how many changes precede these.
+        BitConverter.TryWriteBytes(changes.AsSpan(12), FileLimits.Late + (ulong)Files.NextTime);
+        Assert.Equal(Errno.Ok, Files.Execute(changes).Status);
+        _drive.Find(_drive.Take("after"), "queued");
+
+        Assert.Equal(["first", "second"], Marked);
+    }
+
+    [Fact]
+    public void A_revoked_holder_that_returns_with_nothing_marks_no_snapshot()
+    {
+        Revoke();
+        Files.Client = 0;
+        Assert.Equal(Errno.ESTALE, Files.Return().Status);
+        _drive.Take("first");
+        Assert.Empty(Marked);
+    }
+
+    private void Revoke()
+    {
+        Assert.Equal(Errno.EDELEGATED, Files.Recall().Status);
+        Files.NextTime += 3 * SnapshotDrive.Second;
+        Assert.Equal(Errno.Ok, Files.Recall().Status);
+    }
+}
