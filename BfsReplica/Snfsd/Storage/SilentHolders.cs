@@ -11,7 +11,8 @@ namespace BfsReplica.Snfsd;
 /// </summary>
 internal sealed class SilentHolders(Volume volume)
 {
-    public const int Capacity = 32;
+    /// <summary>As many as the superblock's page has room for.</summary>
+    public const int Capacity = 16;
 
     private ref readonly SilentHolderTable Table => ref volume.Super.SilentHolders;
 
