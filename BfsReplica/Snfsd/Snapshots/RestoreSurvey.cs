@@ -74,7 +74,8 @@ internal sealed class RestoreSurvey(Volume volume, Volume source, Volume present
             Job.Cost.AddDirectory(file);
         }
         // Most files have one name, and are where they were. Records of them would only take space.
-        if (file.IsDirectory || (source.IsLive(present.HandleOf(entry.Inode)) && (file.Nlink > 1 || HasMoved(entry))))
+        if (file.IsDirectory || (source.IsLive(present.HandleOf(entry.Inode))
+            && (file.Nlink > 1 || source.PeekInode(entry.Inode).Nlink > 1 || HasMoved(entry))))
         {
             ref PlannedInode record = ref _walk.Change(entry.Inode);
             (record.PresentNames, record.LiveKey) = (record.PresentNames + 1, entry.Next.Key);

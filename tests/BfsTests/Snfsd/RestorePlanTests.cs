@@ -31,6 +31,22 @@ public sealed class RestorePlanTests : IDisposable
         Assert.Equal([".", "..", "pictures"], Files.ListAll(s_root).Select(entry => entry.Name));
     }
 
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    public void A_removed_hard_link_is_linked_again_on_a_drive_without_room_for_a_copy(string removed)
+    {
+        FileHandle file = _drive.Put(s_root, "a", Large, 1);
+        Files.Link(file, s_root, "b");
+        FileHandle snapshot = _drive.Take("good");
+        Files.Unlink(s_root, removed);
+
+        Assert.Equal(Errno.Ok, _drive.Restore(snapshot).Error);
+
+        Assert.Equal((file, file), (_drive.Find(s_root, "a"), _drive.Find(s_root, "b")));
+        Assert.Empty(_drive.Notes);
+    }
+
     [Fact]
     public void Directories_that_were_turned_inside_out_are_moved_back()
     {
