@@ -88,7 +88,8 @@ internal sealed class SilentHolders(Volume volume)
         {
             if (Table[index].IsReported && Table[index].Epoch == epoch)
             {
-                Change(index).IsReported = false;
+                ref SilentHolder holder = ref Change(index);
+                (holder.Epoch, holder.IsReported) = (epoch + 1, false);
             }
         }
     }

@@ -38,8 +38,10 @@ public sealed class SilentHolderTests : IDisposable
         Assert.Equal(["first"], Marked);
     }
 
-    [Fact]
-    public void A_dry_run_leaves_the_mark_to_the_next_snapshot()
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void Dry_runs_leave_the_mark_to_the_next_snapshot(int count)
     {
         Files.Client = 0;
         Files.Return();
@@ -47,7 +49,10 @@ public sealed class SilentHolderTests : IDisposable
         Files.Delegate();
         Files.Client = 1;
         Revoke();
-        _drive.Restore(snapshot, "", RestoreOptions.DryRun);
+        for (int i = 0; i < count; i++)
+        {
+            _drive.Restore(snapshot, "", RestoreOptions.DryRun);
+        }
         _drive.Take("first");
         Assert.Equal(["first"], Marked);
     }
