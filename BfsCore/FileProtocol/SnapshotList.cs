@@ -14,9 +14,7 @@ internal enum SnapshotFlags : byte
     /// <summary>It cannot be read any more, and its blocks are being freed.</summary>
     Deleted = 2,
 
-    /// <summary>
-    /// A mount had not written back its changes, so they may not be in it. Changes that arrive later set this too.
-    /// </summary>
+    /// <summary>It lacks changes of a mount that have reached the drive since, or may still reach it.</summary>
     MissesMount = 4,
 
     /// <summary>The number of its exclusive blocks is still rising, after another snapshot was deleted.</summary>
@@ -62,11 +60,17 @@ internal enum RestorePhase : byte
 /// <summary>The progress of the last restore.</summary>
 /// <param name="Source">The snapshot that is restored.</param>
 /// <param name="Undo">The snapshot that was taken first, which also identifies this restore.</param>
-/// <param name="Error">Why it ended early: EINTR if it was cancelled, ESTALE if its source was deleted.</param>
+/// <param name="Error">
+/// Why it ended early: EINTR if it was cancelled, ESTALE if its source was deleted. EAGAIN while it is paused.
+/// </param>
 /// <param name="Files">The files and directories that it has compared.</param>
 /// <param name="Bytes">The content that it has written.</param>
 internal readonly record struct RestoreStatus(RestorePhase Phase, uint Source, uint Undo, Errno Error, long Files,
-    long Bytes);
+    long Bytes)
+{
+    /// <summary>It lacks space, and continues by itself once there is some.</summary>
+    public bool IsPaused => Error == Errno.EAGAIN;
+}
 
 /// <summary>The result of GetSnapshots.</summary>
 /// <param name="Count">All snapshots, including those of other pages.</param>

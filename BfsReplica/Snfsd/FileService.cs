@@ -27,6 +27,9 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
     /// <summary>The free blocks that each partial delegation relies on. Tests with tiny drives lower it.</summary>
     internal long HolderBlocks { get; init; } = DelegationWire.SpareBlocks;
 
+    /// <summary>The work in one step of a restore. Tests with tiny drives lower it.</summary>
+    internal int RestoreStep { get; init; } = RestoreClient.MaxPerStep;
+
     public long? SpaceUsed => Volume.Space.UsedBytes;
 
     int IService.MaxOperationBytes => BulkLimits.MaxOperationBytes;
@@ -172,7 +175,8 @@ public sealed class FileService(ClusterConfig config) : IService, ISessionState
             times, _budget);
         var deleter = new SnapshotDeleter(volume);
         var snapshots = new SnapshotWork(volume, taker, deleter, new SnapshotScheduler(volume, taker, deleter),
-            new Restorer(volume, directories, volume.NewView(), space, new RestoreClient(volume, requests.Run)));
+            new Restorer(volume, directories, volume.NewView(), space,
+                new RestoreClient(volume, requests.Run, RestoreStep)));
         return (requests,
             new BackgroundWork(volume, mutation, blocks, ended, locks, _usage, quotaScan, parents, snapshots));
     }

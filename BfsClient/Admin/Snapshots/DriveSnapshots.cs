@@ -63,7 +63,7 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
             : throw SnapshotErrors.OfRestoreRequest(reply.Status, source.Name, RawPath.Encode(path));
     }
 
-    /// <summary>Returns when the restore has ended and its changes are durable, with its report.</summary>
+    /// <summary>Returns when the restore has ended or paused and its changes are durable, with its report.</summary>
     /// <param name="undo">Identifies the restore.</param>
     /// <param name="interrupt">Cancels it.</param>
     public SnapshotList AwaitRestore(uint undo, CancellationToken interrupt)
@@ -81,7 +81,7 @@ internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)
             status.Text = list.Restore.Phase == RestorePhase.Waiting
                 ? "waiting for other mounts to write back their changes"
                 : $"restoring: {SnapshotText.Progress(list.Restore)}";
-            return !list.IsRestoring;
+            return !list.IsRestoring || (list.Restore.IsPaused && !isCancelled);
         });
         SnapshotList reported = Page(first: 0, wantsReport: true);
         RequireRestore(reported, undo);

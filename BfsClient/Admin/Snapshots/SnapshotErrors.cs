@@ -31,11 +31,18 @@ internal static class SnapshotErrors
         _ => Of(error),
     };
 
-    /// <summary>Why a restore was refused, or has ended early.</summary>
+    /// <summary>Why a restore was refused, is paused, or has ended early.</summary>
     /// <param name="list">With the restore's report.</param>
     public static CommandException OfRestore(SnapshotList list, byte[] path)
     {
         (Errno error, string source) = (list.Restore.Error, SnapshotText.NameOf(list, list.Restore.Source));
+        if (list.Restore.IsPaused)
+        {
+            return Failure(Errno.ENOSPC, "the restore is paused, because the drive or the replicas' disks are full. It "
+                + $"continues by itself once there is space; \"bfs snapshot list\" shows it. {RemoveNewFiles}, or "
+                + $"{Enlarge}. Keep the snapshot \"{source}\": it has your files. To leave the restore unfinished, "
+                + $"run \"bfs snapshot restore --cancel\"; \"{RestoreText.Undo(list, path)}\" then undoes it");
+        }
         return Failure(error, list.Report?.Plan is { HasBegun: false } plan
             ? $"nothing was changed: {Refusal(error, plan, source, path)}"
             : $"{Interruption(error, source)}. What it has restored stays, and \"{RestoreText.Undo(list, path)}\" "
@@ -66,6 +73,8 @@ internal static class SnapshotErrors
     {
         Errno.EINTR => "the restore was cancelled",
         Errno.ENOSPC when plan.NeededBlocks == 0 => $"the drive is too full for a restore. {MakeSpaceFor(source)}",
+        Errno.ENOSPC when path.Length > 0 => $"the restore {RestoreText.Needs(plan)}. Files that were moved out of "
+            + $"PATH are copied; to move them back, restore a directory that has both places. {MakeSpaceFor(source)}",
         Errno.ENOSPC => $"the restore {RestoreText.Needs(plan)}. {MakeSpaceFor(source)}",
         Errno.ESTALE => "a snapshot that the restore compares was deleted; see \"bfs snapshot list\"",
         Errno.ENOENT => $"{RawPath.Printable(path)} is neither in the snapshot \"{source}\" nor on the drive",

@@ -42,14 +42,16 @@ internal sealed record RestoreRow(string State, string? Source, string? Undo, st
         string state = (restore.Phase, restore.Error) switch
         {
             (RestorePhase.Waiting, _) => "waiting",
+            (RestorePhase.Running, Errno.EAGAIN) => "paused",
             (RestorePhase.Running, _) => "running",
             (RestorePhase.None, Errno.Ok) => "planned",
             (_, Errno.Ok) => "done",
             (_, Errno.EINTR) => "cancelled",
             _ => "failed",
         };
+        Errno error = restore.IsPaused ? Errno.ENOSPC : restore.Error;
         return new(state, list.Find(restore.Source)?.Name, list.Find(restore.Undo)?.Name,
-            restore.Error == Errno.Ok ? null : restore.Error.ToString(), restore.Files, restore.Bytes)
+            error == Errno.Ok ? null : error.ToString(), restore.Files, restore.Bytes)
         {
             Plan = list.Report is { } report ? PlanRow.Of(report) : null,
         };

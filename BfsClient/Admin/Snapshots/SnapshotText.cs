@@ -23,7 +23,8 @@ internal static class SnapshotText
         Output.Say($"schedule: {DriveCommandText.Of(list.Schedule)}");
         if (list.IsRestoring)
         {
-            Output.Say($"restoring {NameOf(list, list.Restore.Source)}: {Progress(list.Restore)}");
+            Output.Say($"restoring {NameOf(list, list.Restore.Source)}: {Progress(list.Restore)}"
+                + (list.Restore.IsPaused ? "; paused until there is space" : ""));
         }
         else if (list.Restore is { Phase: RestorePhase.Ended, Error: not Errno.Ok })
         {

@@ -161,7 +161,10 @@ public static class PageOwners
                     OnBlock(BlockOn(page), PageKind.Snapshots, null);
                 }
             }
-            OnBlock(_volume.Super.RestoreNotesBlock, PageKind.Snapshots, null);
+            foreach (long block in _volume.Super.Annex)
+            {
+                OnBlock(block, PageKind.Snapshots, null);
+            }
             if (OnBlock(state.RestoreBlock, PageKind.Snapshots, null))
             {
                 OnBlock(RestoreJobs.Get(_volume).PathBlock, PageKind.Snapshots, null);

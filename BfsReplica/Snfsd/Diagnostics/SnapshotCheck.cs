@@ -20,9 +20,12 @@ internal sealed class SnapshotCheck(Volume volume, BlockCheck blocks, Inconsiste
             blocks.Reference("the restore", RestoreJobs.Get(volume).PathBlock, Reach.Wide);
             Reference("the restore", RestoreJobs.Get(volume).Inodes);
         }
-        if (volume.Super.RestoreNotesBlock != 0)
+        foreach (long block in volume.Super.Annex)
         {
-            blocks.Reference("the notes of the restore", volume.Super.RestoreNotesBlock, Reach.Wide);
+            if (block != 0)
+            {
+                blocks.Reference("the annex", block, Reach.Wide);
+            }
         }
         if (problems.Count > found)
         {

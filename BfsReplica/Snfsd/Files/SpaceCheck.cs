@@ -31,12 +31,14 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
         {
             return true;
         }
+        forName |= volume.Space.IsRestoring;
         if (needed > 0 && !FitsDisks(needed * Volume.BlockBytes, caller, forName))
         {
             return false;
         }
         long inReach = needed + Volume.ReservedBlocks, inAll = inReach + volume.Space.BlocksForSnapshots
             + (forName ? 0 : volume.Space.BlocksForNames);
+        inReach += volume.Space.LowBlocksForRestore;
         long Lacking() => Math.Max(inReach - volume.Zones.FreeIn(reach), inAll - volume.Zones.FreeIn(Reach.Wide));
         reclaimer.FreeDeferred(budget.TakeForDrive((int)Math.Clamp(Lacking(), 0, MaxFreedPerCheck)));
         return Lacking() <= 0;
@@ -57,9 +59,13 @@ internal sealed class SpaceCheck(Volume volume, WorkBudget budget, BlockReclaime
 
     /// <summary>The same for any operation, on the replicas' disks too.</summary>
     /// <param name="forName">It may use the reserve for directories, so that files can be removed.</param>
-    public bool HasRoomForCopies(scoped in Caller caller, bool forName) =>
-        HasHeadroom(Headroom.Operation, forName ? 0 : volume.Space.BlocksForNames)
-        && FitsDisks((long)Headroom.Operation * Volume.BlockBytes, caller, forName);
+    public bool HasRoomForCopies(scoped in Caller caller, bool forName)
+    {
+        forName |= volume.Space.IsRestoring;
+        Headroom headroom = volume.Space.OperationHeadroom;
+        return HasHeadroom(headroom, forName ? 0 : volume.Space.BlocksForNames)
+            && FitsDisks((long)headroom * Volume.BlockBytes, caller, forName);
+    }
 
     /// <summary>For an operation on names, which may also need an inode.</summary>
     public bool HasRoomForNames(long blocks, bool takesInode, scoped in Caller caller) =>

@@ -65,7 +65,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
     {
         volume.ChangeSuper().DelegatedChanges += IsHolder(caller) ? count : 0;
         partial.CountChanges(count, caller);
-        _silent.NoteChanges(caller.Client);
+        _silent.NoteChanges(caller.Client, IsHolder(caller) || volume.Own.Exists);
     }
 
     public Errno Delegate(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
@@ -111,7 +111,8 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
 
     public Errno Return(ref WireReader reader, scoped in Caller caller, ref WireWriter body)
     {
-        _silent.NoteAnswer(caller.Client);
+        // A mount sends its queue first.
+        _silent.Remove(caller.Client);
         if (!volume.Own.Exists || !IsSelective(ref reader))
         {
             return Return(caller);
@@ -155,7 +156,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         {
             _silent.Add(volume.Super.Delegations.Slots[(int)ulong.TrailingZeroCount(slots)].Client - 1);
         }
-        return _silent.TakeUnreported();
+        return volume.Has(Feature.ExactSnapshots) && _silent.Report();
     }
 
     /// <summary>Asks those holders to return their delegations.</summary>
@@ -195,7 +196,6 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         long recalled = volume.Super.RecalledNanos, waited = caller.ElapsedNanos - recalled;
         waited = volume.Has(Feature.BoundedDelegationPause) ? Math.Min(waited, MaxPauseNanos / PausePerWait) : waited;
         long pause = Math.Max(MinPauseNanos, caller.Has(Rule.ProportionalPause) ? PausePerWait * waited : 0);
-        _silent.Remove(caller.Client);
         End(caller.ElapsedNanos, recalled != 0 ? caller.ElapsedNanos + pause : 0);
         return Errno.Ok;
     }
@@ -258,6 +258,7 @@ internal sealed class DelegationOperations(Volume volume, QuotaTable quotas, Tim
         if (request == DelegationRequest.Begin && volume.Own.Exists)
         {
             // A power failure has undone its return.
+            _silent.Remove(caller.Client);
             partial.Return(caller);
         }
         partial.RecallAbandoned(caller);

@@ -199,7 +199,6 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
         volume.Touched?.Read(DelegationWire.RecallPart(slot));
         if (ends)
         {
-            _silent.Remove(caller.Client);
             End(slot);
         }
     }
@@ -208,7 +207,6 @@ internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceC
     public void Return(scoped in Caller caller)
     {
         ChargeWait(volume.Own.Slot, caller);
-        _silent.Remove(caller.Client);
         End(volume.Own.Slot);
     }
 

@@ -87,7 +87,13 @@ internal sealed class QuotaOperations(Volume volume, HandleResolver handles, Spa
         ref readonly Quota old = ref quotas.Get(subject);
         long blocks = maxBytes == FileLimits.SameQuota ? old.MaxBlocks : BlocksOf(maxBytes);
         uint inodes = maxFiles == FileLimits.SameQuota ? old.MaxInodes : (uint)Math.Min(maxFiles, uint.MaxValue);
-        if ((blocks | inodes) == 0)
+        bool isLimited = (blocks | inodes) != 0;
+        if (subject > FileLimits.FirstTree && isLimited != old.IsLimited && RestoreJobs.HasPlan(volume))
+        {
+            // The plan relies on the boundaries of trees: a file that cannot be moved back must be copied.
+            return Errno.EBUSY;
+        }
+        if (!isLimited)
         {
             if (!old.IsLimited)
             {

@@ -5,9 +5,6 @@ namespace BfsReplica.Snfsd;
 /// <summary>Refuses a restore that may not fit, or reserves its blocks and inodes against other writers.</summary>
 internal sealed class RestoreAdmission(Volume volume, Volume present, RestoreClient client)
 {
-    /// <summary>On the hosts' disks, so many new blocks may take one more, in the table of versions.</summary>
-    private const int BlocksPerVersionBlock = 64;
-
     private ref RestoreJob Job => ref RestoreJobs.Change(volume);
 
     private ref RestorePlan Plan => ref volume.ChangeSuper().RestorePlan;
@@ -28,6 +25,11 @@ internal sealed class RestoreAdmission(Volume volume, Volume present, RestoreCli
         {
             RestoreJobs.End(volume, Errno.Ok);
         }
+        else if (volume.Super.Snapshots.IsPending)
+        {
+            // Only a snapshot that is requested later reserves the copies that it causes.
+            client.Fail(Errno.EAGAIN);
+        }
         else if (volume.Super.DelegatedTo != 0 || TakesSharesOfHolders())
         {
             // Holders have confirmed changes that rely on the space.
@@ -42,8 +44,8 @@ internal sealed class RestoreAdmission(Volume volume, Volume present, RestoreCli
     /// <summary>The least that the drive, its zones and the hosts' disks have for a restore with these needs.</summary>
     private long FreeBlocks(in RestoreCost cost, long needed)
     {
-        long onDisks = (volume.Space.LeftBytes / Volume.BlockBytes) - (int)Headroom.Operation
-            - (needed / BlocksPerVersionBlock) - (cost.NewInodes / VolumeLayout.InodesPerPage);
+        long onDisks = needed - (int)Headroom.Operation
+            + ((volume.Space.LeftBytes - VolumeSpace.DiskBytesFor(needed, cost.NewInodes)) / Volume.BlockBytes);
         long spareInZones = Math.Min(volume.Zones.FreeIn(Reach.Near), volume.Zones.FreeIn(Reach.Narrow)
             - cost.NarrowBlocks) - cost.NearBlocks - Volume.ReservedBlocks;
         long free = Math.Min(volume.Space.BlocksAvailable, onDisks);
@@ -55,7 +57,7 @@ internal sealed class RestoreAdmission(Volume volume, Volume present, RestoreCli
 
     private void Begin()
     {
-        Plan.HasBegun = true;
+        (Plan.HasBegun, Job.Reservation) = (true, Reservation.Held);
         Job.ReservedBlocks = Math.Min(Plan.NeededBlocks, Plan.FreeBlocks);
         Job.ReservedInodes = Math.Min(Plan.NeededInodes, Plan.FreeInodes);
         (Job.Depth, Job.Next) = (0, default);

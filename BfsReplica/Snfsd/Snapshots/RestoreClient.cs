@@ -13,10 +13,12 @@ internal delegate Errno OperationRunner(FileOp op, ref WireReader arguments, sco
 /// snapshots themselves need no rule of their own. After the first error, or once the step's budget is spent, it
 /// does nothing more: callers look at the state again in the next step.
 /// </summary>
-internal sealed class RestoreClient(Volume volume, OperationRunner run)
+/// <param name="maxPerStep">A step's work, in blocks written.</param>
+internal sealed class RestoreClient(Volume volume, OperationRunner run, int maxPerStep)
 {
-    /// <summary>A step's work, in blocks written: a few milliseconds.</summary>
-    private const int MaxPerStep = 512;
+    /// <summary>The work of a few milliseconds.</summary>
+    public const int MaxPerStep = 512;
+
     private const int CostOfOperation = 4;
 
     private readonly byte[] _arguments = new byte[Limits.MaxOperationBytes];
@@ -31,7 +33,7 @@ internal sealed class RestoreClient(Volume volume, OperationRunner run)
 
     public bool IsOk => Status == Errno.Ok;
 
-    public void BeginStep(in ExecutionContext context) => (_context, _left, Status) = (context, MaxPerStep, Errno.Ok);
+    public void BeginStep(in ExecutionContext context) => (_context, _left, Status) = (context, maxPerStep, Errno.Ok);
 
     /// <summary>Counts work; returns whether the step goes on.</summary>
     public bool Spend(int cost = 1)

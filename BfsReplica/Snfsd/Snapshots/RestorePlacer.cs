@@ -8,7 +8,7 @@ namespace BfsReplica.Snfsd;
 /// each move looks at it again, and advances only when all its operations have succeeded.
 /// </summary>
 internal sealed class RestorePlacer(Volume volume, Directory directories, Volume source, RestoreClient client,
-    FileRestorer files)
+    FileRestorer files, TreeRemover remover)
 {
     private readonly RestoreWalk _walk = new(volume, source);
     private bool _hasRenamed;
@@ -129,7 +129,17 @@ internal sealed class RestorePlacer(Volume volume, Directory directories, Volume
             client.Remove(home, name, isDirectory: false);
             return;
         }
-        byte[] aside = _walk.AsideName(occupant.Inode);
+        if (_walk.IsAtTop && _walk.TopAsideName(directories) is not null)
+        {
+            // A client has taken the name again. Above the path, the sweep finds only one file.
+            remover.Remove(home, name, occupant, isAbovePath: true);
+            return;
+        }
+        byte[] aside = _walk.NextAsideName();
+        if (directories.HandleOf(home, aside) != default)
+        {
+            return;
+        }
         client.Unprotect(occupant);
         client.Rename(home, name, home, aside);
         if (client.IsOk && _walk[occupant.Inode].PresentNames > 0)
@@ -138,7 +148,7 @@ internal sealed class RestorePlacer(Volume volume, Directory directories, Volume
         }
         if (client.IsOk && _walk.IsAtTop)
         {
-            Job.TopAside = occupant.Inode;
+            (Job.TopAside, Job.TopAsideKey) = (occupant, NameHash.KeyOf(aside));
         }
     }
 
@@ -165,7 +175,7 @@ internal sealed class RestorePlacer(Volume volume, Directory directories, Volume
         GiveUpIfRefused(directory);
     }
 
-    /// <summary>A client has moved the file, or set a quota, since the plan. The name then gets a new file.</summary>
+    /// <summary>A client has moved the file since the plan. The name then gets a new file.</summary>
     private void GiveUpIfRefused(FileHandle file)
     {
         if (client.Status is Errno.EXDEV or Errno.ELOOP or Errno.EINVAL)

@@ -37,8 +37,9 @@ internal sealed class RestoreSweeper(Volume volume, Directory directories, Volum
 
     private void SweepTop()
     {
-        byte[] name = Job.Top == 0 ? _walk.TopName : _walk.AsideName(Job.TopAside);
-        if (volume.IsLive(Job.Live) && directories.HandleOf(Job.Live, name) is var extra && extra != default)
+        byte[]? name = Job.Top == 0 ? _walk.TopName : _walk.TopAsideName(directories);
+        if (name is not null && volume.IsLive(Job.Live) && directories.HandleOf(Job.Live, name) is var extra
+            && extra != default)
         {
             remover.Remove(Job.Live, name, extra, isAbovePath: true);
         }

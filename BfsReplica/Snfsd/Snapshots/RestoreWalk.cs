@@ -58,13 +58,21 @@ internal sealed class RestoreWalk(Volume volume, Volume tree)
     public void Leave() => (Job.Next, Job.Directory, Job.Depth) =
         (this[Job.Directory].After, tree.PeekInode(Job.Directory).Parent, Job.Depth - 1);
 
-    /// <summary>The name of a file while it is in the way. No snapshot before this restore has it.</summary>
-    public byte[] AsideName(uint inode) => Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture,
-        $".restore-{volume.Super.Snapshots.Restore.Undo:x}-{inode:x}"));
+    /// <summary>Another name for a file that is in the way. A client may have taken it.</summary>
+    public byte[] NextAsideName() => Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture,
+        $".restore-{volume.Super.Snapshots.Restore.Undo:x}-{unchecked(Job.AsideNames++):x}"));
+
+    /// <summary>The name of the file that was moved aside above the path; null if there is none.</summary>
+    public byte[]? TopAsideName(Directory live) => volume.IsLive(Job.TopAside) && volume.IsLive(Job.Live)
+        ? live.NameOf(volume.PeekInode(Job.Live.Inode), Job.TopAsideKey, Job.TopAside.Inode) : null;
 
     /// <summary>Tells the requester about an entry of the current directory, or about that itself.</summary>
     public void Note(RestoreNoteKind kind, byte[]? name)
     {
+        if (!RestoreNotes.Count(volume))
+        {
+            return;
+        }
         byte[] path = name is null || IsAtTop ? [] : [(byte)'/', .. name];
         uint at = Job.Directory;
         for (int depth = Job.Depth; depth > 1 && path.Length <= RestoreNotes.MaxPathBytes; depth--)

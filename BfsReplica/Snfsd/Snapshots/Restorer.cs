@@ -5,11 +5,13 @@ namespace BfsReplica.Snfsd;
 
 /// <summary>
 /// Background work that makes a path of the live drive equal to a snapshot's (docs/file-protocol.md, "Restoring"). It
-/// first compares that snapshot with one of the present state, and changes nothing unless the whole restore fits.
+/// first compares that snapshot with one of the present state, and changes nothing unless the whole restore fits. If
+/// it lacks space nevertheless, it pauses until there is some.
 /// </summary>
 internal sealed class Restorer
 {
     private const int MaxFreedPerStep = 512;
+    private const long RetryNanos = 5 * Timestamps.NanosPerSecond;
 
     /// <summary>A move of the plan may add a record, with its indirect blocks, and the block of the notes.</summary>
     private const int MaxBlocksPerMove = 2 + BlockMap.MaxIndirect;
@@ -39,11 +41,13 @@ internal sealed class Restorer
         _survey = new RestoreSurvey(volume, _source, _present, client);
         _planner = new RestorePlanner(volume, _source, _present, client);
         _admission = new RestoreAdmission(volume, _present, client);
-        _placer = new RestorePlacer(volume, directories, _source, client, files);
+        _placer = new RestorePlacer(volume, directories, _source, client, files, _remover);
         _sweeper = new RestoreSweeper(volume, directories, _source, new QuotaTable(volume), client, files, _remover);
     }
 
-    public bool IsDue => _volume.Super.Snapshots.RestoreBlock != 0;
+    public bool IsDue => _volume.Super.Snapshots.RestoreBlock != 0 && !IsPaused;
+
+    private bool IsPaused => RestoreJobs.ReservationOf(_volume) == Reservation.Paused;
 
     private ref RestoreJob Job => ref RestoreJobs.Change(_volume);
 
@@ -53,6 +57,10 @@ internal sealed class Restorer
 
     /// <summary>Unlike the free blocks, this does not fall when the table of versions takes of its reserve.</summary>
     private long UnreservedBlocks => _volume.Zones.FreeIn(Reach.Wide) - _volume.Space.BlocksForVersions;
+
+    /// <param name="clockNanos">0 if the time is not known.</param>
+    public bool IsRetryDue(long clockNanos) => clockNanos != 0 && IsPaused
+        && clockNanos - RestoreJobs.Get(_volume).PausedNanos is < 0 or >= RetryNanos;
 
     public void Step(in ExecutionContext context)
     {
@@ -70,7 +78,7 @@ internal sealed class Restorer
 
     private void Run(in ExecutionContext context)
     {
-        Status = Status with { Phase = RestorePhase.Running };
+        Status = Status with { Phase = RestorePhase.Running, Error = Errno.Ok };
         // The requester's final Fsync reads this too, so its reply waits until no mount caches what the step changes.
         _volume.Touched?.ReadObject(SnapshotWire.Directory.Inode);
         _client.BeginStep(context);
@@ -81,16 +89,32 @@ internal sealed class Restorer
         {
             Plan(Caller.ForReplicas(_volume, context));
         }
-        if (!IsPlanning)
+        if (Job.Reservation != Reservation.None)
         {
-            Change(Caller.ForReplicas(_volume, context));
+            Change();
         }
+        while (!Job.IsPlanned && Job.Stage != RestoreStage.Ending && _client.Spend())
+        {
+            _unplanned.Move(Caller.ForReplicas(_volume, context));
+        }
+        EndStep(_client.Status, context.ClockNanos);
+    }
+
+    private void EndStep(Errno status, long clockNanos)
+    {
         // Blocks that are deferred become free by themselves.
-        bool mayGetSpace = Job.IsPlanned && _client.Status == Errno.ENOSPC && _volume.Super.FirstDeferred != 0;
-        if (_client.Status is not (Errno.Ok or Errno.EAGAIN) && !mayGetSpace)
+        bool mayGetSpace = status == Errno.ENOSPC && Job.IsPlanned && _volume.Super.FirstDeferred != 0;
+        if (status is Errno.Ok or Errno.EAGAIN || mayGetSpace)
         {
-            RestoreJobs.End(_volume, _client.Status);
+            return;
         }
+        if (status == Errno.ENOSPC && Job.Reservation == Reservation.Held)
+        {
+            (Job.Reservation, Job.PausedNanos) = (Reservation.Paused, clockNanos);
+            Status = Status with { Error = Errno.EAGAIN };
+            return;
+        }
+        RestoreJobs.End(_volume, status);
     }
 
     private void Select(Volume view, uint snapshot)
@@ -140,27 +164,26 @@ internal sealed class Restorer
     }
 
     /// <summary>The reservation is lifted during the step, which then pays from it.</summary>
-    private void Change(scoped in Caller caller)
+    private void Change()
     {
+        Job.Reservation = Reservation.Spending;
         long blocksLeftToOthers = UnreservedBlocks - Job.ReservedBlocks;
-        long inodesLeftToOthers = _volume.Space.InodesAvailable;
-        (long blocks, long inodes) = (Job.ReservedBlocks, Job.ReservedInodes);
-        (Job.ReservedBlocks, Job.ReservedInodes) = (0, 0);
+        long inodesLeftToOthers = _volume.Space.InodesAvailable - Job.ReservedInodes;
         while (Job.Stage != RestoreStage.Ending && _client.Spend())
         {
-            Move(caller);
+            Move();
         }
-        Job.ReservedBlocks = Math.Clamp(UnreservedBlocks - blocksLeftToOthers, 0, blocks);
-        Job.ReservedInodes = Math.Clamp(_volume.Space.InodesAvailable - inodesLeftToOthers, 0, inodes);
+        Job.ReservedBlocks = Math.Clamp(UnreservedBlocks - blocksLeftToOthers, 0, Job.ReservedBlocks);
+        Job.ReservedInodes = Math.Clamp(_volume.Space.InodesAvailable - inodesLeftToOthers, 0, Job.ReservedInodes);
+        if (Job.Stage != RestoreStage.Ending)
+        {
+            Job.Reservation = Reservation.Held;
+        }
     }
 
-    private void Move(scoped in Caller caller)
+    private void Move()
     {
-        if (!Job.IsPlanned)
-        {
-            _unplanned.Move(caller);
-        }
-        else if (Job.Stage == RestoreStage.Descending)
+        if (Job.Stage == RestoreStage.Descending)
         {
             _placer.Descend();
         }

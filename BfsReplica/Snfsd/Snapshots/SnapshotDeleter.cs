@@ -40,7 +40,7 @@ internal sealed class SnapshotDeleter(Volume volume)
     public void Withdraw(int place, long clockNanos)
     {
         Catalog.Change(place).ProtectedUntilNanos = 0;
-        new SilentHolders(volume).ReportAgain(Catalog[place].Epoch);
+        new SilentHolders(volume).PassOn(place);
         Delete(place, clockNanos);
     }
 
@@ -55,7 +55,7 @@ internal sealed class SnapshotDeleter(Volume volume)
         {
             // A snapshot may be taken before this ends. Without versions, it does not matter which births are left.
             ref SnapshotState state = ref volume.ChangeSuper().Snapshots;
-            RestoreNotes.Free(volume);
+            Annex.Free(volume, AnnexPage.RestoreNotes);
             state.Catalog.Free(volume, int.MaxValue);
             state.Versions.Free(volume, MaxPerStep);
         }

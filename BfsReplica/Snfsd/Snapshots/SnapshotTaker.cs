@@ -21,14 +21,21 @@ internal sealed class SnapshotTaker(Volume volume, SpaceCheck space, DelegationO
     public Errno Request(scoped ReadOnlySpan<byte> name, SnapshotPeriods periods, scoped in Caller caller, out uint id)
     {
         id = 0;
-        Errno status = volume.Catalog.Find(name) >= 0 ? Errno.EEXIST
-            : State.IsPending ? Errno.EBUSY
-            : IsAtLimit(isScheduled: periods != SnapshotPeriods.None) ? Errno.EMLINK
-            : !space.HasRoomForCopies(caller, forName: false) ? Errno.ENOSPC
-            : Errno.Ok;
-        if (status != Errno.Ok)
+        if (volume.Catalog.Find(name) >= 0)
         {
-            return status;
+            return Errno.EEXIST;
+        }
+        if (State.IsPending)
+        {
+            return Errno.EBUSY;
+        }
+        if (IsAtLimit(isScheduled: periods != SnapshotPeriods.None))
+        {
+            return Errno.EMLINK;
+        }
+        if (!space.HasRoomForCopies(caller, forName: false) || !RestoreJobs.TryReserveForSnapshot(volume))
+        {
+            return Errno.ENOSPC;
         }
         // Like a generation, it is not repeated after a power failure has undone the snapshot.
         do

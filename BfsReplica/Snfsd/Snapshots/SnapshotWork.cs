@@ -10,14 +10,14 @@ internal sealed class SnapshotWork(Volume volume, SnapshotTaker taker, SnapshotD
     /// <summary>Whether there is work that follows from the state alone.</summary>
     public bool IsPending => volume.Super.Snapshots.IsPending || deleter.IsDue || restorer.IsDue;
 
-    public bool IsDueAt(long clockNanos) => scheduler.IsDue(clockNanos);
+    public bool IsDueAt(long clockNanos) => scheduler.IsDue(clockNanos) || restorer.IsRetryDue(clockNanos);
 
     public void Step(in ExecutionContext context)
     {
         taker.Step(Caller.ForReplicas(volume, context));
         scheduler.Step(Caller.ForReplicas(volume, context));
         deleter.Step();
-        if (restorer.IsDue)
+        if (volume.Super.Snapshots.RestoreBlock != 0)
         {
             restorer.Step(context);
         }

@@ -57,6 +57,10 @@ internal struct RestoreCost
     public void AddDirectory(in Inode directory) =>
         (Directories, DirectoryBlocks) = (Directories + 1, DirectoryBlocks + directory.Blocks);
 
+    /// <summary>The pages that a restore may change twice: all but content, and the way to the current block.</summary>
+    /// <param name="blocks">The result of <see cref="Blocks"/>.</param>
+    public readonly long BlocksToCopyAgain(long blocks) => blocks - ContentBlocks + 1 + BlockMap.MaxIndirect;
+
     /// <summary>The bound of all blocks.</summary>
     /// <param name="usedInodes">On the drive. New inodes get the lowest free numbers.</param>
     public readonly long Blocks(long usedInodes)

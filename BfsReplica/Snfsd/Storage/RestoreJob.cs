@@ -40,6 +40,20 @@ internal enum RestoreStage
     Sweeping,
 }
 
+/// <summary>Whether other writers must leave the space that a planned restore has reserved. Frozen numbers.</summary>
+internal enum Reservation : byte
+{
+    /// <summary>The restore has not begun to change the drive, or has ended.</summary>
+    None,
+    Held,
+
+    /// <summary>The restore's own step is executing.</summary>
+    Spending,
+
+    /// <summary>The restore waits for more space. Clients need its blocks in order to remove files.</summary>
+    Paused,
+}
+
 /// <summary>Where a restore continues. It lies in a block of its own.</summary>
 [StructLayout(LayoutKind.Sequential)]
 internal struct RestoreJob
@@ -60,7 +74,8 @@ internal struct RestoreJob
     /// <summary>False if it began under version 8; the fields after <see cref="Inodes"/> are then zero.</summary>
     public bool IsPlanned;
     public RestoreOptions Options;
-    private readonly ushort _unused;
+    public Reservation Reservation;
+    private readonly byte _unused;
     public FileHandle Live;
 
     /// <summary>The next name of the current directory.</summary>
@@ -96,8 +111,12 @@ internal struct RestoreJob
     /// <summary>How many directories the walk has entered. At 0, its only entry is the path's last name.</summary>
     public int Depth;
 
-    /// <summary>The file that had the path's last name, if it was moved aside.</summary>
-    public uint TopAside;
+    /// <summary>How many names it has tried for files that it moves aside.</summary>
+    public uint AsideNames;
+
+    /// <summary>The file that had the path's last name, if it was moved aside, and the key of its new name.</summary>
+    public FileHandle TopAside;
+    public ulong TopAsideKey;
 
     /// <summary>A file that the plan moves back, but that a client has put out of reach.</summary>
     public FileHandle Unreachable;
@@ -109,6 +128,9 @@ internal struct RestoreJob
     /// <summary>What other allocations must leave free.</summary>
     public long ReservedBlocks;
     public long ReservedInodes;
+
+    /// <summary>The date at which it last lacked space.</summary>
+    public long PausedNanos;
 }
 
 /// <summary>What a plan knows about an inode number. A file that has one name and stays there needs none.</summary>
@@ -171,8 +193,34 @@ internal static class RestoreJobs
     {
         ref RestoreJob job = ref Change(volume);
         (job.IsPlanned, job.Options, job.Top, job.Stage) = (true, options, top, RestoreStage.Locating);
-        RestoreNotes.Free(volume);
+        Annex.Free(volume, AnnexPage.RestoreNotes);
         volume.ChangeSuper().RestorePlan = new RestorePlan { UndoPathBytes = job.PathBytes };
+    }
+
+    public static Reservation ReservationOf(Volume volume) =>
+        volume.Super.Snapshots.RestoreBlock == 0 ? Reservation.None : Get(volume).Reservation;
+
+    /// <summary>Whether a planned restore is running, in any stage.</summary>
+    public static bool HasPlan(Volume volume) =>
+        volume.Super.Snapshots.RestoreBlock != 0 && Get(volume) is { IsPlanned: true, Stage: not RestoreStage.Ending };
+
+    /// <summary>A new snapshot makes a running restore copy pages again, so it must add those to the reserve.</summary>
+    /// <returns>False if they do not fit besides what the holders of delegations were promised.</returns>
+    public static bool TryReserveForSnapshot(Volume volume)
+    {
+        if (ReservationOf(volume) == Reservation.None)
+        {
+            return true;
+        }
+        ref RestoreJob job = ref Change(volume);
+        long needed = volume.Super.RestorePlan.NeededBlocks;
+        long added = job.Cost.BlocksToCopyAgain(needed) - Math.Max(0, job.ReservedBlocks - needed);
+        if (added > volume.Space.BlocksPromised)
+        {
+            return false;
+        }
+        job.ReservedBlocks += added;
+        return true;
     }
 
     public static ReadOnlySpan<byte> PathOf(Volume volume) =>
@@ -183,7 +231,8 @@ internal static class RestoreJobs
     {
         if (volume.Super.Snapshots.RestoreBlock != 0 && Get(volume).Stage != RestoreStage.Ending)
         {
-            Change(volume).Stage = RestoreStage.Ending;
+            ref RestoreJob job = ref Change(volume);
+            (job.Stage, job.Reservation) = (RestoreStage.Ending, Reservation.None);
             ref RestoreStatus status = ref volume.ChangeSuper().Snapshots.Restore;
             status = status with { Error = error };
         }

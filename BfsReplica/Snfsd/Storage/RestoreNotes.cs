@@ -10,20 +10,23 @@ internal static class RestoreNotes
 {
     public const int MaxPathBytes = 512;
 
+    /// <summary>Later notes are only counted, because finding a path takes a walk to the top.</summary>
+    private const int MaxNamed = 64;
+
     private const int HeaderBytes = sizeof(byte) + sizeof(ushort);
 
     public static List<RestoreNote> Read(Volume volume)
     {
-        long block = volume.Super.RestoreNotesBlock;
-        var reader = new WireReader(block == 0 ? default : volume.SystemBlock(block));
+        var reader = new WireReader(Annex.Read(volume, AnnexPage.RestoreNotes));
         return RestoreReport.ReadNotes(ref reader);
     }
+
+    /// <returns>Whether the note should also be added.</returns>
+    public static bool Count(Volume volume) => ++volume.ChangeSuper().RestorePlan.NoteCount <= MaxNamed;
 
     /// <summary>May allocate the block; the caller has checked the space.</summary>
     public static void Add(Volume volume, RestoreNoteKind kind, ReadOnlySpan<byte> path)
     {
-        ref Superblock super = ref volume.ChangeSuper();
-        super.RestorePlan.NoteCount++;
         if (path.Length > MaxPathBytes)
         {
             path = (byte[])[.. "..."u8, .. path[^MaxPathBytes..]];
@@ -33,21 +36,8 @@ internal static class RestoreNotes
         {
             return;
         }
-        if (super.RestoreNotesBlock == 0)
-        {
-            super.RestoreNotesBlock = volume.AllocateSystemBlock(Reach.Wide);
-        }
-        var writer = new WireWriter(volume.ChangeSystemBlock(super.RestoreNotesBlock)[used..]);
+        var writer = new WireWriter(Annex.Change(volume, AnnexPage.RestoreNotes)[used..]);
         writer.U8((byte)kind);
         writer.Name(path);
-    }
-
-    public static void Free(Volume volume)
-    {
-        if (volume.Super.RestoreNotesBlock is not 0 and var block)
-        {
-            volume.FreeSystemBlock(block);
-            volume.ChangeSuper().RestoreNotesBlock = 0;
-        }
     }
 }

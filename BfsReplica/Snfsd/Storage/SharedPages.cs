@@ -77,6 +77,9 @@ internal enum Headroom
     /// <summary>Removing a file that no snapshot contains, which must stay possible on a full drive.</summary>
     NewFileRemoval = 128,
 
+    /// <summary>An operation of a planned restore, which must go on when clients have filled the drive.</summary>
+    Restore = 256,
+
     /// <summary>Any operation. The most demanding ones, Copy and writes, copy or hold fewer than 300 blocks.</summary>
     Operation = 512,
 }

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
@@ -6,143 +5,148 @@ namespace BfsReplica.Snfsd;
 
 /// <summary>
 /// The holders that have not answered a recall or a snapshot. The replicas cannot tell one that has died from one that
-/// is cut off with changes in its queue. So the next snapshot says that it may miss a mount, and later ones do not
-/// wait; if changes do arrive, every snapshot since the silence began is marked.
+/// is cut off with changes in its queue. So the next snapshot gets a provisional mark, and later ones do not wait. If
+/// changes arrive, every snapshot that lacks them is marked; if none can arrive any more, the provisional mark goes.
 /// </summary>
 internal sealed class SilentHolders(Volume volume)
 {
-    /// <summary>As many as the superblock's page has room for.</summary>
-    public const int Capacity = 16;
+    private const int PerPage = Volume.BlockBytes / sizeof(ulong);
 
-    private ref readonly SilentHolderTable Table => ref volume.Super.SilentHolders;
+    private SnapshotCatalog Catalog => volume.Catalog;
+
+    private uint Epoch => volume.Super.Snapshots.Epoch;
+
+    private SilentHolder this[int client] =>
+        MemoryMarshal.Cast<byte, SilentHolder>(Annex.Read(volume, PageOf(client))) is { IsEmpty: false } page
+            ? page[client % PerPage] : default;
 
     /// <summary>Whether a client has not answered since it fell silent.</summary>
-    public bool Contains(int client) => IndexOf(client) is >= 0 and var index && !Table[index].HasAnswered;
+    public bool Contains(int client) => this[client].State is Silence.Unreported or Silence.Reported;
 
+    /// <summary>A revocation cannot fail, so on a full drive this takes a block of the reserve for removals.</summary>
     public void Add(int client)
     {
         if (!volume.Has(Feature.ExactSnapshots) || Contains(client))
         {
             return;
         }
-        int index = IndexOf(client);
-        uint epoch = index < 0 ? volume.Super.Snapshots.Epoch : Table[index].Epoch;
-        Change(index < 0 ? FreeOrOldest() : index) = new SilentHolder { Client = (ushort)(client + 1), Epoch = epoch };
+        if (this[client].State == Silence.Ended)
+        {
+            MarkSince(this[client].Epoch);
+        }
+        Set(client, new SilentHolder(Epoch, Silence.Unreported));
     }
 
-    /// <summary>The client has nothing left of its former delegation.</summary>
+    /// <summary>No change of the client's former delegation can arrive any more.</summary>
     public void Remove(int client)
     {
-        if (IndexOf(client) is >= 0 and var index)
+        SilentHolder holder = this[client];
+        if (holder.State == Silence.None)
         {
-            Change(index) = default;
+            return;
         }
-    }
-
-    public void NoteAnswer(int client)
-    {
-        if (Contains(client))
+        Set(client, default);
+        int place = FirstSince(holder.Epoch);
+        if (holder.State == Silence.Reported && place >= 0 && Catalog[place].Epoch == holder.Epoch
+            && !Catalog[place].IsMarkFinal && ClientsWith(holder).Count == 0)
         {
-            Change(IndexOf(client)).HasAnswered = true;
+            Catalog.Change(place).Flags &= ~SnapshotFlags.MissesMount;
         }
     }
 
     /// <summary>The client has written back changes.</summary>
-    public void NoteChanges(int client)
+    /// <param name="isHolder">It still has its delegation, so new snapshots wait for it again.</param>
+    public void NoteChanges(int client, bool isHolder)
     {
-        if (IndexOf(client) is not (>= 0 and var index))
+        if (this[client].State == Silence.None)
         {
             return;
         }
-        NoteAnswer(client);
-        SnapshotCatalog catalog = volume.Catalog;
-        for (int place = catalog.Before(catalog.Count); place >= 0 && catalog[place].Epoch >= Table[index].Epoch;
-            place = catalog.Before(place))
+        MarkSince(this[client].Epoch);
+        Set(client, isHolder && !volume.Super.Snapshots.IsPending ? default : new SilentHolder(Epoch, Silence.Ended));
+    }
+
+    /// <summary>For the snapshot that ends the present epoch.</summary>
+    /// <returns>Whether a holder is silent that no earlier snapshot has reported.</returns>
+    public bool Report() =>
+        Replace(new SilentHolder(Epoch, Silence.Unreported), new SilentHolder(Epoch, Silence.Reported));
+
+    /// <summary>A snapshot is withdrawn, so the next one must report its silent holders.</summary>
+    public void PassOn(int place)
+    {
+        var reported = new SilentHolder(Catalog[place].Epoch, Silence.Reported);
+        int next = Catalog.After(place);
+        if (next < 0)
         {
-            if ((catalog[place].Flags & SnapshotFlags.MissesMount) == 0)
-            {
-                catalog.Change(place).Flags |= SnapshotFlags.MissesMount;
-            }
+            Replace(reported, new SilentHolder(Epoch, Silence.Unreported));
+        }
+        else if (Replace(reported, reported with { Epoch = Catalog[next].Epoch }))
+        {
+            Catalog.Change(next).Flags |= SnapshotFlags.MissesMount;
         }
     }
 
-    /// <summary>Whether a holder is silent that no snapshot has reported. From now on all count as reported.</summary>
-    public bool TakeUnreported()
-    {
-        bool found = false;
-        for (int index = 0; index < Capacity; index++)
-        {
-            if (Table[index] is { Client: > 0, HasAnswered: false, IsReported: false })
-            {
-                Change(index).IsReported = true;
-                found = true;
-            }
-        }
-        return found;
-    }
+    private static AnnexPage PageOf(int client) => AnnexPage.SilentHolders + (client / PerPage);
 
-    /// <summary>The snapshot of this epoch is withdrawn, so the next one must report its silent holders.</summary>
-    public void ReportAgain(uint epoch)
+    private void Set(int client, SilentHolder holder)
     {
-        for (int index = 0; index < Capacity; index++)
+        Span<byte> page = Annex.Change(volume, PageOf(client));
+        MemoryMarshal.Cast<byte, SilentHolder>(page)[client % PerPage] = holder;
+        if (!page.ContainsAnyExcept((byte)0))
         {
-            if (Table[index].IsReported && Table[index].Epoch == epoch)
-            {
-                ref SilentHolder holder = ref Change(index);
-                (holder.Epoch, holder.IsReported) = (epoch + 1, false);
-            }
+            Annex.Free(volume, PageOf(client));
         }
     }
 
-    private ref SilentHolder Change(int index) => ref volume.ChangeSuper().SilentHolders[index];
+    private List<int> ClientsWith(SilentHolder holder) =>
+        [.. Enumerable.Range(0, Volume.MaxClients).Where(client => this[client] == holder)];
 
-    private int IndexOf(int client)
+    /// <returns>Whether any client had that entry.</returns>
+    private bool Replace(SilentHolder old, SilentHolder now)
     {
-        ReadOnlySpan<SilentHolder> holders = Table;
-        for (int index = 0; index < holders.Length; index++)
-        {
-            if (holders[index].Client == client + 1)
-            {
-                return index;
-            }
-        }
-        return -1;
+        List<int> clients = ClientsWith(old);
+        clients.ForEach(client => Set(client, now));
+        return clients.Count > 0;
     }
 
-    private int FreeOrOldest()
+    /// <returns>The place of the oldest readable snapshot from an epoch on; -1 if there is none.</returns>
+    private int FirstSince(uint epoch)
     {
-        int oldest = 0;
-        for (int index = 0; index < Capacity; index++)
+        int first = -1;
+        for (int place = Catalog.Before(Catalog.Count); place >= 0 && Catalog[place].Epoch >= epoch;
+            place = Catalog.Before(place))
         {
-            if (Table[index].Client == 0)
-            {
-                return index;
-            }
-            if (Table[index].Epoch < Table[oldest].Epoch)
-            {
-                oldest = index;
-            }
+            first = place;
         }
-        return oldest;
+        return first;
+    }
+
+    private void MarkSince(uint epoch)
+    {
+        for (int place = FirstSince(epoch); place >= 0; place = Catalog.After(place))
+        {
+            ref Snapshot snapshot = ref Catalog.Change(place);
+            (snapshot.Flags, snapshot.IsMarkFinal) = (snapshot.Flags | SnapshotFlags.MissesMount, true);
+        }
     }
 }
 
+/// <summary>Frozen numbers.</summary>
+internal enum Silence
+{
+    None = 0,
+
+    /// <summary>No snapshot was taken since it began.</summary>
+    Unreported = 1,
+
+    /// <summary>The first snapshot since has the provisional mark.</summary>
+    Reported = 2,
+
+    /// <summary>The client has sent changes, and more may follow.</summary>
+    Ended = 3,
+}
+
+/// <summary>An entry of the annex, for each client.</summary>
+/// <param name="Epoch">That of the first snapshot which lacks the client's next changes.</param>
 [StructLayout(LayoutKind.Sequential)]
-internal struct SilentHolder
-{
-    /// <summary>That of the first snapshot which may lack its changes.</summary>
-    public uint Epoch;
-
-    /// <summary>The client's index plus one; 0: the entry is free.</summary>
-    public ushort Client;
-
-    /// <summary>It is back, but more of its changes may follow.</summary>
-    public bool HasAnswered;
-    public bool IsReported;
-}
-
-[InlineArray(SilentHolders.Capacity)]
-internal struct SilentHolderTable
-{
-    private SilentHolder _first;
-}
+internal readonly record struct SilentHolder(uint Epoch, Silence State);

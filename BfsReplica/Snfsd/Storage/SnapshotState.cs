@@ -132,7 +132,11 @@ internal struct Snapshot
     public SnapshotFlags Flags;
     public SnapshotPeriods Periods;
     private ushort _nameBytes;
-    private readonly uint _unused;
+
+    /// <summary>Changes that it lacks have arrived, so it keeps <see cref="SnapshotFlags.MissesMount"/>.</summary>
+    public bool IsMarkFinal;
+    private readonly byte _unused;
+    private readonly ushort _unusedToo;
     private NameBytes _name;
 
     public readonly bool IsReadable => (Flags & (SnapshotFlags.Pending | SnapshotFlags.Deleted)) == 0;

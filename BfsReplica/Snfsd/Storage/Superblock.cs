@@ -127,11 +127,11 @@ internal struct Superblock
     /// <summary>Clients whose operations are refused until they mount again.</summary>
     public ClientSet Evicted;
 
-    public SilentHolderTable SilentHolders;
-
-    /// <summary>Of the last restore; likewise the block of its <see cref="RestoreNotes"/>, or 0.</summary>
+    /// <summary>Of the last restore.</summary>
     public RestorePlan RestorePlan;
-    public long RestoreNotesBlock;
+
+    /// <summary>The page has room for a few more numbers. Anything larger belongs in the annex.</summary>
+    public AnnexBlocks Annex;
 
     /// <summary>Whether the fields of <see cref="Feature.LargeDrives"/> are initialized.</summary>
     public readonly bool HasZones => InodesEnd != 0;

@@ -8,6 +8,9 @@ internal sealed class VolumeSpace(Volume volume)
     /// <summary>Less than the hosts' reserve.</summary>
     private const long MaxExcessBytes = 16 << 20;
 
+    /// <summary>On the hosts' disks, so many new blocks may take one more, in the table of versions.</summary>
+    private const int BlocksPerVersionBlock = 64;
+
     private Zones Zones => volume.Zones;
 
     private ref readonly Superblock Super => ref volume.Super;
@@ -28,17 +31,32 @@ internal sealed class VolumeSpace(Volume volume)
     public long BlocksForVersions =>
         SystemFile.MaxBlocksFor<PageVersion>(volume.Layout.Pages) - Super.Snapshots.Versions.Blocks;
 
-    /// <summary>Free blocks that are kept for a running restore.</summary>
-    public long BlocksForRestore => Super.Snapshots.RestoreBlock == 0 ? 0 : RestoreJobs.Get(volume).ReservedBlocks;
+    /// <summary>A planned restore is changing the drive. It may use the reserves that others may have used.</summary>
+    public bool IsRestoring => RestoreJobs.ReservationOf(volume) == Reservation.Spending;
+
+    /// <summary>What the current operation needs in order to start.</summary>
+    public Headroom OperationHeadroom => IsRestoring ? Headroom.Restore : Headroom.Operation;
+
+    /// <summary>Free blocks that are kept for a running restore: its own headroom, as others use up theirs.</summary>
+    public long BlocksForRestore => IsReserved ? RestoreJobs.Get(volume).ReservedBlocks + (int)Headroom.Restore : 0;
+
+    /// <summary>Those of them that must be in the zones which directories and narrow files reach.</summary>
+    public long LowBlocksForRestore => IsReserved && RestoreJobs.Get(volume) is var job
+        ? Math.Min(job.ReservedBlocks, job.Cost.NearBlocks + job.Cost.NarrowBlocks) : 0;
+
+    /// <summary>What that restore may take on the hosts' disks.</summary>
+    public long DiskBytesForRestore => DiskBytesFor(BlocksForRestore, InodesForRestore);
 
     /// <summary>Free inodes, and those of retained files that can be evicted, less those kept for a restore.</summary>
     public long InodesAvailable => Super.InodesFree + Super.Unclaimed.Inodes - InodesForRestore;
 
-    public long InodesForRestore => Super.Snapshots.RestoreBlock == 0 ? 0 : RestoreJobs.Get(volume).ReservedInodes;
+    public long InodesForRestore => IsReserved ? RestoreJobs.Get(volume).ReservedInodes : 0;
+
+    private bool IsReserved => RestoreJobs.ReservationOf(volume) == Reservation.Held;
 
     /// <summary>Free blocks that no allocation but a copy for a snapshot, or a restore, may take.</summary>
     public long BlocksForSnapshots =>
-        volume.HasSnapshots ? BlocksForVersions + BlocksForRestore + (int)Headroom.Operation : 0;
+        volume.HasSnapshots ? BlocksForVersions + BlocksForRestore + (int)OperationHeadroom : 0;
 
     /// <summary>Deferred blocks that are sure to become free: a snapshot may contain any of them.</summary>
     public long BlocksBeingFreed => volume.HasSnapshots ? 0 : Super.DeferredBlocks;
@@ -72,7 +90,7 @@ internal sealed class VolumeSpace(Volume volume)
 
     /// <summary>Bytes left under the limit once the deferred blocks are free; negative above the limit.</summary>
     public long LeftBytes => LimitBytes is { } limit
-        ? limit - UsedBytes + ((BlocksBeingFreed - DiskBlocksForVersions - BlocksForRestore) * BlockBytes)
+        ? limit - UsedBytes + ((BlocksBeingFreed - DiskBlocksForVersions) * BlockBytes) - DiskBytesForRestore
         : long.MaxValue;
 
     /// <summary>
@@ -95,4 +113,8 @@ internal sealed class VolumeSpace(Volume volume)
     /// </summary>
     public long BlocksForNames => !volume.Has(Rule.BlocksForNames) ? 0
         : Math.Max(Directory.MaxNewBlocks, Zones.Count > 1 ? Zones.Blocks / 256 : Math.Min(Zones.Blocks / 64, 1024));
+
+    /// <summary>What new blocks and inodes may take on the hosts' disks while there are snapshots.</summary>
+    public static long DiskBytesFor(long blocks, long inodes) =>
+        ((blocks + (blocks / BlocksPerVersionBlock)) * BlockBytes) + (inodes * Inode.SizeBytes);
 }

@@ -185,6 +185,22 @@ public sealed class SnapshotRequestTests : IDisposable
     }
 
     [Fact]
+    public void A_paused_restore_says_that_it_continues_and_can_be_cancelled()
+    {
+        File(s_root, "file", 8 << 20);
+        SnapshotInfo taken = Snapshots.Create("a").Snapshot;
+        _volume.Unlink(s_root, "file");
+        uint undo = Snapshots.BeginRestore(taken, "", RestoreOptions.Force);
+
+        SnapshotList list = Snapshots.AwaitRestore(undo, CancellationToken.None);
+
+        Assert.Equal("paused", RestoreRow.Of(list).State);
+        Assert.Matches("continues by itself .* Keep the snapshot \"a\"", SnapshotErrors.OfRestore(list, []).Message);
+        list = Snapshots.AwaitRestore(undo, new CancellationToken(canceled: true));
+        Assert.Equal("cancelled", RestoreRow.Of(list).State);
+    }
+
+    [Fact]
     public void A_path_that_is_not_utf_8_is_restored_and_its_undo_is_quoted()
     {
         byte[] name = [.. "caf"u8, 0xe9];

@@ -136,6 +136,16 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     }
 
     [Fact]
+    public void A_restore_of_the_whole_drive_asks_on_a_terminal() =>
+        Assert.Equal("Roll the whole drive back\nnothing was changed\nnew\n", Cluster.Work(Drive, $"""
+            {s_bfs}
+            export -f bfs; bfs snapshot create asked > /dev/null; echo new > new
+            echo n | SHELL=/bin/bash script -qc 'bfs snapshot restore asked' /dev/null \
+                | grep -o 'Roll the whole drive back\|nothing was changed' || true
+            cat new
+            """));
+
+    [Fact]
     public void The_printed_undo_removes_a_path_that_is_not_utf_8() =>
         Assert.Equal("dry run\nback\ngone\n", Cluster.Work(Drive, $"""
             {s_bfs}

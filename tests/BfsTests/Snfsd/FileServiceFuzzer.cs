@@ -77,6 +77,9 @@ internal sealed class FileServiceFuzzer : IDisposable
 
     private Volume Volume => _service.Volume;
 
+    /// <summary>The used space without the one block that a revocation takes, which must not fail.</summary>
+    private long CheckedBytes => Volume.Space.UsedBytes - Annex.Read(Volume, AnnexPage.SilentHolders).Length;
+
     private bool HasBackgroundWork => _service.HasChoresIn(
         new ExecutionContext { Version = _version, Clients = _clients, ClockNanos = _nowNanos + 1 });
 
@@ -208,7 +211,7 @@ internal sealed class FileServiceFuzzer : IDisposable
     private Reply Step(byte[] operation, bool isCommand = false)
     {
         FileOp op = isCommand ? 0 : OpOf(operation);
-        (long lastChange, long used, var quotas) = (Volume.Super.LastChangeNanos, Volume.Space.UsedBytes, Quotas());
+        (long lastChange, long used, var quotas) = (Volume.Super.LastChangeNanos, CheckedBytes, Quotas());
         Reply reply = default;
         // Before version 8 each change in a Changes may be an Allocate or a Copy of 128 blocks.
         long dirtied = op != FileOp.Changes ? 700 : _version < 8 ? 2500 + (FileLimits.MaxChanges * 128) : 2500;
@@ -222,8 +225,10 @@ internal sealed class FileServiceFuzzer : IDisposable
         }
         Assert.True(reply.Status == Errno.Ok || op == FileOp.WriteParts || lastChange == Volume.Super.LastChangeNanos,
             $"{op} changed a file and gave {reply.Status}");
-        Assert.True(Volume.Space.UsedBytes <= used || op is FileOp.SetAttr or FileOp.Changes
-            || Volume.Space.LeftBytes >= -SpareBytes, $"{op} took more than the disks have");
+        // The reserve of a restore takes nothing yet.
+        Assert.True(CheckedBytes <= used || op is FileOp.SetAttr or FileOp.Changes
+            || Volume.Space.LeftBytes >= -SpareBytes - Volume.Space.DiskBytesForRestore,
+            $"{op} took more than the disks have");
         if (_calls.Client == 1 && op is not (0 or FileOp.Changes or FileOp.SetAttr))
         {
             CheckQuotas(op, quotas);

@@ -100,23 +100,6 @@ public sealed class RestorePlanTests : IDisposable
     }
 
     [Fact]
-    public void Other_writers_cannot_take_the_space_of_a_running_restore()
-    {
-        FileHandle folder = Files.NewDirectory(s_root, "folder");
-        _drive.Put(folder, "large", 10 << 20, 1);
-        List<string> before = _drive.Describe(folder);
-        FileHandle snapshot = _drive.Take("good");
-        Files.Unlink(folder, "large");
-        _drive.RequestRestore(snapshot, "folder");
-        _drive.WorkUntil(() => _drive.Plan.HasBegun);
-
-        Assert.Equal(Errno.ENOSPC, _drive.Fill(Files.NewFile(s_root, "junk"), 32 << 20, 9));
-        Files.FinishBackgroundWork();
-
-        Assert.Equal(before, _drive.Describe(folder));
-    }
-
-    [Fact]
     public void A_half_restored_file_that_a_client_moves_is_not_taken_for_a_directory()
     {
         FileHandle[] folders = [Files.NewDirectory(s_root, "a"), Files.NewDirectory(s_root, "b")];

@@ -6,11 +6,11 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsTests.Snfsd;
 
 /// <summary>A <see cref="TestVolume"/> with the calls for snapshots. Disposing checks its consistency.</summary>
-internal sealed class SnapshotDrive(long sizeBytes = 32 << 20) : IDisposable
+internal sealed class SnapshotDrive(long sizeBytes = 32 << 20, int clients = 2) : IDisposable
 {
     public const long Second = 1_000_000_000, Minute = 60 * Second, Hour = 60 * Minute;
 
-    public TestVolume Files { get; } = new(sizeBytes);
+    public TestVolume Files { get; } = new(sizeBytes, clientCount: clients);
 
     public RestorePlan Plan => Files.Service.Volume.Super.RestorePlan;
 

@@ -34,7 +34,8 @@ internal sealed class TestVolume : IDisposable
     /// <param name="maxBytes">Up to which <see cref="Resize"/> may enlarge it.</param>
     public TestVolume(long sizeBytes = 16 << 20, bool rootSquash = false, uint ownerUid = 0, uint ownerGid = 0,
         ReadOnlySpan<byte> stored = default, long zoneBlocks = Zone.DefaultBlocks, int? version = null,
-        int clientCount = 2, long maxBytes = 0, bool hasAdministrators = true)
+        int clientCount = 2, long maxBytes = 0, bool hasAdministrators = true,
+        int restoreStep = RestoreClient.MaxPerStep)
     {
         Pages = new PagedState(Math.Max(FoundingBytes = sizeBytes, maxBytes));
         stored.CopyTo(Pages.Window(0, sizeBytes).Modify(0, stored.Length));
@@ -50,7 +51,7 @@ internal sealed class TestVolume : IDisposable
             OwnerGid = ownerGid,
             Administrators = hasAdministrators ? Administrators.Single(new byte[65]) : Administrators.None,
         })
-        { ZoneBlocks = zoneBlocks };
+        { ZoneBlocks = zoneBlocks, RestoreStep = restoreStep };
         Version = version ?? ProtocolVersion.Latest;
         Service.Open(Pages.Window(0, sizeBytes));
         ResultPages = new ResultPages(Pages, 0);

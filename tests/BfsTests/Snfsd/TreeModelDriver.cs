@@ -7,15 +7,16 @@ namespace BfsTests.Snfsd;
 
 /// <summary>
 /// Mixes the changes of a <see cref="TreeModel"/> with snapshots, deletions in any order, restores and resizes, on a
-/// drive that is often full. In the model a snapshot is a copy of the tree. Delegations, schedules, and changes during
-/// a restore are left to <see cref="FileServiceFuzzer"/>.
+/// drive that is often full. In the model a snapshot is a copy of the tree. Delegations, schedules, and changes of
+/// the files that are being restored are left to <see cref="FileServiceFuzzer"/>.
 /// </summary>
 internal sealed class TreeModelDriver : IDisposable
 {
     public const string Taken = "snapshots", Freed = "deletions that freed what was listed",
         RestoredAll = "whole restores", RestoredPath = "restores of a path", Refused = "refused restores",
         Tight = "restores on a nearly full drive", UnderQuota = "restores under quotas", Moved = "files moved back",
-        Undone = "undone restores", Resized = "resizes", Guessed = "reads by guessed handles";
+        Undone = "undone restores", Resized = "resizes", Guessed = "reads by guessed handles",
+        Crowded = "restores while others filled the drive", Overtaken = "snapshots during a restore";
 
     private const long MaxBytes = 32 << 20;
     private const int MaxSnapshots = 12;
@@ -33,7 +34,8 @@ internal sealed class TreeModelDriver : IDisposable
         _random = new SimRandom(seed);
         _sizeBytes = _random.Choose(5, 6, 8, 12) << 20;
         _volume = new TestVolume(_sizeBytes, maxBytes: MaxBytes,
-            zoneBlocks: _random.PerMille(250) ? _sizeBytes / Volume.BlockBytes / 3 : Zone.DefaultBlocks);
+            zoneBlocks: _random.PerMille(250) ? _sizeBytes / Volume.BlockBytes / 3 : Zone.DefaultBlocks,
+            restoreStep: _random.Choose(32, 32, 32, RestoreClient.MaxPerStep));
         _model = new TreeModel(_volume, _random.Fork());
     }
 
@@ -182,14 +184,19 @@ internal sealed class TreeModelDriver : IDisposable
         {
             return null;
         }
+        bool isCrowded = _random.PerMille(500);
+        if (isCrowded)
+        {
+            CrowdRestore();
+        }
         _volume.FinishBackgroundWork();
         RestoreStatus status = Reader.Snapshots().Restore;
         Assert.Equal((options == RestoreOptions.DryRun ? RestorePhase.None : RestorePhase.Ended, id),
             (status.Phase, status.Source));
         if (status.Error == Errno.Ok && options == RestoreOptions.None)
         {
-            Assert.InRange(free - Drive.Zones.FreeIn(Reach.Wide) + Drive.Space.BlocksForVersions, long.MinValue,
-                Plan.NeededBlocks);
+            long taken = free - Drive.Zones.FreeIn(Reach.Wide) + Drive.Space.BlocksForVersions;
+            Assert.True(isCrowded || taken <= Plan.NeededBlocks, $"the restore has taken {taken} blocks: {Plan}");
             RequireRestored(_snapshots[id].Find(path), path);
         }
         else
@@ -197,6 +204,40 @@ internal sealed class TreeModelDriver : IDisposable
             RequireUnchanged(status, path, isInSource: _snapshots[id].Find(path) is not null);
         }
         return status;
+    }
+
+    /// <summary>Between the steps of a restore that has begun, takes snapshots and all space that is left.</summary>
+    private void CrowdRestore()
+    {
+        // A file without a name lies in no restored path.
+        Reply filler = _volume.CreateUnnamed(FileHandle.Root);
+        byte[] data = [.. Enumerable.Repeat((byte)1, FileLimits.MaxTransferBytes)];
+        ulong size = 0;
+        List<uint> snapshots = [];
+        for (; Drive.Super.Snapshots.RestoreBlock != 0; _volume.DoBackgroundWork())
+        {
+            Assert.False(Drive.Super.Snapshots.Restore.IsPaused, $"the restore lacks space: {Plan}");
+            if (RestoreJobs.ReservationOf(Drive) != Reservation.Held)
+            {
+                continue;
+            }
+            if (_random.PerMille(400) && _volume.CreateSnapshot($"s{_volume.NextTime}") is { Status: Errno.Ok } taken)
+            {
+                snapshots.Add(BitConverter.ToUInt32(taken.Body));
+            }
+            bool fills = filler.Status == Errno.Ok && _random.PerMille(600);
+            while (fills && _volume.Write(filler.Handle, size, data).Status == Errno.Ok)
+            {
+                size += (ulong)data.Length;
+            }
+        }
+        if (filler.Status == Errno.Ok)
+        {
+            Assert.Equal(Errno.Ok, _volume.ReleaseOrphan(filler.Handle).Status);
+        }
+        Array.ForEach([.. snapshots.Chunk(DriveCommand.MaxDeleted)], Delete);
+        Events.Add(Crowded, size > 0 ? 1 : 0);
+        Events.Add(Overtaken, snapshots.Count);
     }
 
     private void RequireUnchanged(RestoreStatus status, string path, bool isInSource)
@@ -312,7 +353,7 @@ internal sealed class TreeModelDriver : IDisposable
         _volume.FinishBackgroundWork();
         SnapshotState state = _volume.Service.Volume.Super.Snapshots;
         long held = Reader.Snapshots().HeldBlocks + state.Catalog.Blocks + state.Versions.Blocks
-            + (Drive.Super.RestoreNotesBlock == 0 ? 0 : 1);
+            + (Annex.Read(Drive, AnnexPage.RestoreNotes).Length / Volume.BlockBytes);
         long used = _volume.Service.Volume.Space.UsedBytes;
         while (_snapshots.Count > 0)
         {

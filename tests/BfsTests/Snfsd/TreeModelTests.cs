@@ -22,7 +22,8 @@ public sealed class TreeModelTests(ITestOutputHelper output)
         [
             TreeModelDriver.Freed, TreeModelDriver.RestoredAll, TreeModelDriver.RestoredPath, TreeModelDriver.Refused,
             TreeModelDriver.Tight, TreeModelDriver.UnderQuota, TreeModelDriver.Moved, TreeModelDriver.Undone,
-            TreeModelDriver.Resized, TreeModelDriver.Guessed, "ENOSPC",
+            TreeModelDriver.Resized, TreeModelDriver.Guessed, TreeModelDriver.Crowded, TreeModelDriver.Overtaken,
+            "ENOSPC",
         ];
         Assert.All(wanted, what => Assert.NotEqual(0, events[what]));
     }
