@@ -12,7 +12,14 @@ namespace BfsSim.Services;
 /// <param name="KeepNanos">Its minimum age.</param>
 /// <param name="Awaited">The clients that have held a delegation ever since its request.</param>
 internal sealed record KnownSnapshot(SnapshotInfo Info, TreeNode? Tree, long BornNanos, long KeepNanos,
-    ClientId[] Awaited);
+    ClientId[] Awaited)
+{
+    /// <summary>Those of the <see cref="SnapshotHistory.Unreturned"/> that were so at its request already.</summary>
+    public ClientId[] Owing { get; init; } = [];
+
+    /// <summary>Whether one of them has sent changes after it was taken.</summary>
+    public bool LacksChanges { get; init; }
+}
 
 /// <summary>What a history of executions has left of snapshots. It is immutable, because histories branch.</summary>
 internal sealed record SnapshotHistory
@@ -33,15 +40,19 @@ internal sealed record SnapshotHistory
     /// <summary>The holders that a snapshot has given up on, and that have not answered since.</summary>
     public ClientId[] Silent { get; init; } = [];
 
+    /// <summary>The clients that have not returned their last delegation, even if it was revoked.</summary>
+    public ClientId[] Unreturned { get; init; } = [];
+
     /// <summary>The <see cref="RestoreStatus.Undo"/> of the last restore that has ended.</summary>
     public uint LastRestore { get; init; }
 }
 
 /// <summary>
 /// Checks each ordered execution of the file service. A snapshot equals the live drive when it is taken, waits for
-/// the holders of delegations or says that it has not, and never changes. It disappears only by a command or by its
-/// schedule, and not before its minimum age, unless its restore has changed nothing. A restore that no client disturbs
-/// makes its path equal to the snapshot's. It does not check that a schedule takes any.
+/// the holders of delegations or says that it has not, says so once changes arrive that it lacks, and never changes.
+/// It disappears only by a command or by its schedule, and not before its minimum age, unless its restore has changed
+/// nothing. A restore that no client disturbs makes its path equal to the snapshot's, and lack of space ends none that
+/// has begun. It does not check that a schedule takes any.
 /// </summary>
 /// <param name="count">Told of each event of <see cref="Events"/>.</param>
 internal sealed class SnapshotChecker(FileService service, ClusterConfig config, Action<string> count)
@@ -90,10 +101,10 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
             || (op == FileOp.Changes && Holders().Contains(context.Client));
         // A restore may go on in the step that takes a snapshot.
         bool isLiveAsTaken = canReadLive && (context.Client != default || !mayHaveChanged);
-        // The requester has sent its changes, and a Delegate may end one delegation and begin the next.
-        ClientId excused =
-            op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot or FileOp.Delegate ? context.Client : default;
-        ClientId[] holders = [.. Holders().Where(holder => holder != excused).Except(before.Silent)];
+        // One step of background work may give up on the holders, and take the next snapshot too.
+        bool hasGivenUp = context.Version >= PlanningVersion && HasGivenUp(before, list);
+        ClientId excused = IsExcused(op, context.Version) ? context.Client : default;
+        ClientId[] holders = hasGivenUp ? [] : [.. Holders().Where(holder => holder != excused).Except(before.Silent)];
         after = after with
         {
             Snapshots = Readable(list).ToImmutableSortedDictionary(info => info.Id, info =>
@@ -101,17 +112,19 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
             Restoring = context.Client == default ? before.Restoring : RestoredPath(operation, result)
                 ?? (mayHaveChanged ? null : before.Restoring),
         };
-        uint withdrawn = context.Version >= PlanningVersion && list.Restore.Phase == RestorePhase.Ended
-            && !Plan.HasBegun ? list.Restore.Undo : 0;
+        uint withdrawn = context.Version >= PlanningVersion && !Plan.HasBegun
+            && list.Restore.Phase is RestorePhase.Ended or RestorePhase.None ? list.Restore.Undo : 0;
         foreach (KnownSnapshot known in before.Snapshots.Values.Where(known => known.Info.Id != withdrawn))
         {
             CheckFate(known, after, isNamed: command?.Deleted.Contains(known.Info.Id) == true);
         }
-        bool hasAnswered = op is FileOp.Changes or FileOp.Return && context.Client != default
-            && BitConverter.ToInt32(result) == 0;
+        bool hasAnswered = context.Client != default
+            && (op == FileOp.Return || (op == FileOp.Changes && BitConverter.ToInt32(result) == 0));
         if (context.Version >= PlanningVersion)
         {
             after = after with { Silent = SilentAfter(before, after, hasAnswered ? context.Client : default) };
+            after = FollowUnreturned(before, after, context.Client, op, op == FileOp.Changes && hasAnswered);
+            CheckMarks(after, list);
         }
         return list.Restore.Phase == RestorePhase.Ended ? EndRestore(after, list.Restore, canReadLive) : after;
     }
@@ -140,6 +153,49 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         return op == FileOp.RestoreSnapshot && BitConverter.ToInt32(result) == 0 && reader.U32() != 0
             ? Encoding.Latin1.GetString(reader.Name()) : null;
     }
+
+    /// <summary>Whether the pending snapshot is now taken and marked.</summary>
+    private static bool HasGivenUp(SnapshotHistory before, SnapshotList list) => Readable(list).Any(info =>
+        info.Flags.HasFlag(SnapshotFlags.MissesMount) && before.Snapshots.GetValueOrDefault(info.Id) is { Tree: null });
+
+    private static void CheckMarks(SnapshotHistory history, SnapshotList list)
+    {
+        foreach (SnapshotInfo info in Readable(list).Where(info => history.Snapshots[info.Id].LacksChanges))
+        {
+            SimulationException.Require(info.Flags.HasFlag(SnapshotFlags.MissesMount),
+                $"snapshot {info.Name} lacks the changes of a mount, and is not marked");
+        }
+    }
+
+    /// <param name="hasWrittenBack">The operation was a Changes that has executed.</param>
+    private SnapshotHistory FollowUnreturned(SnapshotHistory before, SnapshotHistory after, ClientId client, FileOp op,
+        bool hasWrittenBack)
+    {
+        // A requester has sent its changes too.
+        bool hasSentAll = op is FileOp.Return or FileOp.Delegate or FileOp.ReclaimOrphans or FileOp.CreateSnapshot
+            or FileOp.RestoreSnapshot;
+        ClientId[] owing = [.. before.Unreturned.Where(other => !(hasSentAll && other == client))];
+        return after with
+        {
+            Unreturned = [.. owing.Union(Holders())],
+            Snapshots = after.Snapshots.ToImmutableSortedDictionary(entry => entry.Key, entry =>
+                before.Snapshots.GetValueOrDefault(entry.Key) is not { } known ? entry.Value with { Owing = owing }
+                : entry.Value with
+                {
+                    Owing = [.. known.Owing.Intersect(owing)],
+                    LacksChanges = known.LacksChanges
+                        || (hasWrittenBack && known.Tree is not null && known.Owing.Contains(client)),
+                }),
+        };
+    }
+
+    /// <summary>
+    /// A Delegate may end one delegation and begin the next. A requester has sent its changes, but since version 9 that
+    /// counts only if no other client can overtake its next ones.
+    /// </summary>
+    private bool IsExcused(FileOp op, int version) => op == FileOp.Delegate
+        || (op is FileOp.CreateSnapshot or FileOp.RestoreSnapshot
+            && (version < PlanningVersion || service.Volume.Super.DelegatedTo != 0));
 
     private ClientId[] SilentAfter(SnapshotHistory before, SnapshotHistory after, ClientId answering)
     {
@@ -214,14 +270,19 @@ internal sealed class SnapshotChecker(FileService service, ClusterConfig config,
         if (status.Error == Errno.Ok && canReadLive && history.Restoring is { } path
             && history.Snapshots.GetValueOrDefault(status.Source)?.Tree is { } source)
         {
-            TreeComparison.RequireRestored(source.Find(path)!, Reader.Read(FileHandle.Root).Find(path)
-                ?? throw new SimulationException($"/{path} is not restored"), $"the restore of /{path}",
-                withLinks: !service.Quotas.IsUsed);
+            (TreeNode? wanted, TreeNode? restored) = (source.Find(path), Reader.Read(FileHandle.Root).Find(path));
+            SimulationException.Require(wanted is null == restored is null, $"/{path} is not restored");
+            if (wanted is not null)
+            {
+                TreeComparison.RequireRestored(wanted, restored!, $"the restore of /{path}",
+                    withLinks: !service.Quotas.IsUsed);
+            }
             count(Compared);
         }
-        // Once it has begun, only a cancellation, a deletion or disks that shrink can stop it.
-        SimulationException.Require(history.Restoring is null || !Plan.HasBegun
-            || status.Error is Errno.Ok or Errno.EINTR or Errno.ESTALE or Errno.ENOSPC,
+        // Only a cancellation, a deletion or a client's change above the path can stop a restore that has begun.
+        SimulationException.Require(!Plan.HasBegun || status.Error is Errno.Ok or Errno.EINTR or Errno.ESTALE
+            || (history.Restoring is null && status.Error is Errno.ENOENT or Errno.ENOTDIR or Errno.EPERM)
+            || status.Undo == history.LastRestore,
             $"a restore has stopped halfway with {status.Error}");
         CountIf(status.Error == Errno.Ok && status.Undo != history.LastRestore, Restored);
         return history with { Restoring = null, LastRestore = status.Undo };

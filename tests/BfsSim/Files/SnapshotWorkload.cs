@@ -24,6 +24,8 @@ internal sealed class SnapshotWorkload(SimRandom random)
     [
         .. s_root.Encode(FileOp.RestoreSnapshot), .. BitConverter.GetBytes(random.PerMille(100) ? 0 : AnyId()),
         .. Name(random.Choose("", "", "", "", "a", "b", "c", "a/a", "b/a")),
+        (byte)random.Choose(RestoreOptions.None, RestoreOptions.None, RestoreOptions.MayRemovePath,
+            RestoreOptions.MayRemovePath, RestoreOptions.Force, RestoreOptions.DryRun),
     ];
 
     public DriveCommand Deletion() => new([.. Enumerable.Range(0, random.Choose(1, 1, 3)).Select(_ => AnyId())]);

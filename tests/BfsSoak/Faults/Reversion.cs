@@ -15,12 +15,12 @@ internal sealed class Reversion(Run run, Clients clients, Snapshots snapshots)
 
     private const string Make = """
         rm -rf "$0"
-        mkdir -p "$0"/{a/deep,b,empty}
+        mkdir -p "$0"/{a/deep,a/inner,b,empty}
         cd "$0"
         for i in $(seq 30); do head -c $((RANDOM % 20000)) /dev/urandom >a/file$i; done
         head -c 2000000 /dev/urandom >b/large
         head -c 5000 /dev/urandom | dd of=b/sparse bs=4096 seek=300 status=none
-        echo deep >a/deep/file
+        echo deep | tee a/deep/file >a/inner/file
         ln a/file1 b/link
         ln -s ../a/file2 b/symlink
         chmod 600 a/file3
@@ -33,6 +33,8 @@ internal sealed class Reversion(Run run, Clients clients, Snapshots snapshots)
         cd $0
         head -c 300000 /dev/urandom | dd of=b/large bs=4096 seek=100 conv=notrunc status=none
         rm -rf a/file1? a/deep b/link
+        mkdir -p moved
+        for name in a/file2? a/inner; do [ ! -e $name ] || mv $name moved; done
         echo ransom | tee a/file1 a/file4 a/deep b/link b/sparse empty/note >/dev/null
         ln -sfn elsewhere b/symlink
         chmod 444 a/file3
