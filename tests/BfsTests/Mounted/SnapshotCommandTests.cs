@@ -139,7 +139,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
     public void A_restore_of_the_whole_drive_asks_on_a_terminal() =>
         Assert.Equal("Roll the whole drive back\nnothing was changed\nnew\n", Cluster.Work(Drive, $"""
             {s_bfs}
-            export -f bfs; bfs snapshot create asked > /dev/null; echo new > new
+            export -f bfs; bfs snapshot create asked &> /dev/null; echo new > new
             echo n | SHELL=/bin/bash script -qc 'bfs snapshot restore asked' /dev/null \
                 | grep -o 'Roll the whole drive back\|nothing was changed' || true
             cat new
@@ -150,10 +150,10 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         Assert.Equal("dry run\nback\ngone\n", Cluster.Work(Drive, $"""
             {s_bfs}
             mkdir $'caf\351'; cd $'caf\351'; echo back > $'\377 x'
-            bfs snapshot create latin > /dev/null; rm $'\377 x'
-            bfs snapshot restore latin $'\377 x' --dry-run | grep -o '^dry run'; ls
-            undo=$(bfs snapshot restore latin $'\377 x' | sed -n 's/^to undo this: //p'); cat $'\377 x'
-            eval "$undo" > /dev/null; ls; echo gone
+            bfs snapshot create latin &> /dev/null; rm $'\377 x'
+            bfs snapshot restore latin $'\377 x' --dry-run 2>&1 | grep -o '^dry run'; ls
+            undo=$(bfs snapshot restore latin $'\377 x' 2>&1 | sed -n 's/^to undo this: //p'); cat $'\377 x'
+            eval "$undo" &> /dev/null; ls; echo gone
             """));
 
     [Fact]
@@ -173,7 +173,7 @@ public sealed class SnapshotCommandTests(SnapshotCommandTests.Shared shared)
         string[] expected = [.. Enumerable.Range(1, 5).Select(round => cluster.Work(drive, $"""
             {s_bfs}
             cd home; rm docs/1{round}; echo {round} >> docs/2{round}; echo {round} 1<> hard
-            bfs snapshot create s{round} > /dev/null
+            bfs snapshot create s{round} &> /dev/null
             {Manifest}
             """))];
         cluster.Work(drive, "rm -r home");
