@@ -82,6 +82,8 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
         {
             return;
         }
+        // The comparison may be unfinished: a file that a client removes leaves its quota tree, and is not chosen.
+        (Job.Offset, Job.Content) = (0, default);
         if (content > 0 && present.PeekInode(kept).Nlink > Math.Max(1, _walk[kept].PresentNames))
         {
             // Its names outside the path must keep their content.
@@ -173,12 +175,7 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
             return 0;
         }
         _files.MeasureContent(wanted, file, ref Job.Offset, ref Job.Content);
-        long blocks = Job.Content.Blocks + (file.Size == wanted.Size ? 0 : BlocksPerResize);
-        if (client.IsOk)
-        {
-            (Job.Offset, Job.Content) = (0, default);
-        }
-        return blocks;
+        return Job.Content.Blocks + (file.Size == wanted.Size ? 0 : BlocksPerResize);
     }
 
     private void CountNew(in Inode wanted)

@@ -1,4 +1,5 @@
 using BfsCore.FileProtocol;
+using BfsReplica.Snfsd;
 
 namespace BfsTests.Snfsd;
 
@@ -134,6 +135,33 @@ public sealed class RunningRestoreTests : IDisposable
         _drive.Jump(5 * SnapshotDrive.Second);
 
         RequireDone(before);
+    }
+
+    [Fact]
+    public void A_file_that_is_removed_while_the_plan_compares_it_does_not_hide_changes_of_the_next()
+    {
+        Files.SetQuota(_folder, null, 20 << 20, 0);
+        Files.FinishBackgroundWork();
+        FileHandle inner = Files.NewDirectory(_folder, "inner");
+        Files.NewFile(inner, "a");
+        Files.NewFile(inner, "b");
+        Entry[] entries = [.. Files.ListAll(inner).Skip(2)];
+        (FileHandle large, FileHandle linked) = (entries[0].Attributes.Handle, entries[1].Attributes.Handle);
+        _drive.Fill(large, 4 << 20, 1);
+        _drive.Fill(linked, 9000, 1);
+        Files.Link(linked, _folder, "outside");
+        FileHandle snapshot = _drive.Take("good");
+        _drive.Fill(large, 4 << 20, 1);
+        Files.Rename(inner, entries[0].Name, inner, "moved");
+        Files.Write(linked, 0, [2]);
+        _drive.RequestRestore(snapshot, "folder/inner");
+        _drive.WorkUntil(() => RestoreJobs.Get(Files.Service.Volume).Offset > 0);
+
+        Files.Unlink(inner, "moved");
+        Files.FinishBackgroundWork();
+
+        Assert.Equal([2], Files.Read(_drive.Find(_folder, "outside"), 0, 1).Body);
+        Assert.Equal([1], Files.Read(_drive.Find(inner, entries[1].Name), 0, 1).Body);
     }
 
     private void Begin(FileHandle snapshot)
