@@ -98,11 +98,14 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
         if (kept == 0)
         {
             CountNew(wanted);
-            NoteLoss(entry, place);
         }
         else
         {
             CountKept(wanted, kept, content, isInPlace);
+        }
+        if (kept == 0 || present.HandleOf(kept) != source.HandleOf(entry.Inode))
+        {
+            NoteLoss(entry, kept == 0 ? place.Tree : TreeOf(kept));
         }
         CountName(place, isInPlace);
         if (wanted.IsDirectory)
@@ -230,15 +233,16 @@ internal sealed class RestorePlanner(Volume volume, Volume source, Volume presen
         Job.Cost.AddedNames += place.Occupant == 0 ? 1 : 2;
     }
 
-    /// <summary>Names what a new file does not have.</summary>
-    private void NoteLoss(DirectoryEntry entry, Place place)
+    /// <summary>Names what another file than the snapshot's does not have.</summary>
+    /// <param name="tree">The quota tree of that file.</param>
+    private void NoteLoss(DirectoryEntry entry, ushort tree)
     {
         ref readonly Inode wanted = ref source.PeekInode(entry.Inode);
         if (!wanted.IsDirectory && wanted.Nlink > 1 && present.IsLive(source.HandleOf(entry.Inode)))
         {
             _walk.Note(RestoreNoteKind.SeparateCopy, entry.Name);
         }
-        if (wanted.IsDirectory && wanted.Tree != 0 && place.Tree == 0 && source.PeekInode(wanted.Parent).Tree == 0)
+        if (wanted.IsDirectory && wanted.Tree != 0 && tree == 0 && source.PeekInode(wanted.Parent).Tree == 0)
         {
             _walk.Note(RestoreNoteKind.QuotaMissing, entry.Name);
         }

@@ -192,4 +192,36 @@ public sealed class RestorePlanTests : IDisposable
         Assert.Equal([1], Files.Read(_drive.Find(s_root, "folder/file"), 0, 1).Body);
         Assert.Equal(["SeparateCopy folder/file"], _drive.Notes);
     }
+
+    [Fact]
+    public void A_hard_link_that_was_replaced_by_another_file_is_named_as_a_copy()
+    {
+        FileHandle folder = Files.NewDirectory(s_root, "folder");
+        Files.Link(_drive.Put(folder, "file", 9000, 1), s_root, "outside");
+        FileHandle snapshot = _drive.Take("good");
+        Files.Unlink(folder, "file");
+        _drive.Put(folder, "file", 9000, 2);
+
+        Assert.Equal(Errno.Ok, _drive.Restore(snapshot, "folder").Error);
+
+        Assert.NotEqual(_drive.Find(s_root, "outside"), _drive.Find(folder, "file"));
+        Assert.Equal(["SeparateCopy folder/file"], _drive.Notes);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_directory_that_was_made_again_is_named_if_it_lacks_its_quota(bool hasQuota)
+    {
+        Files.SetQuota(Files.NewDirectory(s_root, "limited"), null, 1 << 20, 0);
+        Files.FinishBackgroundWork();
+        FileHandle snapshot = _drive.Take("good");
+        Files.Rmdir(s_root, "limited");
+        Files.SetQuota(Files.NewDirectory(s_root, "limited"), null, hasQuota ? 1ul << 20 : 0, 0);
+
+        Assert.Equal(Errno.Ok, _drive.Restore(snapshot).Error);
+
+        string[] expected = hasQuota ? [] : ["QuotaMissing limited"];
+        Assert.Equal(expected, _drive.Notes);
+    }
 }
