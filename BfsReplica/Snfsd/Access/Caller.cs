@@ -7,7 +7,7 @@ namespace BfsReplica.Snfsd;
 internal ref struct Caller
 {
     /// <summary>The index under which the replicas themselves take and restore snapshots: no client has it.</summary>
-    private const int ReplicasClient = Volume.MaxClients;
+    public const int ReplicasClient = Volume.MaxClients;
 
     private static readonly ClientInfo s_replicas = new(default, "replicas", default, false, []);
 

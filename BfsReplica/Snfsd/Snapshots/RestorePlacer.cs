@@ -8,7 +8,7 @@ namespace BfsReplica.Snfsd;
 /// each move looks at it again, and advances only when all its operations have succeeded.
 /// </summary>
 internal sealed class RestorePlacer(Volume volume, Directory directories, Volume source, RestoreClient client,
-    FileRestorer files, TreeRemover remover)
+    FileRestorer files, TreeRemover remover, RestoreBoundary boundary)
 {
     private readonly RestoreWalk _walk = new(volume, source);
     private bool _hasRenamed;
@@ -106,7 +106,12 @@ internal sealed class RestorePlacer(Volume volume, Directory directories, Volume
     {
         PlannedInode record = _walk[number];
         FileHandle chosen = record.IsDecided ? record.Live : source.HandleOf(number);
-        if (occupant != default && (occupant == chosen || occupant == Job.Created))
+        bool isBegun = record.IsPlaced || chosen == Job.File;
+        if (!isBegun && volume.IsLive(chosen) && boundary.MayBeOutside(chosen, hasItsName: occupant == chosen))
+        {
+            Job.Unreachable = chosen;
+        }
+        if (occupant != default && (occupant == Job.Created || (occupant == chosen && chosen != Job.Unreachable)))
         {
             return occupant;
         }

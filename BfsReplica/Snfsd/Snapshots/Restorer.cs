@@ -27,6 +27,7 @@ internal sealed class Restorer
     private readonly RestoreSurvey _survey;
     private readonly RestorePlanner _planner;
     private readonly RestoreAdmission _admission;
+    private readonly RestoreBoundary _boundary;
     private readonly RestorePlacer _placer;
     private readonly RestoreSweeper _sweeper;
 
@@ -41,7 +42,8 @@ internal sealed class Restorer
         _survey = new RestoreSurvey(volume, _source, _present, client);
         _planner = new RestorePlanner(volume, _source, _present, client);
         _admission = new RestoreAdmission(volume, _present, client);
-        _placer = new RestorePlacer(volume, directories, _source, client, files, _remover);
+        _boundary = new RestoreBoundary(volume, _present);
+        _placer = new RestorePlacer(volume, directories, _source, client, files, _remover, _boundary);
         _sweeper = new RestoreSweeper(volume, directories, _source, new QuotaTable(volume), client, files, _remover);
     }
 
@@ -167,6 +169,7 @@ internal sealed class Restorer
     private void Change()
     {
         Job.Reservation = Reservation.Spending;
+        _boundary.BeginStep();
         long blocksLeftToOthers = UnreservedBlocks - Job.ReservedBlocks;
         long inodesLeftToOthers = _volume.Space.InodesAvailable - Job.ReservedInodes;
         while (Job.Stage != RestoreStage.Ending && _client.Spend())
