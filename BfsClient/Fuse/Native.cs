@@ -46,6 +46,9 @@ internal static unsafe partial class Native
     public const int ECONNABORTED = 103;
     public const int ENOTCONN = 107;
 
+    [LibraryImport("libc", EntryPoint = "getcwd")]
+    public static partial nint GetWorkingDirectory(Span<byte> buffer, nuint size);
+
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Open(string path, int flags);
 

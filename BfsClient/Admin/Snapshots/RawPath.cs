@@ -1,7 +1,8 @@
 using System.Buffers;
-using System.Runtime.InteropServices;
+using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Unicode;
+using BfsClient.Fuse;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.Admin.Snapshots;
@@ -10,7 +11,7 @@ namespace BfsClient.Admin.Snapshots;
 /// Paths that are not UTF-8. The runtime replaces such bytes in arguments, so they are read again from the kernel. In a
 /// string, each becomes an unpaired surrogate, as with Python's surrogateescape.
 /// </summary>
-internal static partial class RawPath
+internal static class RawPath
 {
     private const int EscapeBase = 0xDC00;
     private const int MaxWorkingDirectoryBytes = 4096;
@@ -76,14 +77,13 @@ internal static partial class RawPath
     }
 
     /// <returns>Null if it was removed, or is too long.</returns>
+    [SupportedOSPlatform("linux")]
     private static byte[]? WorkingDirectory()
     {
         byte[] buffer = new byte[MaxWorkingDirectoryBytes];
-        return GetWorkingDirectory(buffer, (nuint)buffer.Length) == 0 ? null : buffer[..Array.IndexOf(buffer, (byte)0)];
+        bool isKnown = Native.GetWorkingDirectory(buffer, (nuint)buffer.Length) != 0;
+        return isKnown ? buffer[..Array.IndexOf(buffer, (byte)0)] : null;
     }
-
-    [LibraryImport("libc", EntryPoint = "getcwd")]
-    private static partial nint GetWorkingDirectory(Span<byte> buffer, nuint size);
 
     private static bool IsDamaged(string text) => text.Contains(Replacement, StringComparison.Ordinal);
 
