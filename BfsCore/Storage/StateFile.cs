@@ -399,11 +399,12 @@ public sealed unsafe partial class StateFile : IDisposable
     {
         // The previous process may have crashed before it synced the journal.
         disk.Sync(StatePart.Journal);
-        // Digests without a root were rejected or are half built: an update could give them the right one.
+        // Digests without a root were rejected or are half built: an update could give them the right one. Those of
+        // an empty state have no root either, but are sound, and only they identify strays.
         var digests = new DigestFile(disk, meta.Layout);
         try
         {
-            bool skipsDigests = digests.Exists && digests.Root.IsZero;
+            bool skipsDigests = digests.Exists && digests.Root.IsZero && meta.Used > 0;
             SpendReserve(disk, journal, () => journal.Apply(disk, meta.Used, skipsDigests));
         }
         catch (IOException e) when (digests.Exists && !DurableFile.IsDiskFull(e))
@@ -413,7 +414,17 @@ public sealed unsafe partial class StateFile : IDisposable
             SpendReserve(disk, journal, () => journal.Apply(disk, meta.Used, skipsDigests: true));
         }
         bool alreadyApplied = journal.Target.Checkpoint == meta.Checkpoint && journal.Target.Root == meta.Root;
-        return alreadyApplied ? meta : journal.Target with { Cluster = meta.Cluster };
+        if (alreadyApplied)
+        {
+            return meta;
+        }
+        StateMeta target = journal.Target with { Cluster = meta.Cluster };
+        if (meta.Used == 0)
+        {
+            // Before a rebuild can leave half-built digests, which would pass for those of the empty state.
+            SpendReserve(disk, journal, () => disk.ReplaceMeta((target with { IsShared = meta.IsShared }).Encode()));
+        }
+        return target;
     }
 
     /// <summary>Metadata for an image of unknown content.</summary>

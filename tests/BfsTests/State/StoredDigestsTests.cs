@@ -45,6 +45,31 @@ public sealed class StoredDigestsTests : IDisposable
 
     private static byte At(StateFile file, int page) => file.State.Read(page * (long)PageBytes, 1)[0];
 
+    /// <summary>As in combined seed 831481. Without them, later bulk data in the image looks like damage.</summary>
+    [Fact]
+    public void Replaying_the_journal_of_the_first_save_keeps_the_digests()
+    {
+        string meta = Path.Combine(_directory, "state.meta");
+        byte[] empty;
+        using (StateFile file = Open())
+        {
+            empty = File.ReadAllBytes(meta);
+            file.State.Modify(0, (int)SizeBytes).Fill(1);
+            file.State.TakeCheckpoint(new SeqNum(1));
+            file.BeginSave(new SeqNum(1));
+            Assert.True(file.TryWrite(int.MaxValue));
+            file.RunSave();
+        }
+        // The power has failed before the root and state.meta were written.
+        byte[] digests = File.ReadAllBytes(Digests);
+        digests.AsSpan(^TreeLayout.FamilyBytes).Clear();
+        File.WriteAllBytes(Digests, digests);
+        File.WriteAllBytes(meta, empty);
+        using StateFile again = Open();
+        Assert.Equal(1, At(again, 200));
+        Assert.Equal(0, again.PagesChecked);
+    }
+
     [Fact]
     public void Replaying_the_journal_does_not_make_half_built_digests_look_complete()
     {
