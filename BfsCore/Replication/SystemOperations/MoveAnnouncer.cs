@@ -28,8 +28,7 @@ internal sealed class MoveAnnouncer(ReplicaId self, int replicas, Outbox outbox)
     /// <summary>Ends a round of queries.</summary>
     public void OnRound(ClusterConfig applied)
     {
-        long move = applied.Changes
-            .LastOrDefault(change => change.Kind == ChangeKind.Address && change.Principal == self.Value)?.Number ?? 0;
+        long move = applied.Changes.LastOrDefault(GaveThisAddress)?.Number ?? 0;
         for (int replica = 0; replica < replicas; replica++)
         {
             if (_named[replica] is not { } named || replica == self.Value)
@@ -45,6 +44,10 @@ internal sealed class MoveAnnouncer(ReplicaId self, int replicas, Outbox outbox)
         }
         Array.Clear(_named);
     }
+
+    /// <summary>A successor has a new address too.</summary>
+    private bool GaveThisAddress(MemberChange change) =>
+        change.Principal == self.Value && (change.Kind == ChangeKind.Address || change.IsOfReplica);
 
     /// <summary>Without vouching: the recipient verifies the signatures, and then tries the new address.</summary>
     private void Send(ReplicaId to, IEnumerable<MemberChange> changes)

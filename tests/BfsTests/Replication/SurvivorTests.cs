@@ -64,9 +64,11 @@ public sealed class SurvivorTests
         Assert.Single(cluster.Replicas.Skip(1).Select(replica => replica.View).Distinct());
     }
 
-    /// <summary>As in combined seed 810366. No quorum can vouch for the replacement.</summary>
-    [Fact]
-    public void Blank_replicas_with_outdated_members_find_a_survivor_that_is_a_successor()
+    /// <summary>As in combined seeds 810366 and 831838. No quorum can vouch for the replacement.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Blank_replicas_with_outdated_members_find_a_survivor_that_is_a_successor(bool hasNewAddress)
     {
         using var a = new AdministeredCluster(period: 4);
         a.Replace(Survivor);
@@ -77,6 +79,13 @@ public sealed class SurvivorTests
             a.LoseDisk(i);
             a.MemberFiles[i].Clear();
             a.Boot(i);
+        }
+        // Keys that were wrapped for the predecessor are of no use to the successor.
+        a.Cluster.Filter = (to, from, message) => to != Survivor || from > Survivor || a.MemberFiles[from].Count > 0
+            || AdministeredCluster.Tag(message) != BfsCore.Messages.MessageTag.NewKey;
+        for (int i = 0; i < Survivor && hasNewAddress; i++)
+        {
+            a.Cluster.RequiredHosts[(i, Survivor)] = a.Changes[^1].Host;
         }
         foreach (int i in (int[])[Survivor, 0, 1, 2])
         {

@@ -65,6 +65,8 @@ public sealed class StoredDigestsTests : IDisposable
         digests.AsSpan(^TreeLayout.FamilyBytes).Clear();
         File.WriteAllBytes(Digests, digests);
         File.WriteAllBytes(meta, empty);
+        // A replica's journal has a reserve. Without one, a journal of no pages is too short to count.
+        File.AppendAllBytes(Path.Combine(_directory, "state.journal"), new byte[PageBytes]);
         using StateFile again = Open();
         Assert.Equal(1, At(again, 200));
         Assert.Equal(0, again.PagesChecked);
