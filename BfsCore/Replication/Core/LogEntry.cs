@@ -207,8 +207,10 @@ public sealed class LogEntry
     /// <summary>The committed certificate is complete.</summary>
     public bool Committed { get; internal set; }
 
-    /// <summary>A re-proposal in the same view (<see cref="PrePrepareFlags.Anew"/>).</summary>
-    public bool Anew => (Flags & PrePrepareFlags.Anew) != 0;
+    /// <summary>Whether the primary has proposed another batch for this number before, in the same view.</summary>
+    public bool Anew => IsReproposal;
+
+    internal bool IsReproposal => (Flags & PrePrepareFlags.Anew) != 0;
 
     /// <summary>Those of the proposal in this view; none for a batch that the NEW-VIEW decided.</summary>
     internal PrePrepareFlags Flags { get; set; }

@@ -5,6 +5,9 @@ namespace BfsCore.Replication;
 /// <summary>When a replica next checks its progress: soon after a change, with backoff while it is stuck.</summary>
 internal sealed class StatusSchedule(ReplicaCore core)
 {
+    /// <summary>An idle replica still sends its status this often, in case it has missed something.</summary>
+    public const long IdleStatusMicros = 1_000_000;
+
     private const long MinIntervalMicros = 20_000;
     private const long MaxIntervalMicros = 320_000;
 

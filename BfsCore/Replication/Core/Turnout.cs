@@ -1,22 +1,39 @@
 namespace BfsCore.Replication;
 
-/// <summary>When each backup last voted. A primary needs all of them to replace a proposal that is final.</summary>
+/// <summary>Which backups are known to vote. A primary needs all of them to replace a proposal that is final.</summary>
 internal sealed class Turnout(ReplicaId id, int n)
 {
-    private readonly long[] _votedMicros = [.. Enumerable.Repeat(long.MinValue, n)];
+    private readonly long[] _presentUntilMicros = [.. Enumerable.Repeat(long.MinValue, n)];
+    private readonly SeqNum[] _lastVoted = new SeqNum[n];
 
-    public void NoteVote(ReplicaId backup, long nowMicros) => _votedMicros[backup.Value] = nowMicros;
+    public void NoteVote(ReplicaId backup, SeqNum seq, long nowMicros)
+    {
+        _lastVoted[backup.Value] = SeqNum.Max(_lastVoted[backup.Value], seq);
+        Extend(backup, nowMicros);
+    }
 
-    /// <summary>Whether every other replica has voted since the given time.</summary>
+    /// <summary>An idle backup has nothing to vote for, so it counts until its next status is due.</summary>
+    public void NoteStatus(ReplicaId backup, SeqNum lastProposed, long nextStatusMicros)
+    {
+        if (_lastVoted[backup.Value] == lastProposed)
+        {
+            Extend(backup, nextStatusMicros);
+        }
+    }
+
+    /// <summary>Whether every other replica has been present since the given time.</summary>
     public bool IsFullSince(long micros)
     {
         for (int i = 0; i < n; i++)
         {
-            if (i != id.Value && _votedMicros[i] < micros)
+            if (i != id.Value && _presentUntilMicros[i] < micros)
             {
                 return false;
             }
         }
         return true;
     }
+
+    private void Extend(ReplicaId backup, long micros) =>
+        _presentUntilMicros[backup.Value] = Math.Max(_presentUntilMicros[backup.Value], micros);
 }

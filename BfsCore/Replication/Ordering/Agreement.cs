@@ -62,7 +62,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
             return;
         }
         Receipts.Collect(entry.Receipts, vote.Replica, vote.Authenticator);
-        core.Turnout.NoteVote(vote.Replica, core.NowMicros);
+        core.Turnout.NoteVote(vote.Replica, vote.Seq, core.NowMicros);
         if (entry.HasPrePrepare && vote.Digest != entry.Digest)
         {
             rule.NoteOtherPrepare(entry, vote.Replica);
@@ -195,7 +195,7 @@ internal sealed class Agreement(ReplicaCore core, StateMachine machine, RequestA
         if (entry.PrePrepared || (other && !reproposed))
         {
             core.Inbox.Drop(other ? DropReason.Conflicting : DropReason.Duplicate, prePrepare.Primary);
-            if (other && !reproposed && !entry.Anew)
+            if (other && !reproposed && !entry.IsReproposal)
             {
                 core.Observations.OnEquivocation(prePrepare.Primary, MessageTag.PrePrepare, entry.View, entry.Seq);
             }

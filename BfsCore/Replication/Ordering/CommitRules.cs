@@ -67,7 +67,7 @@ internal sealed class ThreePhases(ReplicaCore core, StateMachine machine) : ICom
         {
             return core.View.IsPrimary || entry.Commits.Has(core.View.Primary, entry.Digest);
         }
-        return !entry.Anew;
+        return !entry.IsReproposal;
     }
 }
 

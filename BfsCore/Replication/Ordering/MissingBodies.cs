@@ -92,7 +92,7 @@ internal sealed class MissingBodies(ReplicaCore core, StateMachine machine)
 
     private bool IsPreparedByOthers(LogEntry entry) =>
         entry.Prepares.Count(entry.Digest, except: core.View.SelfAndPrimary)
-            >= core.Quorums.Prepares(withPrimary: entry.IsRevocable || !entry.Anew);
+            >= core.Quorums.Prepares(withPrimary: entry.IsRevocable || !entry.IsReproposal);
 
     private bool IsQueuedBehindOthers(LogEntry entry) => core.NowMicros < _arrivingUntilMicros
         && (entry.Seq >= _lastSupplied || IsRecent(entry, OvertakenWaitMicros, OvertakenPartOfLog));

@@ -31,6 +31,8 @@ internal sealed class Reproposals(ReplicaCore core, StateMachine machine, Pendin
     public void OnStatus(in StatusActive status)
     {
         BfsAssert.That(core.View.IsPrimary && core.View.IsActive);
+        core.Turnout.NoteStatus(status.Replica, proposer.LastProposed,
+            core.NowMicros + StatusSchedule.IdleStatusMicros);
         for (SeqNum seq = machine.LastCommitted.Next; seq <= proposer.LastProposed; seq = seq.Next)
         {
             if (core.EntryInView(seq) is not { PrePrepared: true, Prepared: false } entry)

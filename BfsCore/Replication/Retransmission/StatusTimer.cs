@@ -7,9 +7,6 @@ internal sealed class StatusTimer(ReplicaCore core, StateMachine machine, Reques
     Backlog backlog, StatusSchedule schedule, StatusSender status, StateTransfers transfers,
     OwnViewChange ownViewChange, ViewChangeStatus viewChangeStatus, MissingBodies bodies)
 {
-    /// <summary>An idle replica still sends its status this often, in case it has missed something.</summary>
-    private const long IdleStatusMicros = 1_000_000;
-
     private (SeqNum Committed, SeqNum Stable) _atLastCheck;
 
     public void Tick()
@@ -44,7 +41,7 @@ internal sealed class StatusTimer(ReplicaCore core, StateMachine machine, Reques
         else
         {
             idle = true;
-            SendStatusIf(core.NowMicros - status.SentMicros >= IdleStatusMicros);
+            SendStatusIf(core.NowMicros - status.SentMicros >= StatusSchedule.IdleStatusMicros);
         }
         schedule.ScheduleNext(idle);
     }

@@ -9,7 +9,7 @@ public static partial class MutantList
             Engine("Ordering/CommitRules"), ">= core.Quorums.Prepares(PrimaryCounts(entry)))",
             ">= core.Quorums.Prepares(PrimaryCounts(entry)) - 1)"),
         new("anew-quorum", "a second proposal for a number takes one prepare more", "§3.2.2",
-            Engine("Ordering/CommitRules"), "return !entry.Anew;", "return true;")
+            Engine("Ordering/CommitRules"), "return !entry.IsReproposal;", "return true;")
         {
             Profile = SimProfiles.DoubterName,
             Seeds = 3000,

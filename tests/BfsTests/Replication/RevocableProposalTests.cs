@@ -74,6 +74,37 @@ public sealed class RevocableProposalTests
         Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
     }
 
+    /// <summary>The slow backup's vote reaches one of the others before the re-proposal, and one after it.</summary>
+    [Fact]
+    public void A_client_with_wrong_macs_ends_no_view_of_an_idle_cluster_whose_backup_is_slow()
+    {
+        using InMemoryCluster cluster = WithRecentVotes();
+        cluster.Pass(5 * Second);
+        RawClient faulty = new RawClient(cluster, 1).Start();
+        var delayed = new List<(int To, byte[] Message)>();
+        bool isSlow = true;
+        cluster.Filter = (to, from, message) =>
+        {
+            if (isSlow && from == 3 && (MessageTag)message[0] == MessageTag.Prepare)
+            {
+                delayed.Add((to, message));
+                return false;
+            }
+            if (isSlow && to == 1 && FlagsOf(cluster, message)?.HasFlag(PrePrepareFlags.Anew) == true)
+            {
+                isSlow = false;
+                cluster.Replicas[1].Step(delayed.First(vote => vote.To == 1).Message, new SourceAddress(4));
+            }
+            return true;
+        };
+        faulty.Send(faulty.Request(0, 1, s_small, wrong: 0b0110), PrimaryOnly);
+        cluster.Pass(100_000);
+        isSlow = false;
+        delayed.ForEach(vote => cluster.Inject(vote.To, 3, vote.Message));
+        cluster.Pass(3 * Second);
+        Assert.All(cluster.Replicas, r => Assert.Equal(0, r.View.Value));
+    }
+
     /// <summary>Otherwise the primary could replace a batch that has prepared at a correct backup.</summary>
     [Theory]
     [InlineData(false)]
@@ -251,7 +282,7 @@ public sealed class RevocableProposalTests
         Assert.NotNull(cluster.Invoke(s_small));
         cluster.Results[0].Completed.Clear();
         cluster.Ended.Add(Down);
-        cluster.Pass(Second + 10_000);
+        cluster.Pass((2 * Second) + 10_000);
         return cluster;
     }
 }
