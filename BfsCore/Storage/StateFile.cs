@@ -23,14 +23,6 @@ public enum StateFileStatus
     Damaged,
 }
 
-/// <summary>The state's files are unusable or could not be written; the message says what to do.</summary>
-public sealed class StateFileException : IOException
-{
-    public StateFileException() { }
-    public StateFileException(string message) : base(message) { }
-    public StateFileException(string message, Exception inner) : base(message, inner) { }
-}
-
 /// <summary>Options for opening a state.</summary>
 /// <param name="Cluster">The cluster that the files must belong to; zero for any.</param>
 /// <param name="ComparedBytes">The length of the prefix that is verified against its digests at once.</param>

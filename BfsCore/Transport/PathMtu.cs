@@ -10,7 +10,7 @@ internal sealed class PathMtu
     public const int BaseBytes = 1_232;
 
     /// <summary>Fits Ethernet, PPPoE and many tunnels.</summary>
-    public const int MaxBytes = 1_400;
+    public const int MaxBytes = SendBatch.MaxSegmentBytes;
 
     private const int MaxProbes = 3;
     private const long ProbeIntervalMicros = 30_000_000;

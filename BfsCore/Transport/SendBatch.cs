@@ -18,8 +18,8 @@ internal sealed unsafe class SendBatch(Socket socket, bool oneByOne) : IDisposab
     /// <summary>The kernel's limit for a run.</summary>
     private const int MaxSegments = 64;
 
-    /// <summary>The kernel does not fragment segments, so each has to fit the path.</summary>
-    private const int MaxSegmentBytes = PathMtu.MaxBytes;
+    /// <summary>The kernel does not fragment segments, so each has to fit Ethernet, PPPoE or a tunnel.</summary>
+    public const int MaxSegmentBytes = 1_400;
 
     private const int InvalidArgument = 22;
     private const int InputOutputError = 5;

@@ -5,20 +5,6 @@ using System.Numerics;
 
 namespace BfsCore.Hosting.Net;
 
-/// <summary>The receiver of whole messages.</summary>
-public interface IMessageHandler
-{
-    void Receive(ReadOnlySpan<byte> message, SourceAddress source);
-}
-
-/// <summary>The transport cannot start: the message says what is wrong and what to do.</summary>
-public sealed class TransportException : Exception
-{
-    public TransportException() { }
-    public TransportException(string message) : base(message) { }
-    public TransportException(string message, Exception inner) : base(message, inner) { }
-}
-
 /// <summary>
 /// Messages over UDP (§6.1) for a replica or a client. Best effort: never blocks on a peer.
 ///

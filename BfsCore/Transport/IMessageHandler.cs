@@ -1,0 +1,7 @@
+namespace BfsCore.Hosting.Net;
+
+/// <summary>The receiver of whole messages.</summary>
+public interface IMessageHandler
+{
+    void Receive(ReadOnlySpan<byte> message, SourceAddress source);
+}
