@@ -1,5 +1,4 @@
 using System.CommandLine;
-using BfsClient.Admin.Terminal;
 
 namespace BfsClient.Commands;
 

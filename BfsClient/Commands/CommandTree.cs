@@ -2,7 +2,13 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.ComponentModel;
 using System.Net.Sockets;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Activity;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Mounts;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Snapshots;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 

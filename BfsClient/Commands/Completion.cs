@@ -1,5 +1,6 @@
 using System.CommandLine;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands;
 

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using System.Runtime.CompilerServices;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 
 namespace BfsClient.Commands;
 

@@ -1,5 +1,14 @@
 using System.CommandLine;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Clients;
+using BfsClient.Commands.Cluster;
+using BfsClient.Commands.Doctor;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Misbehavior;
+using BfsClient.Commands.Monitoring;
+using BfsClient.Commands.Mounts;
+using BfsClient.Commands.Replicas;
+using BfsClient.Commands.Service;
 
 namespace BfsClient.Commands;
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text;
+using BfsClient.Commands.Options;
 
 namespace BfsClient.Commands;
 

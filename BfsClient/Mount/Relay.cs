@@ -1,12 +1,12 @@
-using BfsClient.Async;
-using BfsClient.Dokan;
-using BfsClient.Fuse;
 using BfsClient.Mount;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Dokan;
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
 namespace BfsClient;
 

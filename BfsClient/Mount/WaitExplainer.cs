@@ -1,9 +1,9 @@
-using BfsClient.Statistics;
-using BfsClient.Vfs;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
 namespace BfsClient.Mount;
 

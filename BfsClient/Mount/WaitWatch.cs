@@ -1,7 +1,7 @@
-using BfsClient.Statistics;
-using BfsClient.Vfs;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
 namespace BfsClient.Mount;
 

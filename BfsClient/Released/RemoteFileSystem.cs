@@ -1,6 +1,6 @@
 using System.ComponentModel;
-using BfsClient.Async;
-using BfsClient.Vfs;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
 namespace BfsClient.FileSystem;

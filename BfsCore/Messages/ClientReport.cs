@@ -1,4 +1,4 @@
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 using BfsCore.State;
 using static BfsCore.Messages.MessageHeader;
 

@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 using BfsCore.State;
 using ExecutionContext = BfsCore.ExecutionContext;
 

@@ -1,9 +1,9 @@
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Admin.Activity;
+namespace BfsClient.Commands.Activity;
 
 /// <summary>Signs a ticket with a key of this machine.</summary>
 internal static class MemberTickets

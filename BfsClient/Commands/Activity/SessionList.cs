@@ -1,7 +1,7 @@
 using BfsCore;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Admin.Activity;
+namespace BfsClient.Commands.Activity;
 
 /// <summary>The sessions with their clients' names; the JSON of "bfs sessions".</summary>
 /// <param name="IsAuthenticated">A member's key was accepted, so locks and hosts are listed.</param>

@@ -1,13 +1,13 @@
 using System.CommandLine;
 using System.Text.Json;
-using BfsClient.Admin.Activity;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Activity;
 
 /// <summary>bfs sessions.</summary>
 internal static class SessionsCommand

@@ -2,15 +2,15 @@ using System.CommandLine;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using BfsClient.Admin.Activity;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Terminal;
-using BfsClient.Statistics;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Statistics;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Activity;
 
 /// <summary>bfs top.</summary>
 internal static class TopCommand

@@ -1,8 +1,8 @@
 using System.Text.Json.Serialization;
-using BfsClient.Statistics;
-using BfsCore.Misbehavior;
+using BfsClient.Mount.Statistics;
+using BfsCore.Messages.Misbehavior;
 
-namespace BfsClient.Admin.Activity;
+namespace BfsClient.Commands.Activity;
 
 /// <summary>What a mount did between two snapshots; the JSON of "bfs top".</summary>
 /// <param name="CacheHitPercent">Of the reading calls; null if there were none.</param>

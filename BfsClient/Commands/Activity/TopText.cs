@@ -1,10 +1,10 @@
-using BfsClient.Admin.Terminal;
-using BfsClient.Statistics;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Statistics;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 using static System.FormattableString;
 
-namespace BfsClient.Admin.Activity;
+namespace BfsClient.Commands.Activity;
 
 /// <summary>The screen of "bfs top". Waiting calls come first, so that a short terminal shows them.</summary>
 internal static class TopText

@@ -1,10 +1,12 @@
 using System.CommandLine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Clients;
 
 /// <summary>bfs client add, list, evict and revoke: who may mount the drive.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

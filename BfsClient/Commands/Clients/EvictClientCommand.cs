@@ -1,11 +1,12 @@
 using System.CommandLine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Clients;
 
 /// <summary>bfs client evict: a signed change.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

@@ -1,15 +1,17 @@
 using System.CommandLine;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Service;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Processes;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Cluster;
 
 /// <summary>bfs cluster, except those that have a class of their own.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

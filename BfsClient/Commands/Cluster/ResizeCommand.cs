@@ -1,11 +1,12 @@
 using System.CommandLine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Cluster;
 
 /// <summary>bfs cluster resize: enlarges the drive by a signed change.</summary>
 internal static class ResizeCommand

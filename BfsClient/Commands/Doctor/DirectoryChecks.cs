@@ -1,10 +1,10 @@
 using System.Runtime.Versioning;
-using BfsClient.Admin.Machine;
-using BfsClient.Fuse;
+using BfsClient.Commands.Machine;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Doctor;
+namespace BfsClient.Commands.Doctor;
 
 /// <summary>Checks the ownership and permissions of a cluster's directory, and its disk.</summary>
 [SupportedOSPlatform("linux")]

@@ -1,16 +1,16 @@
 using System.CommandLine;
 using System.Runtime.Versioning;
 using System.Text.Json;
-using BfsClient.Admin.Doctor;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Doctor;
 
 /// <summary>bfs doctor: looks whether this machine has what BFS needs, and whether the drive works.</summary>
 [SupportedOSPlatform("linux")]

@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace BfsClient.Admin.Doctor;
+namespace BfsClient.Commands.Doctor;
 
 /// <summary>A check's result; the numbers are those of "bfs status --check".</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<Condition>))]

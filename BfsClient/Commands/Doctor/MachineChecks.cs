@@ -1,11 +1,11 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Doctor;
+namespace BfsClient.Commands.Doctor;
 
 /// <summary>Checks what BFS needs of any machine.</summary>
 [SupportedOSPlatform("linux")]

@@ -1,12 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
-using BfsClient.Admin.Machine;
+using BfsClient.Commands.Machine;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Doctor;
+namespace BfsClient.Commands.Doctor;
 
 /// <summary>Checks the network path from this machine to each replica.</summary>
 [SupportedOSPlatform("linux")]

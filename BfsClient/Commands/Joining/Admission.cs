@@ -1,12 +1,12 @@
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>Makes a machine a client or a replica of a running cluster, by its invitation.</summary>
 internal sealed class Admission(ClusterDirectory directory, MemberInvitation invitation, Placement placement,

@@ -1,14 +1,14 @@
 using System.CommandLine;
 using System.Security.Cryptography;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>bfs cluster create: a cluster whose machines make their own keys.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

@@ -1,7 +1,6 @@
 using System.CommandLine;
-using BfsClient.Admin.Joining;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>--expires, for one command that makes an invitation.</summary>
 internal sealed class ExpiresOption

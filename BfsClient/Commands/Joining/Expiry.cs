@@ -1,8 +1,7 @@
 using System.Globalization;
-using BfsClient.Admin.Terminal;
 using BfsCore;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>When an invitation expires.</summary>
 internal static class Expiry

@@ -1,11 +1,10 @@
-using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>
 /// One machine's part in the founders' exchange: it presents its cards, and asks every other founder first for its

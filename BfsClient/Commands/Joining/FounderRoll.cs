@@ -1,10 +1,9 @@
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>
 /// The founders' cards that one machine has collected. The other founders' first keys are stored and never change, nor

@@ -1,12 +1,12 @@
 using System.Net;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>Takes a machine through the founding of a cluster, as one of its hosts or as its administrator.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

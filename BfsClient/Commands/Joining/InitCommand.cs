@@ -2,14 +2,14 @@ using System.Buffers.Binary;
 using System.CommandLine;
 using System.Security.Cryptography;
 using System.Text;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>bfs cluster init: a cluster whose keys are all made on this machine.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

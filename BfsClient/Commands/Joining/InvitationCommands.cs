@@ -2,16 +2,16 @@ using System.CommandLine;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text.Json.Nodes;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>bfs client invite, bfs replica invite, and bfs invitation list and withdraw.</summary>
 internal static class InvitationCommands

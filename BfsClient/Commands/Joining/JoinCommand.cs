@@ -1,12 +1,12 @@
 using System.CommandLine;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>bfs join and bfs key: what a new machine runs.</summary>
 internal static class JoinCommand

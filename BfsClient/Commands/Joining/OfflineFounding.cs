@@ -1,10 +1,10 @@
 using System.Text.RegularExpressions;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>Writes the file of a new cluster from its machines' public keys.</summary>
 /// <param name="terms">Its secret and expiry are not used.</param>

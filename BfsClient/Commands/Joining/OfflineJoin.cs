@@ -1,11 +1,11 @@
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>Joining without an invitation: public keys travel one way, and the cluster file the other.</summary>
 internal sealed class OfflineJoin(ClusterDirectory directory)

@@ -1,8 +1,7 @@
-using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>
 /// The files of an unfinished join, in joining/ of the cluster directory: its new keys, and what it has learned. A

@@ -1,11 +1,10 @@
 using System.Net;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>Which replicas a joining machine is, and where they listen.</summary>
 /// <param name="Replicas">From --replica; empty: those whose host is this machine.</param>

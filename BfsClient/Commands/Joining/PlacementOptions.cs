@@ -1,7 +1,6 @@
 using System.CommandLine;
-using BfsClient.Admin.Joining;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>--replica and --listen, for one command that joins a cluster.</summary>
 internal sealed class PlacementOptions

@@ -1,7 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>
 /// "bfs cluster init" makes client keys in advance, and each may act as root. On one machine they are its mounts' keys;

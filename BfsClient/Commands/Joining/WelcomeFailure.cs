@@ -1,7 +1,7 @@
 using BfsCore.Hosting.Joining;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Joining;
+namespace BfsClient.Commands.Joining;
 
 /// <summary>Why the replicas did not let a newcomer in, and what to do.</summary>
 internal static class WelcomeFailure

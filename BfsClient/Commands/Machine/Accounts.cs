@@ -1,9 +1,8 @@
 using System.Globalization;
 using System.Numerics;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 
-namespace BfsClient.Admin.Machine;
+namespace BfsClient.Commands.Machine;
 
 /// <summary>Reads users and groups, by number or by their name on this machine. The drive knows only numbers.</summary>
 internal static unsafe class Accounts

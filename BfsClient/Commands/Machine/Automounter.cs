@@ -1,7 +1,7 @@
 using System.Runtime.Versioning;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 
-namespace BfsClient.Admin.Machine;
+namespace BfsClient.Commands.Machine;
 
 /// <summary>
 /// systemd or automount(8), which mount a drive over an autofs placeholder at its first use. Until they have, the

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 
-namespace BfsClient.Admin.Machine;
+namespace BfsClient.Commands.Machine;
 
 /// <summary>Expands a "~" that the shell has not expanded: after "=", in quotes, and on Windows.</summary>
 internal static class HomePath

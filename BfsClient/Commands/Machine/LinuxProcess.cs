@@ -1,8 +1,8 @@
 using System.Runtime.Versioning;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Machine;
+namespace BfsClient.Commands.Machine;
 
 /// <summary>Operations on Linux processes that .NET lacks.</summary>
 [SupportedOSPlatform("linux")]

@@ -5,7 +5,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Machine;
+namespace BfsClient.Commands.Machine;
 
 /// <summary>Decides which hosts of a cluster file are this machine.</summary>
 internal static class LocalHosts

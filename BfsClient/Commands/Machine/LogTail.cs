@@ -1,4 +1,4 @@
-namespace BfsClient.Admin.Machine;
+namespace BfsClient.Commands.Machine;
 
 /// <summary>The lines appended to a log since this object was created.</summary>
 internal sealed class LogTail

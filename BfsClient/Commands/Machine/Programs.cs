@@ -1,11 +1,11 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsClient.Admin.Terminal;
-using BfsClient.Windows;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Windows;
 using BfsCore.Hosting.Recovery;
 
-namespace BfsClient.Admin.Machine;
+namespace BfsClient.Commands.Machine;
 
 /// <summary>Locates BFS's programs, and runs programs as children or as daemons.</summary>
 internal static class Programs

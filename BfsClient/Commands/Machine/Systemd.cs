@@ -4,7 +4,7 @@ using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Text;
 
-namespace BfsClient.Admin.Service;
+namespace BfsClient.Commands.Machine;
 
 /// <summary>Talks to systemd, and escapes text for its unit files.</summary>
 [SupportedOSPlatform("linux")]

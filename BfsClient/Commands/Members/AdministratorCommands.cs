@@ -1,10 +1,10 @@
 using System.CommandLine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Members;
 
 /// <summary>bfs administrator list, key, set and rotate: who may change the cluster.</summary>
 internal static class AdministratorCommands

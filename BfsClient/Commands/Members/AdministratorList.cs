@@ -1,8 +1,8 @@
 using System.Text.RegularExpressions;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>Administrators as they are typed: NAME=KEY, or NAME alone for one who keeps the present key.</summary>
 internal static partial class AdministratorList

@@ -1,6 +1,6 @@
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>What --dry-run and --force ask of a dangerous command.</summary>
 internal readonly record struct Caution(bool DryRun, bool Force)

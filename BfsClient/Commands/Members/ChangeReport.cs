@@ -1,10 +1,11 @@
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Settings;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Processes;
+using BfsClient.Commands.Settings;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>Says that a change is in force, and what the operator must do next.</summary>
 internal static class ChangeReport

@@ -1,9 +1,9 @@
-using BfsClient.Admin.Settings;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Settings;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>What speaks against a change that the replicas would accept. Each signer checks it anew.</summary>
 /// <param name="All">A sentence each; the change needs --force if there is one.</param>

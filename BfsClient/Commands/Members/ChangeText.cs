@@ -1,10 +1,10 @@
 using System.Globalization;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>
 /// A change in plain words. Signers rely on it and need not trust the author, so it shows every field, and escapes the

@@ -1,8 +1,8 @@
 using System.Globalization;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>Finds clients by number or name. Case is ignored, and a revoked client's name is free again.</summary>
 internal static class ClientNames

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>A <see cref="DriveCommand"/> in plain words, for those who sign it.</summary>
 internal static class DriveCommandText

@@ -1,7 +1,6 @@
 using System.CommandLine;
-using BfsClient.Admin.Replicas;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Members;
 
 /// <summary>--dry-run and --force, for one dangerous command.</summary>
 internal sealed class GuardOptions

@@ -1,12 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>Checks a replica's new address, as far as this machine can, before the replicas are told.</summary>
 internal static class HostCheck

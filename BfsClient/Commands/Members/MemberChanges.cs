@@ -1,10 +1,10 @@
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>
 /// The one way in which commands change the signed chain: checks a change, shows its effect, signs it with the keys

@@ -1,10 +1,10 @@
 using System.Text.Json.Nodes;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>Prints the clients and the administrators, as tables or as JSON.</summary>
 internal sealed class MemberLists(ClusterDirectory directory, ClusterConfig members)

@@ -1,8 +1,8 @@
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>
 /// The place among the administrators that goes with a replica's machine. "bfs cluster create --signatures" gives each

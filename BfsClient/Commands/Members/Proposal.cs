@@ -1,8 +1,8 @@
 using System.Buffers.Binary;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>
 /// Consecutive changes that are signed together, as text to pass on. One change is encoded as it is, which every build

@@ -1,9 +1,8 @@
 using System.CommandLine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Members;
 
 /// <summary>--public-key, for a command that admits a machine.</summary>
 internal sealed class PublicKeyOption

@@ -1,10 +1,10 @@
 using System.Diagnostics;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>
 /// Decides from two samples of the replicas' status whether the drive can spare a replica. A replica's word never

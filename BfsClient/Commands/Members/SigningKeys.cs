@@ -1,9 +1,9 @@
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Members;
 
 /// <summary>This machine's keys that may sign a change: the administrator's, or for operators the replicas'.</summary>
 internal sealed class SigningKeys : IDisposable

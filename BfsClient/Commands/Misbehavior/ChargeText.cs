@@ -1,9 +1,9 @@
 using System.Globalization;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
-namespace BfsClient.Admin.Misbehavior;
+namespace BfsClient.Commands.Misbehavior;
 
 /// <summary>A charge in words: what happened, who saw it, and what to do.</summary>
 internal sealed class ChargeText(ClusterConfig config, long nowNanos, TimeZoneInfo zone)

@@ -1,9 +1,9 @@
 using System.CommandLine;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Misbehavior;
 
 /// <summary>bfs fault cut, lie and heal: partitions without a firewall, and lying replicas, for tests.</summary>
 internal static class FaultCommands

@@ -1,10 +1,10 @@
 using System.Text.Json;
-using BfsClient.Admin.Mounts;
+using BfsClient.Commands.Relays;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
-namespace BfsClient.Admin.Misbehavior;
+namespace BfsClient.Commands.Misbehavior;
 
 /// <summary>The <see cref="Verdict"/> as text and JSON. Each text is one line, and safe to print.</summary>
 /// <param name="replicas">By replica; null if it did not answer.</param>

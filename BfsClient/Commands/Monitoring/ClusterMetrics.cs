@@ -1,9 +1,9 @@
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore.Hosting.Recovery;
-using BfsCore.Misbehavior;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
+using BfsCore.Messages.Misbehavior;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>
 /// A sample as Prometheus metrics (docs/monitoring.md, "Metrics"). They are rebuilt for each scrape: unknown values are

@@ -1,10 +1,10 @@
 using System.Globalization;
 using System.Text;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>
 /// One scrape in Prometheus's text format. The client library cannot export a histogram that another process has

@@ -1,4 +1,4 @@
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>The last hour, in a bounded number of points. Thread-safe.</summary>
 internal sealed class History

@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>The plots as JSON for plots.js. Times are milliseconds since 1970; a series has a value for each.</summary>
 internal static class HistoryPlots

@@ -1,9 +1,9 @@
-using BfsClient.Admin.Status;
-using BfsClient.Statistics;
+using BfsClient.Commands.Status;
+using BfsClient.Mount.Statistics;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>What the plots show of one interval. Null is unknown, and leaves a gap. Latencies are in seconds.</summary>
 internal sealed record HistoryPoint(DateTimeOffset Time, int Health)

@@ -1,8 +1,8 @@
 using System.Net;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using static System.FormattableString;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>A piece of markup. A string becomes one only by being escaped, so names and messages stay text.</summary>
 internal sealed class Html

@@ -3,7 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <param name="ContentPolicy">The header Content-Security-Policy.</param>
 internal sealed record HttpReply(HttpStatusCode Code, string ContentType, byte[] Body,

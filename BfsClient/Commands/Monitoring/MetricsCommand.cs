@@ -1,13 +1,12 @@
 using System.CommandLine;
 using System.Net.Sockets;
 using System.Runtime.Versioning;
-using BfsClient.Admin;
-using BfsClient.Admin.Monitoring;
-using BfsClient.Admin.Service;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>bfs metrics.</summary>
 [SupportedOSPlatform("linux")]

@@ -1,10 +1,10 @@
-using BfsClient.Admin.Status;
-using BfsClient.Statistics;
+using BfsClient.Commands.Status;
+using BfsClient.Mount.Statistics;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>All that the page and the metrics show of one moment.</summary>
 internal sealed record MonitoringSample(ClusterStatus Status)

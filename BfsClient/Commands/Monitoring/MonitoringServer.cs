@@ -1,13 +1,13 @@
 using System.Net;
 using System.Text;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using Spectre.Console;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>
 /// What "bfs metrics" serves (docs/monitoring.md). It queries the replicas as "bfs status" does, and runs as a separate

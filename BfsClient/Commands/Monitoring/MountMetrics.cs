@@ -1,8 +1,8 @@
-using BfsClient.Statistics;
+using BfsClient.Mount.Statistics;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>The statistics of this machine's relays.</summary>
 internal static class MountMetrics

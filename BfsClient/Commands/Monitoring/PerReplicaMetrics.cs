@@ -1,9 +1,9 @@
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>What each replica says of itself. A faulty one can falsify only the series with its own label.</summary>
 internal static class PerReplicaMetrics

@@ -1,12 +1,12 @@
 using System.Diagnostics;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Status;
-using BfsClient.Statistics;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Status;
+using BfsClient.Mount.Statistics;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>Queries the replicas and this machine's relays, at most once a second. Thread-safe.</summary>
 /// <param name="config">As read at the start.</param>

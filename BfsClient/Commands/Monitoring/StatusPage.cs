@@ -1,15 +1,15 @@
-using BfsClient.Admin.Misbehavior;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
-using BfsClient.Statistics;
+using BfsClient.Commands.Misbehavior;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Statistics;
 using BfsCore;
 using BfsCore.Hosting.Recovery;
-using BfsCore.Misbehavior;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
+using BfsCore.Messages.Misbehavior;
 using Spectre.Console;
 using static System.FormattableString;
 
-namespace BfsClient.Admin.Monitoring;
+namespace BfsClient.Commands.Monitoring;
 
 /// <summary>A sample as a page. Only the plots need its scripts, and it loads nothing from other servers.</summary>
 internal static class StatusPage

@@ -1,17 +1,17 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Service;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Mounts;
 
 /// <summary>bfs mount.</summary>
 internal static class MountCommand

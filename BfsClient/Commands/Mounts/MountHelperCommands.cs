@@ -1,10 +1,9 @@
 using System.CommandLine;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Service;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Relays;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Mounts;
 
 /// <summary>The commands behind the helpers of mount(8) and umount(8), with the arguments that those pass.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

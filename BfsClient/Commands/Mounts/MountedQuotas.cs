@@ -2,11 +2,10 @@ using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Text;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Mounts;
 
 /// <summary>The quotas of the drive that holds a file, accessed through its mount.</summary>
 [SupportedOSPlatform("linux")]

@@ -4,13 +4,12 @@ using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Mounts;
 
 /// <summary>bfs quota set, clear and list: how much users and directories may take of the drive.</summary>
 [SupportedOSPlatform("linux")]

@@ -1,15 +1,15 @@
 using System.CommandLine;
 using System.Globalization;
 using System.Security.AccessControl;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using Microsoft.Extensions.Logging;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Mounts;
 
 /// <summary>
 /// The daemon behind a mount, which "bfs mount" starts. It reports readiness or an error in one line of standard

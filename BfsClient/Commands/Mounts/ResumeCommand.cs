@@ -1,9 +1,10 @@
 using System.CommandLine;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Mounts;
 
 /// <summary>bfs resume.</summary>
 internal static class ResumeCommand

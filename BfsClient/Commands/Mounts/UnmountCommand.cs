@@ -1,14 +1,15 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Runtime.Versioning;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Commands.Cluster;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Mounts;
 
 /// <summary>bfs unmount.</summary>
 internal static class UnmountCommand

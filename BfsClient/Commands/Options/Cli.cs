@@ -1,11 +1,10 @@
 using System.CommandLine;
 using System.Globalization;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Options;
 
 /// <summary>The option and the argument that many commands share.</summary>
 internal static class Cli

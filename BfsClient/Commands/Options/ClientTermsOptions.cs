@@ -1,8 +1,8 @@
 using System.CommandLine;
-using BfsClient.Admin.Machine;
+using BfsClient.Commands.Machine;
 using BfsCore;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Options;
 
 /// <summary>The name and rights of a new client, for one command.</summary>
 internal sealed class ClientTermsOptions

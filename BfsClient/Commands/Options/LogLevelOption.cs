@@ -1,9 +1,8 @@
 using System.CommandLine;
-using BfsClient.Admin.Terminal;
-using BfsCore.Logging;
+using BfsCore.Hosting.Logging;
 using Microsoft.Extensions.Logging;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Options;
 
 /// <summary>--log-level, for the commands that start replicas or mounts.</summary>
 internal sealed class LogLevelOption : Option<string?>

@@ -1,9 +1,9 @@
 using System.CommandLine;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Options;
 
 /// <summary>--size and --tolerate, for one command that creates a cluster.</summary>
 internal sealed class PlanOptions

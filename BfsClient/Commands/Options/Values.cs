@@ -2,9 +2,9 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using System.Numerics;
-using BfsClient.Admin.Machine;
+using BfsClient.Commands.Machine;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Options;
 
 /// <summary>
 /// Parses all options and arguments alike: numbers by their type, and paths by their name in the help.

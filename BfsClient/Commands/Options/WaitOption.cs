@@ -3,7 +3,7 @@ using System.CommandLine.Parsing;
 using System.Globalization;
 using BfsCore;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Options;
 
 /// <summary>--wait: a duration, or a number of seconds.</summary>
 internal sealed class WaitOption : Option<TimeSpan>

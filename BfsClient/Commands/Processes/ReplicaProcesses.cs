@@ -1,16 +1,15 @@
 using System.Diagnostics;
 using System.Globalization;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
-using BfsCore.Logging;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Processes;
 
 /// <summary>The replicas of a cluster that run on this machine, each under its recovery monitor.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using System.Runtime.Versioning;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Processes;
 
 /// <summary>
 /// Supervises this machine's replicas: restarts those that crash, but not those that an operator has stopped.

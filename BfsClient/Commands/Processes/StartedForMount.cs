@@ -1,6 +1,6 @@
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Processes;
 
 /// <summary>
 /// A marker file: the replicas were started for a mount, and stop with the last unmount. Replicas that an operator has

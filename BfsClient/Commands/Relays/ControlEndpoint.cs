@@ -5,7 +5,7 @@ using System.Runtime.Versioning;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>Accepts the connections to a <see cref="ControlEndpoint"/>.</summary>
 internal interface IControlListener : IDisposable

@@ -1,8 +1,8 @@
-using BfsClient.Statistics;
+using BfsClient.Mount.Statistics;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>Reads the statistics of this machine's relays, without touching their mount points.</summary>
 internal static class LocalRelays

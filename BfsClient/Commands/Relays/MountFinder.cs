@@ -1,8 +1,8 @@
 using System.Runtime.Versioning;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>Finds the relay that serves a path. It makes no call on a drive, which may hang.</summary>
 internal static class MountFinder

@@ -1,10 +1,9 @@
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>Resolves mount points, and finds the processes that use them.</summary>
 internal static class MountPoints

@@ -3,11 +3,11 @@ using System.Globalization;
 using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
-using BfsClient.Rpc;
-using BfsClient.Statistics;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Statistics;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>
 /// Serves a relay's <see cref="ControlEndpoint"/>: one line of request, one line of answer. It returns statistics,

@@ -1,9 +1,9 @@
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Logging;
+using BfsCore.Hosting.Logging;
 using Microsoft.Extensions.Logging;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>What a relay is started with.</summary>
 /// <param name="Client">Null: the first client that no other relay of this machine uses.</param>

@@ -1,19 +1,18 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Commands.Terminal;
 using BfsClient.Mount;
-using BfsClient.Rpc;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Net;
-using BfsCore.Logging;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 using Microsoft.Extensions.Logging;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>Runs a relay: mounts the drive, serves it until it is unmounted, and records the outcome.</summary>
 internal static class RelayProcess

@@ -1,9 +1,8 @@
 using System.Runtime.Versioning;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>
 /// "mount -o remount" changes the flags that the kernel enforces; the relay is unaffected. mount(8) passes all options

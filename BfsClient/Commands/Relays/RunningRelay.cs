@@ -1,7 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>
 /// A relay on this machine. A status file beside its lock holds the mount point, the exit error, the mount options, and

@@ -1,11 +1,11 @@
 using System.Diagnostics;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Mounts;
+namespace BfsClient.Commands.Relays;
 
 /// <summary>
 /// A relay that is killed during a <see cref="PageInvalidation"/> cannot exit: that thread waits uninterruptibly for a

@@ -1,11 +1,12 @@
 using System.CommandLine;
 using System.Net;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Replicas;
 
 /// <summary>bfs replica listen: where a replica listens whose public address is not on this machine.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

@@ -3,13 +3,14 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
-using BfsClient.Admin.Machine;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Options;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Replicas;
 
 /// <summary>bfs fsck and bfs rescue. The replica's program does the work, since it knows the drive's format.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

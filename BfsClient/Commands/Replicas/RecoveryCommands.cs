@@ -1,13 +1,14 @@
 using System.CommandLine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Processes;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Replicas;
 
 /// <summary>bfs recover and bfs recoveries.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

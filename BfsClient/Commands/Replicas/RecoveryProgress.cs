@@ -1,11 +1,11 @@
 using System.Diagnostics;
 using System.Globalization;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting.Recovery;
 using Spectre.Console;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Replicas;
 
 /// <summary>Shows a recovery's phases as they begin: with a spinner at a terminal, otherwise as plain lines.</summary>
 internal static class RecoveryProgress

@@ -1,10 +1,10 @@
 using System.Globalization;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting.Recovery;
 using Spectre.Console;
 using static System.FormattableString;
 
-namespace BfsClient.Admin.Replicas;
+namespace BfsClient.Commands.Replicas;
 
 /// <summary>Formats recovery records for the user.</summary>
 internal static class RecoveryReportText

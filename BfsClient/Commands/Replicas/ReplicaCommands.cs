@@ -1,12 +1,15 @@
 using System.CommandLine;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Processes;
+using BfsClient.Commands.Status;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Replicas;
 
 /// <summary>bfs replica start and stop.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

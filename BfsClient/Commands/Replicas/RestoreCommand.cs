@@ -1,12 +1,13 @@
 using System.CommandLine;
 using System.Diagnostics;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using static System.FormattableString;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Replicas;
 
 /// <summary>bfs replica restore: lists the states in a replica's evidence/, or puts one of them back.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

@@ -1,16 +1,17 @@
 using System.CommandLine;
 using System.Runtime.Versioning;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Service;
-using BfsClient.Admin.Terminal;
-using BfsClient.Fuse;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Monitoring;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Processes;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Service;
 
 /// <summary>bfs service install, uninstall and status.</summary>
 [SupportedOSPlatform("linux")]

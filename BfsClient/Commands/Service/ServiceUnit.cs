@@ -1,9 +1,10 @@
 using System.Runtime.Versioning;
+using BfsClient.Commands.Machine;
 using BfsCore.Hosting;
-using BfsCore.Logging;
+using BfsCore.Hosting.Logging;
 using Microsoft.Extensions.Logging;
 
-namespace BfsClient.Admin.Service;
+namespace BfsClient.Commands.Service;
 
 /// <summary>A systemd unit that runs a bfs command as the owner of the cluster's directory.</summary>
 /// <param name="Name">Also the name of its file.</param>

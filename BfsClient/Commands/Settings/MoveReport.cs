@@ -1,9 +1,9 @@
 using System.Diagnostics;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Settings;
+namespace BfsClient.Commands.Settings;
 
 /// <summary>Waits for a replica that has moved, and says what to do if it does not come back by itself.</summary>
 internal static class MoveReport

@@ -2,7 +2,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 
-namespace BfsClient.Admin.Settings;
+namespace BfsClient.Commands.Settings;
 
 /// <summary>
 /// Measures whether new settings would stop the drive. Only another agreed change undoes one, and that needs a drive

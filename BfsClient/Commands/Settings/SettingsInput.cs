@@ -1,10 +1,9 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
-using BfsClient.Admin.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Settings;
+namespace BfsClient.Commands.Settings;
 
 /// <summary>Reads settings as people type them, or paste them from cluster.json.</summary>
 internal static partial class SettingsInput

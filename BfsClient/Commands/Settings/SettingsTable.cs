@@ -1,12 +1,12 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
 
-namespace BfsClient.Admin.Settings;
+namespace BfsClient.Commands.Settings;
 
 /// <summary>A cluster's settings, how each changes, and the replicas that say they use another value.</summary>
 /// <param name="reports">By replica; null if it did not answer.</param>

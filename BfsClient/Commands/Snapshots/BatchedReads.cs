@@ -1,6 +1,6 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>Lets tasks on one thread share round trips: their reads wait until <see cref="Send"/>.</summary>
 internal sealed class BatchedReads(Func<IReadOnlyList<DriveCall>, RawReply[]> invoke)

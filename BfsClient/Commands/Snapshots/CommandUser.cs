@@ -1,10 +1,10 @@
-using BfsClient.Fuse;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>The user as whom a command acts on the drive.</summary>
 internal static class CommandUser

@@ -1,11 +1,11 @@
-using BfsClient.Admin.Mounts;
-using BfsClient.Rpc;
+using BfsClient.Commands.Relays;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>Writes the arguments of an operation.</summary>
 internal delegate void Arguments(ref WireWriter writer);

@@ -1,10 +1,10 @@
 using System.CommandLine;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Snapshots;
-using BfsClient.Fuse;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Relays;
+using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>--cluster and --mount, for one command that works on a drive, mounted or not.</summary>
 internal sealed class DriveOptions

@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using System.Text;
-using BfsClient.Admin.Terminal;
-using BfsClient.Rpc;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>Lists, takes and restores a drive's snapshots. All failures are <see cref="CommandException"/>s.</summary>
 internal sealed class DriveSnapshots(Func<DriveCall, RawReply> invoke)

@@ -1,7 +1,7 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>A read of a comparison has failed.</summary>
 #pragma warning disable CA1032, CA1064 // Never seen outside, and always has an errno.

@@ -1,14 +1,14 @@
 using System.Diagnostics;
-using BfsClient.Admin.Mounts;
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Commands.Relays;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>
 /// A command as a client of the drive, where no mount can send its operations. It starts no session, so the mounts

@@ -2,10 +2,10 @@ using System.Buffers;
 using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Unicode;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>
 /// Paths that are not UTF-8. The runtime replaces such bytes in arguments, so they are read again from the kernel. In a

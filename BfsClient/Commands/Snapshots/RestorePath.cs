@@ -1,7 +1,7 @@
-using BfsClient.Admin.Mounts;
+using BfsClient.Commands.Relays;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>Turns a path as people type it into the one that RestoreSnapshot takes.</summary>
 /// <param name="mountPoints">Of this drive.</param>

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>A restore's plan and its outcome, as people read them.</summary>
 internal static class RestoreText

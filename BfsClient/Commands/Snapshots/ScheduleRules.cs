@@ -1,9 +1,9 @@
 using System.Text.RegularExpressions;
-using BfsClient.Admin.Replicas;
+using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>Reads a minimum age, and finds what speaks against a new schedule.</summary>
 internal static partial class ScheduleRules

@@ -1,10 +1,10 @@
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>
 /// What a signed <see cref="DriveCommand"/> does to the present snapshots. It names them by their ids and has no

@@ -1,11 +1,10 @@
 using System.CommandLine;
 using System.Text;
 using System.Text.Json;
-using BfsClient.Admin.Snapshots;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>bfs snapshot, with create, list and diff.</summary>
 internal static class SnapshotCommands

@@ -1,12 +1,11 @@
 using System.CommandLine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Snapshots;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>bfs snapshot delete: a signed change.</summary>
 internal static class SnapshotDeleteCommand

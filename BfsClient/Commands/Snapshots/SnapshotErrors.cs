@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>The replicas' refusals, each with what to do about it.</summary>
 internal static class SnapshotErrors

@@ -1,12 +1,12 @@
 using System.Diagnostics;
-using BfsClient.Admin.Activity;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Activity;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>
 /// Lists the snapshots with whichever key a machine has. A client asks the drive. An administrator's or an operator's

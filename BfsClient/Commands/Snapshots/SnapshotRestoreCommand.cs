@@ -2,14 +2,13 @@ using System.CommandLine;
 using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Snapshots;
-using BfsClient.Admin.Terminal;
-using BfsClient.Rpc;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>bfs snapshot restore.</summary>
 internal static class SnapshotRestoreCommand

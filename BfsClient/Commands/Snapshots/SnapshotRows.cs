@@ -1,8 +1,8 @@
 using System.Text.Json.Serialization;
-using BfsClient.Admin.Replicas;
+using BfsClient.Commands.Members;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>The JSON of "bfs snapshot list".</summary>
 internal sealed record SnapshotRows(IReadOnlyList<SnapshotRow> Snapshots, long HeldBytes, bool IsHidden,

@@ -1,12 +1,11 @@
 using System.CommandLine;
 using System.Text.Json;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Snapshots;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>bfs snapshot schedule: shows the schedule, or changes it by a signed change.</summary>
 internal sealed class SnapshotScheduleCommand

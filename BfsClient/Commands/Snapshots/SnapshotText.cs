@@ -1,10 +1,10 @@
 using System.Globalization;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore.FileProtocol;
 using Spectre.Console;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>Snapshots as people read them.</summary>
 internal static class SnapshotText

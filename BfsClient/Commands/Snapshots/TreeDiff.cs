@@ -1,9 +1,9 @@
 using System.Text.Json.Serialization;
-using BfsClient.Admin.Terminal;
-using BfsClient.Rpc;
+using BfsClient.Commands.Terminal;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Snapshots;
+namespace BfsClient.Commands.Snapshots;
 
 /// <summary>A line of "bfs snapshot diff".</summary>
 /// <param name="Path">From the drive's root, with names as <see cref="PrintableName"/> writes them.</param>

@@ -1,8 +1,8 @@
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>Whether the drive executes requests, and how many more failures it survives.</summary>
 internal static class AvailabilityChecks

@@ -1,8 +1,8 @@
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>Compares the replicas' clocks with each other, with this machine's, and with the agreed time.</summary>
 /// <param name="reports">By replica; null if it sent no report.</param>

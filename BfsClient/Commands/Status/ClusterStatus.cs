@@ -1,5 +1,5 @@
-using BfsClient.Admin.Misbehavior;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Misbehavior;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
@@ -7,7 +7,7 @@ using BfsCore.Hosting.Recovery;
 using BfsCore.Replication;
 using static System.FormattableString;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>Two samples of the replicas' status. Each answer is one replica's claim, and may be false.</summary>
 /// <param name="Earlier">For rates.</param>

@@ -1,7 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>The cluster's configuration, with the membership changes that this machine has missed.</summary>
 internal static class CurrentMembers

@@ -1,6 +1,6 @@
 using BfsCore;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>How full the drive is.</summary>
 /// <param name="SizeBytes">What the drive can hold, however large the replicas' disks are.</param>

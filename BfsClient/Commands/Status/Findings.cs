@@ -1,6 +1,6 @@
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>Collects what one check finds, and words it.</summary>
 internal sealed class Findings(string name)

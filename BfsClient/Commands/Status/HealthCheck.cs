@@ -1,4 +1,4 @@
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>How bad a finding is. The numbers are the exit codes of "bfs status --check".</summary>
 internal enum HealthLevel

@@ -2,7 +2,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>Queries the status of this machine's recovery monitors.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

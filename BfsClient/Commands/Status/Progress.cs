@@ -1,4 +1,4 @@
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>What a <see cref="ProgressWatch"/> has seen. Times are on this process's monotonic clock.</summary>
 /// <param name="BeganAt">When the watch began.</param>

@@ -1,7 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>
 /// Finds out, from repeated samples, whether the drive executes and which replicas lag. One sample cannot tell: an idle

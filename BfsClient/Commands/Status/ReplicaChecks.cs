@@ -1,8 +1,8 @@
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>What is wrong with single replicas. None of it is more than a warning.</summary>
 internal static class ReplicaChecks

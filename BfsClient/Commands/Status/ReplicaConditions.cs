@@ -1,7 +1,7 @@
 using BfsCore.Hosting.Recovery;
 using BfsCore.Replication;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>What a status says of one replica: by its own word, its monitor's, or that of a correct other.</summary>
 internal static class ReplicaConditions

@@ -1,6 +1,6 @@
-using static BfsClient.Admin.Status.Findings;
+using static BfsClient.Commands.Status.Findings;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>Whether the drive takes more data and files. Only agreed figures make a check critical.</summary>
 internal static class SpaceChecks

@@ -1,13 +1,13 @@
 using System.CommandLine;
 using System.Diagnostics;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Status;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Options;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;
 
-namespace BfsClient.Commands;
+namespace BfsClient.Commands.Status;
 
 /// <summary>bfs status: queries every replica.</summary>
 internal static class StatusCommand

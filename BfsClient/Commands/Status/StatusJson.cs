@@ -1,13 +1,13 @@
 using System.Text;
 using System.Text.Json;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Replication;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>
 /// A cluster's status as one JSON object. Unknown values, such as an unreachable replica's, are null.

@@ -1,11 +1,11 @@
 using System.Diagnostics;
-using BfsClient.Admin.Misbehavior;
+using BfsClient.Commands.Misbehavior;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>Queries replicas and monitors for a <see cref="ClusterStatus"/>.</summary>
 internal static class StatusSample

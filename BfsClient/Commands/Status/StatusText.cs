@@ -1,11 +1,11 @@
 using System.Globalization;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using Spectre.Console;
 
-namespace BfsClient.Admin.Status;
+namespace BfsClient.Commands.Status;
 
 /// <summary>A cluster's status for the user: tables of replicas and checks, a summary and notes.</summary>
 internal static class StatusText

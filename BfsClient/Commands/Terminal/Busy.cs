@@ -1,6 +1,6 @@
 using Spectre.Console;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>Shows at a terminal that work is in progress; prints nothing to files and pipes.</summary>
 internal static class Busy

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>
 /// Sizes as people write them: 1048576, 512M, 16GB, 1.5T, 500 MiB. All units are powers of 1024, so that 16G and 16GB

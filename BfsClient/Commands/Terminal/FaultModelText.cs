@@ -1,6 +1,6 @@
 using BfsCore;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>What those who create, join or watch a crash-only cluster must know.</summary>
 internal static class FaultModelText

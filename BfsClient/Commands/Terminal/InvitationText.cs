@@ -1,7 +1,7 @@
 using BfsCore;
 using BfsCore.Hosting.Joining;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>An invitation as people pass it on.</summary>
 internal static class InvitationText

@@ -1,6 +1,6 @@
 using Spectre.Console;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>Output for the user. Messages have their control characters escaped.</summary>
 internal static class Output

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>
 /// Bytes as one word that survives mail and chat: a prefix, then length u16, bytes and checksum in base32 (RFC 4648).

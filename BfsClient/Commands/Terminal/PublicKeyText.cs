@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using BfsCore.Crypto;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>A public key as people pass it on, and as they compare it.</summary>
 internal static class PublicKeyText

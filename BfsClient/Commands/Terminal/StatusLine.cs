@@ -1,4 +1,4 @@
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>
 /// Shows progress on standard error, also while its owner waits: one changing line at a terminal, else a line now and

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace BfsClient.Admin;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>
 /// Handles SIGTERM and SIGINT for a command that serves until it is stopped. The command may end for another reason

@@ -1,6 +1,6 @@
 using static System.FormattableString;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>Formats a duration for the user: 4.3 s, 12 min, 30 h, 5 days.</summary>
 internal static class TimeText

@@ -1,7 +1,7 @@
 using System.Text;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Admin.Terminal;
+namespace BfsClient.Commands.Terminal;
 
 /// <summary>
 /// Text that users or other machines chose, such as names, hosts and paths, made safe to print: it cannot move the

@@ -1,4 +1,4 @@
-namespace BfsClient.Async;
+namespace BfsClient.Mount.Async;
 
 /// <summary>Mutual exclusion across awaits on the loop's thread, first come first served.</summary>
 internal sealed class AsyncMutex

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace BfsClient.Async;
+namespace BfsClient.Mount.Async;
 
 /// <summary>
 /// Background work that acknowledged mutations, locks or the delegation depend on has failed. The relay exits.

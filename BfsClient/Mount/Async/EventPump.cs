@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 
-namespace BfsClient.Async;
+namespace BfsClient.Mount.Async;
 
 /// <summary>The loop with which a component drains a queue of the one below it.</summary>
 internal static class EventPump

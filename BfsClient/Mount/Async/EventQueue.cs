@@ -1,4 +1,4 @@
-namespace BfsClient.Async;
+namespace BfsClient.Mount.Async;
 
 /// <summary>The payload of an event or request that needs none.</summary>
 internal readonly record struct Unit;

@@ -1,6 +1,6 @@
 using System.Numerics;
 
-namespace BfsClient.Async;
+namespace BfsClient.Mount.Async;
 
 /// <summary>Logs internal errors that the mount survives. A program that repeats one cannot fill the disk.</summary>
 internal sealed class FailureLog(Action<string> warn)

@@ -1,4 +1,4 @@
-namespace BfsClient.Async;
+namespace BfsClient.Mount.Async;
 
 /// <summary>
 /// A one-shot event whose waiters all resume on the loop's thread. A Task resumes only its first awaiter inline, and

@@ -1,4 +1,4 @@
-namespace BfsClient.Async;
+namespace BfsClient.Mount.Async;
 
 /// <summary>Events whose poster waits until the component above has acted on them.</summary>
 internal sealed class RequestQueue<T>

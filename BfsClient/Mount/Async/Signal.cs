@@ -1,6 +1,6 @@
 using System.Threading.Tasks.Sources;
 
-namespace BfsClient.Async;
+namespace BfsClient.Mount.Async;
 
 /// <summary>
 /// A pooled one-shot event for one waiter on the loop's thread, which resumes inside <see cref="Set"/>.

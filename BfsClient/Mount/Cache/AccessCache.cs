@@ -1,7 +1,7 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>Which users may be served from the cache: a hit must not grant what the replicas would deny.</summary>
 internal sealed class AccessCache

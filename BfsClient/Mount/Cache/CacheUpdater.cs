@@ -1,9 +1,9 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
-using static BfsClient.Rpc.FileTypes;
+using static BfsClient.Mount.Rpc.FileTypes;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>A mutation between <see cref="CacheUpdater.Begin"/> and <see cref="CacheUpdater.End"/>.</summary>
 /// <param name="First">The file or directory that it names first.</param>

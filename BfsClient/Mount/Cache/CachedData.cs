@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>
 /// A file's whole data at a change time, with all local writes since, whether or not the replicas have them. Owned by

@@ -1,8 +1,8 @@
 using System.Numerics;
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>The holes that this mount's writes have left in a file, a bit for each block.</summary>
 /// <param name="CtimeNanos">The file's change time then; with another one the holes are unknown.</param>

@@ -1,10 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
-using static BfsClient.Rpc.FileTypes;
+using static BfsClient.Mount.Rpc.FileTypes;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>
 /// Serves attributes, link targets and file data from memory, and stores what the replicas reply

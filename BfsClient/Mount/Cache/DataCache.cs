@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>The mount's cached file data: whole files, bounded in total size, with LRU eviction.</summary>
 /// <param name="maxBytes">The capacity.</param>

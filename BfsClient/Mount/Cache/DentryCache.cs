@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>
 /// One directory's dentries, in the order in which the replicas list them. They are stored in chunks, so that an

@@ -1,7 +1,7 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>Serves lookups and listings from the directories' dentry caches, and fills these from replies.</summary>
 internal sealed class DirectoryCache(ClientCache cache)

@@ -1,7 +1,7 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>The cached inodes, their eviction, and the counter that orders this mount's mutations.</summary>
 /// <param name="maxInodes">Eviction starts at this many inodes, of some 400 bytes each with a dentry.</param>

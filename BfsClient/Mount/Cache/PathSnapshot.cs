@@ -1,7 +1,7 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>The paths at which this mount last saw files, for the log. They may be stale.</summary>
 internal sealed class PathSnapshot

@@ -1,8 +1,7 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>
 /// Readahead for an open file that is read sequentially, so that the reader waits for the network once and not for

@@ -1,7 +1,7 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Cache;
+namespace BfsClient.Mount.Cache;
 
 /// <summary>When a request was sent, which determines how long its reply is valid.</summary>
 /// <param name="Lease">The stamp of the lease that covers the reply; <see cref="NoLease"/> if none does.</param>

@@ -2,7 +2,7 @@ using System.Runtime.Versioning;
 using System.Security.AccessControl;
 using System.Security.Principal;
 
-namespace BfsClient.Dokan;
+namespace BfsClient.Mount.Dokan;
 
 /// <summary>Converts between the text of <see cref="Windows.SecurityText"/> and the descriptors of Windows.</summary>
 [SupportedOSPlatform("windows")]

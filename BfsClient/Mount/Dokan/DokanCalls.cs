@@ -1,8 +1,8 @@
-using BfsClient.Statistics;
-using BfsClient.Vfs;
-using BfsClient.Windows;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.Windows;
 
-namespace BfsClient.Dokan;
+namespace BfsClient.Mount.Dokan;
 
 /// <summary>Counts the calls of Windows, and lists those that wait. For the loop's thread only.</summary>
 internal sealed class DokanCalls

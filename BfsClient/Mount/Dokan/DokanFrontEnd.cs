@@ -1,16 +1,16 @@
 using System.Runtime.Versioning;
 using System.Security.Principal;
-using BfsClient.Async;
-using BfsClient.Rpc;
-using BfsClient.Statistics;
-using BfsClient.Vfs;
-using BfsClient.Windows;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.Windows;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using DokanNet;
 using DokanNet.Logging;
 
-namespace BfsClient.Dokan;
+namespace BfsClient.Mount.Dokan;
 
 /// <summary>The drive as a file system of Windows, through Dokan's driver.</summary>
 /// <param name="mountPoint">"B:\" or an empty directory of an NTFS volume.</param>

@@ -1,18 +1,18 @@
 using System.ComponentModel;
 using System.Runtime.Versioning;
 using System.Security.AccessControl;
-using BfsClient.Async;
-using BfsClient.Statistics;
-using BfsClient.Vfs;
-using BfsClient.Windows;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.Windows;
 using BfsCore.Hosting;
 using DokanNet;
 using LTRData.Extensions.Native.Memory;
-using NtStatus = BfsClient.Windows.NtStatus;
+using NtStatus = BfsClient.Mount.Windows.NtStatus;
 using Status = DokanNet.NtStatus;
 using WinAttributes = System.IO.FileAttributes;
 
-namespace BfsClient.Dokan;
+namespace BfsClient.Mount.Dokan;
 
 /// <summary>What Windows shows of the drive as a volume.</summary>
 /// <param name="Serial">Stable across mounts of a drive: programs identify files by it.</param>

@@ -1,9 +1,9 @@
 using System.Reflection;
 using System.Runtime.InteropServices;
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 using DokanNet;
 
-namespace BfsClient.Dokan;
+namespace BfsClient.Mount.Dokan;
 
 /// <summary>
 /// Arguments that Dokan's library passes and DokanNet drops. Two entries of the library's table of callbacks

@@ -3,7 +3,7 @@ using System.Runtime.Versioning;
 using System.Security.Principal;
 using DokanNet;
 
-namespace BfsClient.Dokan;
+namespace BfsClient.Mount.Dokan;
 
 /// <summary>
 /// Decides which processes may use a Windows drive. All act as the same user on it, so by default only the mounting

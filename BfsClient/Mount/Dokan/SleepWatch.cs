@@ -1,6 +1,6 @@
 using BfsCore.Hosting;
 
-namespace BfsClient.Dokan;
+namespace BfsClient.Mount.Dokan;
 
 /// <summary>Detects that the machine has slept, from a timer that fires much too late.</summary>
 internal sealed class SleepWatch

@@ -1,8 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>One check that Linux makes of a file before a call (fs/namei.c, fs/attr.c, fs/xattr.c).</summary>
 /// <param name="Access">Permission bits that pass it; 0: none do.</param>

@@ -1,8 +1,7 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Decides whether a call that the kernel has allowed and the replicas have refused is backed by capabilities, which

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Detects an overlay's copy-up, which creates a temporary file and sets its size and owner last. On local file systems

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>The attributes that decide a file's permission checks.</summary>
 internal readonly record struct FileRights(uint Mode, uint Uid, uint Gid, bool HasAcl)

@@ -1,9 +1,9 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.Statistics;
+using BfsClient.Mount.Statistics;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>The kernel's requests in the relay's statistics.</summary>
 internal static class FuseCallKinds

@@ -1,4 +1,4 @@
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>The FUSE control file system (Documentation/filesystems/fuse/fuse.rst).</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>The outcome of reading the device.</summary>
 internal enum FuseReadResult

@@ -1,11 +1,12 @@
 using System.Runtime.Versioning;
-using BfsClient.Async;
-using BfsClient.Statistics;
-using BfsClient.Vfs;
+using BfsClient.Fuse;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>The drive as a FUSE file system of Linux.</summary>
 /// <param name="root">The directory to mount.</param>

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>The message that invalidates the kernel's attributes of a node, and its pages from an offset on.</summary>
 /// <param name="node">The kernel's identifier of it.</param>

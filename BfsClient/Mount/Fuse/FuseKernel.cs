@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // The kernel's side of the FUSE protocol: operation codes, flags and structures of linux/fuse.h, version 7.39. Every
 // size and offset is frozen by a test.

@@ -1,9 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.Statistics;
-using BfsClient.Vfs;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>A request of the kernel that has no reply yet. Pooled.</summary>
 internal sealed class FuseRequest : CallToken

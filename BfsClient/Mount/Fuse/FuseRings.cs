@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 using BfsCore.Hosting;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// FUSE over io_uring (Documentation/filesystems/fuse/fuse-io-uring.rst): once started, requests that want a reply come

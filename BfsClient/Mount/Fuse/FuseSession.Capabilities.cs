@@ -1,9 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // Callers with capabilities(7): the root of a user namespace, a backup program, an overlay that works for any user. A
 // call that the kernel has allowed and the replicas refuse is retried with capable credentials, if CapabilityCheck

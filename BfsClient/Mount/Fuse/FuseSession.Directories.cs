@@ -1,11 +1,9 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // Listings.
 internal sealed partial class FuseSession

@@ -1,9 +1,8 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // Flags of files, as chattr(1) and lsattr(1) use them.
 internal sealed partial class FuseSession

@@ -1,8 +1,6 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // Locks of fcntl(2) and flock(2).
 internal sealed partial class FuseSession

@@ -1,10 +1,7 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // Starting a session, names, attributes.
 internal sealed partial class FuseSession

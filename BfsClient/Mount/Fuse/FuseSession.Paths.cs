@@ -1,10 +1,8 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // Path resolution. The kernel walks through cached dentries that another mount may have changed. A call that must not
 // use a stale one gets ESTALE; the kernel then retries it once, looking up every name. That retry must succeed.

@@ -1,10 +1,8 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // The ioctls of "bfs quota".
 internal sealed partial class FuseSession

@@ -1,7 +1,6 @@
-using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // STATX, which adds the birth time. The kernel sends it only if a program wants that.
 internal sealed partial class FuseSession

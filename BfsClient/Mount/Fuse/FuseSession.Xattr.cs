@@ -1,8 +1,7 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 // Extended attributes (xattr(7)).
 internal sealed partial class FuseSession

@@ -1,6 +1,4 @@
-using BfsClient.WriteBack;
-
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>Maps the kernel's file handles (fh) to open files.</summary>
 internal sealed class HandleTable

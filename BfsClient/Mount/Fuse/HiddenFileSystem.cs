@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// A file system of type fuseblk that the kernel knows, and that is mounted nowhere (fsopen(2)). It ends with this

@@ -1,10 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Tracks the dentries that the kernel may have cached, to check those that lead to a node. A dentry is valid while the

@@ -1,9 +1,8 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Brings the kernel's pages and size of an open file up to date before a lock or an open returns. Attribute replies

@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// The owner, mode and ACL by which the kernel checks calls on each inode. It discards attribute replies that cross a

@@ -1,4 +1,4 @@
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Bounds of the size that the kernel has cached for a file. It goes on using that size when it discards an attribute

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>An empty block device (loop(4)), which is removed at its last close.</summary>
 [System.Runtime.Versioning.SupportedOSPlatform("linux")]

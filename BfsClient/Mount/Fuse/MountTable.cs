@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>A line of /proc/self/mountinfo.</summary>
 /// <param name="Flags">As "rw,nosuid".</param>

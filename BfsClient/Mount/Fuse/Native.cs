@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 using Microsoft.Win32.SafeHandles;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// All system calls of this assembly, and their constants on Linux, so that the platform analyzer sees each caller.

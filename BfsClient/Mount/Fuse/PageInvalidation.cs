@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Invalidates the kernel's pages and attributes of a file that may be in use. The kernel locks each page and writes

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Numerics;
 using System.Runtime.Versioning;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>The machine's processors, as the kernel numbers them.</summary>
 [SupportedOSPlatform("linux")]

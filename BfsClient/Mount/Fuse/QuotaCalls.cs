@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// The ioctl(2) commands by which <c>bfs quota</c> reaches the drive through its mount: the kernel supplies the

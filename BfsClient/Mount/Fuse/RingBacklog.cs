@@ -1,7 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// The calls that found all entries of a <see cref="RingQueue"/> busy. The kernel gives them no new entry, only one

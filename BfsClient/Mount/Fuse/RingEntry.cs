@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// The buffer of one request in a <see cref="RingQueue"/>, and then of its reply: 4 KiB that begin with a struct

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using BfsCore.Hosting;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// The kernel's queue of the calls that are made on one processor, and a thread that serves it there, so that a call

@@ -1,7 +1,7 @@
-using BfsClient.WriteBack;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Recognizes system calls that the kernel retries after ESTALE, which it does only once. Requests mark neither a retry

@@ -1,11 +1,11 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.Async;
-using BfsClient.Vfs;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Makes sync(2) wait for durability on kernels that send the drive no SYNCFS. Since Linux 6.18 every file system of

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace BfsClient.Fuse;
+namespace BfsClient.Mount.Fuse;
 
 /// <summary>
 /// Detects that a drive was unmounted here although the kernel retains it: a container or a sandboxed service has a

@@ -1,4 +1,4 @@
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>Permission bits, as in a mode and in access(2).</summary>
 internal static class AccessMask

@@ -2,7 +2,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.State;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>Hashes a bulk operation's blocks on another thread, or on the loop's if none is free.</summary>
 internal static class BlockHashing

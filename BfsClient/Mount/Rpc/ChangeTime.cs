@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>The time of a mutation.</summary>
 /// <param name="Nanos">Its change time, which increases whatever the clocks do; 0 if unknown.</param>

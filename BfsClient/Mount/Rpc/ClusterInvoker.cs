@@ -1,5 +1,5 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.FileProtocol;
@@ -7,7 +7,7 @@ using BfsCore.Hosting;
 using BfsCore.Hosting.Clients;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
 namespace BfsClient.FileSystem;
 

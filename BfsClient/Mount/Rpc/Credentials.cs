@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>The user and groups that an operation runs as.</summary>
 /// <param name="Groups">Supplementary groups.</param>

@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// Fails every operation with EIO once the replicas have said that this mount is evicted. It sends nothing more, since

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>Tests of the file type in a mode.</summary>
 internal static class FileTypes

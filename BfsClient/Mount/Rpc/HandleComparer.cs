@@ -1,4 +1,4 @@
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// Hashes packed file handles. Inode number and generation of consecutively created files both grow by one, so .NET's

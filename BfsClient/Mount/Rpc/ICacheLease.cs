@@ -1,6 +1,6 @@
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// The lease under which results may be cached: the replicas promise to report changes (docs/protocol.md, "Leases").

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>The result of a SetLocks.</summary>
 /// <param name="HaveOthers">Other clients have locks on the file.</param>

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// An operation that changes the drive (docs/file-protocol.md). It is encoded once, into the buffer that it is sent

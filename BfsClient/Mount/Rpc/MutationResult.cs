@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>The inodes in the result of a successful mutation.</summary>
 /// <param name="Created">The new inode, or the one that existed under its name.</param>

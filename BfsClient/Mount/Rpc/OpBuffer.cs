@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>A pooled buffer for one small operation and its result.</summary>
 internal sealed class OpBuffer

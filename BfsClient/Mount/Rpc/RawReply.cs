@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>The result of an operation that a command has encoded, and that bypasses all caches.</summary>
 internal readonly record struct RawReply(Errno Status, byte[] Body)

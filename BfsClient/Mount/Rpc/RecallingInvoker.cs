@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// Retries operations that are refused because another mount holds a delegation, and has that recalled

@@ -1,6 +1,6 @@
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>Adapts the lease of an invoker that was written against a release.</summary>
 internal sealed class ReleasedLease : ICacheLease

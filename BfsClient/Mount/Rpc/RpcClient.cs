@@ -1,4 +1,4 @@
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>Sends the file protocol's operations, and pools the buffers that they are encoded in.</summary>
 internal sealed class RpcClient(IInvoker invoker) : IInvoker

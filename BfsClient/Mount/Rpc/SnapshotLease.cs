@@ -1,9 +1,9 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
 using BfsClient.FileSystem;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Rpc;
+namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// The lease of a snapshot's mount. A snapshot cannot change, so any reply from it confirms all that is cached. The

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace BfsClient.Statistics;
+namespace BfsClient.Mount.Statistics;
 
 /// <summary>The calls of programs, whatever the front end. In lower case, these are the names that users see.</summary>
 internal enum CallKind

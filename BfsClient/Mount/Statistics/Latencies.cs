@@ -1,6 +1,6 @@
 using System.Numerics;
 
-namespace BfsClient.Statistics;
+namespace BfsClient.Mount.Statistics;
 
 /// <summary>
 /// A histogram of durations. Its buckets are 1 µs wide up to 8 µs; from there on each doubling has four, so a

@@ -1,7 +1,7 @@
 using System.Text.Json.Serialization;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
-namespace BfsClient.Statistics;
+namespace BfsClient.Mount.Statistics;
 
 /// <summary>A relay's statistics at one moment. Counts are totals since it started.</summary>
 internal sealed record RelaySnapshot

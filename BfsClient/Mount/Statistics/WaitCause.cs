@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
 
-namespace BfsClient.Statistics;
+namespace BfsClient.Mount.Statistics;
 
 /// <summary>Why a call waits.</summary>
 [JsonConverter(typeof(JsonStringEnumConverter<WaitCause>))]

@@ -1,7 +1,7 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Turns a caller into credentials, with its supplementary groups from /proc. These are cached briefly, since a process

@@ -1,10 +1,9 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Reads through the data cache, and writes into it and into the write buffer.</summary>
 internal sealed class DataOperations(MountStackOptions options, ClientCache cache, CacheUpdater updater,

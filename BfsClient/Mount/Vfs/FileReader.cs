@@ -1,11 +1,10 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Reads file data that is not cached: in parallel pieces, and with readahead on slow networks.</summary>
 /// <param name="nowMicros">A monotonic clock.</param>

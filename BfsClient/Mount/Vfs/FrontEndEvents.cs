@@ -1,7 +1,7 @@
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>What the file operations post for a front end, which drains the queues that concern its system.</summary>
 /// <param name="updates">See <see cref="Updates"/>.</param>

@@ -1,5 +1,5 @@
-using BfsClient.Statistics;
-using BfsClient.Vfs;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
 
 namespace BfsClient;
 

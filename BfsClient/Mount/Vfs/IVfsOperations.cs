@@ -1,8 +1,6 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// The file operations that a front end (FUSE, Dokan) turns its system's calls into. Used by the loop's thread only.

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// The inode numbers that programs see. They stay below 2^53, because JavaScript keeps them in doubles, and archivers

@@ -1,9 +1,8 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Reads open directories, a page at a time.</summary>
 internal sealed class ListingOperations(ClientCache cache, InodeReader inodeReader, DirectoryReader directories,

@@ -1,7 +1,7 @@
-using BfsClient.Async;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.WriteBack;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Keeps the replicas' view of this mount's locks current: renews them, and sends those that were granted locally under

@@ -1,7 +1,7 @@
-using BfsClient.WriteBack;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Logs lost mutations and locks.</summary>
 /// <param name="log">Takes a line.</param>

@@ -1,9 +1,9 @@
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Turns acknowledged mutations that were lost into EIO. Programs that have the file open get it from their next close

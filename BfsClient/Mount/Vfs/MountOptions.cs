@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text;
 using BfsCore;
 using BfsCore.FileProtocol;
-using BfsCore.Logging;
+using BfsCore.Hosting.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsClient;

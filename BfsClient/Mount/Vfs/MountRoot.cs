@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>The directory that is mounted, the drive's root or a snapshot's.</summary>
 internal readonly record struct MountRoot(FileHandle Handle)

@@ -1,10 +1,10 @@
 using System.Text;
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Starts this mount's session at the replicas.</summary>
 /// <param name="self">The credentials of operations without a caller.</param>

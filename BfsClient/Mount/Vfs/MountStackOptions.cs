@@ -1,9 +1,9 @@
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>How a mount trades freshness for speed, and what it knows of its connection.</summary>
 /// <param name="AttributeMicros">The TTL of unleased attributes, microseconds; 0: they are never served.</param>

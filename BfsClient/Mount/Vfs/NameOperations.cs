@@ -1,9 +1,9 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Creates, links, removes and renames directory entries.</summary>
 internal sealed class NameOperations(MountStackOptions options, ClientCache cache, Mutator mutator, OpenInodeTable open,

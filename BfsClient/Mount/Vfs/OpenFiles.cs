@@ -1,10 +1,10 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Makes <see cref="OpenFile"/> objects, counts them on their inodes, and ends their locks with them.

@@ -1,10 +1,10 @@
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>The inodes that are open, pinned, locked or dirty here. It releases an orphan with its last use.</summary>
 internal sealed class OpenInodeTable

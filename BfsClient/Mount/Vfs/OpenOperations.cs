@@ -1,10 +1,10 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Opens and creates files and directories, with close-to-open consistency.</summary>
 internal sealed class OpenOperations(MountStackOptions options, ClientCache cache, Mutator mutator, LockLeases leases,

@@ -1,7 +1,7 @@
-using BfsClient.Statistics;
+using BfsClient.Mount.Statistics;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>A call of a program that has no reply yet.</summary>
 /// <param name="StartMicros">On the clock of <see cref="CallCounters"/>.</param>

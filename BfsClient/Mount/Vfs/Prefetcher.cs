@@ -1,11 +1,11 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
-using static BfsClient.Rpc.FileTypes;
+using static BfsClient.Mount.Rpc.FileTypes;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Chooses the files that a program is about to open and the directories that it is about to list, and tracks their

@@ -1,7 +1,7 @@
 using System.Globalization;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Those of capabilities(7) that concern files, as bits of CapEff.</summary>
 [Flags]

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Reads /proc/PID/status of a calling thread. A thread that is not visible has no groups, signals or capabilities.

@@ -1,8 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Sets and lists quotas, and finds the names of the directories that have one.</summary>
 internal sealed class QuotaOperations(OrderedRpc rpc, Mutator mutator, OpenFiles files, OpenOperations opens,

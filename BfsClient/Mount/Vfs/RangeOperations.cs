@@ -1,8 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>copy_file_range and fallocate, which the replicas execute in parts of bounded size.</summary>
 internal sealed class RangeOperations(WriteBuffer writes, OpenInodeTable open, AttributeOperations attributes,

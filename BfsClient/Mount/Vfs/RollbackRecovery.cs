@@ -1,10 +1,10 @@
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Recovers from a power failure of the replicas that has undone some of what this mount did since its last durable

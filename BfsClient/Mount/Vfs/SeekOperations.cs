@@ -1,8 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>SEEK_DATA and SEEK_HOLE.</summary>
 /// <param name="nowMicros">A monotonic clock.</param>

@@ -1,9 +1,9 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// Serves statfs, without a round trip while this mount has the delegation: .NET calls it for each file that it opens

@@ -1,9 +1,9 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>
 /// close, fsync and syncfs: they flush, and report write errors and losses. A sync of any file makes all earlier

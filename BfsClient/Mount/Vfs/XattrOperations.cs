@@ -1,8 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Vfs;
+namespace BfsClient.Mount.Vfs;
 
 /// <summary>Extended attributes, and the flags of chattr(1).</summary>
 internal sealed class XattrOperations(OrderedRpc rpc, Mutator mutator, WriteBuffer writes, OpenInodeTable open,

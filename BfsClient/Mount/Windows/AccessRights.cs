@@ -1,4 +1,4 @@
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>The access that an open requests: Windows' ACCESS_MASK ([MS-DTYP] section 2.4.3).</summary>
 [Flags]

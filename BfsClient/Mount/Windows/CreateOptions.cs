@@ -1,4 +1,4 @@
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>The CreateOptions of NtCreateFile that matter to the drive, with Windows' values.</summary>
 [Flags]

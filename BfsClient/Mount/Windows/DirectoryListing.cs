@@ -1,9 +1,7 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>Reads a whole directory.</summary>
 internal static class DirectoryListing

@@ -1,8 +1,7 @@
-using BfsClient.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>
 /// The credentials that the replicas apply to a client's user. <see cref="Permissions"/> must use the same ones, or it

@@ -1,4 +1,4 @@
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>Converts between the file protocol's nanoseconds since 1970 and Windows' 100 ns ticks.</summary>
 internal static class FileTime

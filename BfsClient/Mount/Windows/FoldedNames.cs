@@ -1,8 +1,7 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>
 /// Case-insensitive lookup: for Windows "README" and "readme" are one name, on the drive they are two. A directory's

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>NTSTATUS values ([MS-ERREF] section 2.3.1).</summary>
 internal enum NtStatus : uint

@@ -1,7 +1,6 @@
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>The handle of one CreateFile: a file, a directory, or only its attributes.</summary>
 internal sealed class OpenedFile

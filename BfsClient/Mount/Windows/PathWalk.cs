@@ -1,9 +1,8 @@
 using System.Text;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>A resolved path.</summary>
 /// <param name="Name">As it is spelled in its directory; empty for the root.</param>

@@ -1,8 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>
 /// What the replicas will allow. They check each operation, but Windows needs the answer earlier: writes are sent in

@@ -1,8 +1,7 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>
 /// Once a program has set a file's last write time through a handle, writes through that handle leave the time alone

@@ -1,7 +1,7 @@
 using System.Globalization;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>
 /// Converts between a file's owner and mode and a security descriptor in SDDL (learn.microsoft.com, "Security

@@ -1,9 +1,7 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 // Contents and sizes.
 internal sealed partial class WindowsFileSystem

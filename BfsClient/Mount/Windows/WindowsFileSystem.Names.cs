@@ -1,7 +1,6 @@
-using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>An entry that a search found.</summary>
 internal readonly record struct FoundFile(string Name, FileDetails Details);

@@ -1,8 +1,6 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 // Opening, closing.
 internal sealed partial class WindowsFileSystem

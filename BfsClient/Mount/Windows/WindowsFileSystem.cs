@@ -1,8 +1,8 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>A status and, on success, a value.</summary>
 internal readonly record struct Answer<T>(NtStatus Status, T Value)

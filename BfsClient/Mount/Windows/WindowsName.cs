@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Text;
 
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>
 /// Maps file names to and from Windows. A name on the drive is any bytes but '/'; Windows needs UTF-16 without certain

@@ -1,4 +1,4 @@
-namespace BfsClient.Windows;
+namespace BfsClient.Mount.Windows;
 
 /// <summary>
 /// Matches a name against a search pattern ([MS-FSA] section 2.1.4.4). Beside * and ? there are three

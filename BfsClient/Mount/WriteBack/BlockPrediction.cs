@@ -1,9 +1,9 @@
 using System.Numerics;
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>Predicts what a write or a truncation does to a file's size and block count.</summary>
 internal static class BlockPrediction

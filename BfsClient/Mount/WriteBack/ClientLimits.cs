@@ -1,8 +1,8 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// Finds the mutations that a client's limits may decide (docs/file-protocol.md, "Limited clients"). These are not

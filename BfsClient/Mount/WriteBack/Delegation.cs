@@ -1,10 +1,10 @@
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The right to acknowledge mutations before the replicas have them (docs/client-cache.md, "Delegation"): of the whole

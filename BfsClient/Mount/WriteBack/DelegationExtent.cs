@@ -1,8 +1,8 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>What this mount's delegation covers, provided that it has one: the whole drive, or some inodes.</summary>
 internal sealed class DelegationExtent

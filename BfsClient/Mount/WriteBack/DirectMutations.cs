@@ -1,8 +1,8 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The mutations in flight outside the queue. The replicas order them arbitrarily among queued ones, so nothing that

@@ -1,7 +1,7 @@
-using BfsClient.Cache;
+using BfsClient.Mount.Cache;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The inodes of this mount's partial delegation. It may omit some that the replicas count, as after an eviction, but

@@ -1,4 +1,4 @@
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>Issues the change times of predicted mutations: increasing, and on the agreed clock.</summary>
 /// <param name="nowMicros">A monotonic clock.</param>

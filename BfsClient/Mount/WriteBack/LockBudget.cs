@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// Accounts for this mount's limit of locks at the replicas. Locks that are granted locally must fit when they are sent

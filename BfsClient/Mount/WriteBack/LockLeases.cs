@@ -1,9 +1,9 @@
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// This mount's locks at the replicas, which grant them for as long as they are renewed. Sets and renews them, detects

@@ -1,7 +1,7 @@
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>The locks on a file that is open here, and the calls that wait for them.</summary>
 internal sealed class LockedFile

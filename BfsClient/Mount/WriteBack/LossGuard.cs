@@ -1,8 +1,8 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// Keeps a lost mutation from costing more than itself (docs/client-cache.md, "Late changes"). A program that was told

@@ -1,8 +1,8 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>A mutation that was acknowledged to a program and then refused by the replicas.</summary>
 /// <param name="File">The file that it was to change or create, or the directory of the name.</param>

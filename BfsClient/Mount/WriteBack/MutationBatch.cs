@@ -1,10 +1,10 @@
 using System.Buffers.Binary;
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>Receives the outcome of a queued mutation that was not predicted, and whose caller waits.</summary>
 internal sealed class AwaitedMutation

@@ -1,10 +1,10 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The write-back queue of mutations under the delegation. The replicas execute them in queue order. Several batches

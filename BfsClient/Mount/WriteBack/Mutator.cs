@@ -1,11 +1,11 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The path of every mutation to the replicas. Under the delegation, one whose result can be predicted is acknowledged

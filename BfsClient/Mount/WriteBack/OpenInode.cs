@@ -1,7 +1,7 @@
-using BfsClient.Cache;
+using BfsClient.Mount.Cache;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// An inode that is open or dirty here. Others need no state: the kernel's node identifier is the handle.

@@ -1,9 +1,9 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>Sends read and control requests after the queued mutations that they depend on.</summary>
 internal sealed class OrderedRpc(RpcClient rpc, MutationQueue queue, InodeTable inodes)

@@ -1,10 +1,10 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
-using static BfsClient.Rpc.FileTypes;
+using static BfsClient.Mount.Rpc.FileTypes;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>What <see cref="Predictor.Predict"/> has found; the default if the mutation must be sent.</summary>
 /// <param name="HasResult"><see cref="Mutation.Result"/> is the predicted result.</param>

@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The locks that programs on this machine hold on one file, by the rules of fcntl(2) and flock(2): an owner's new lock

@@ -1,8 +1,8 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// A lower bound on what quotas leave to each user and directory tree while this mount has the delegation. Mutations

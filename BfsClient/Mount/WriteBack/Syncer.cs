@@ -1,8 +1,8 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// Sends durable requests, and records what a power failure of the replicas may undo until one succeeds. A background

@@ -1,8 +1,8 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// Chooses the inodes to request for a partial delegation, from the mutations that had to wait for lack of them

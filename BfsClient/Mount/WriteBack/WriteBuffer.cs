@@ -1,10 +1,10 @@
 using System.Runtime.CompilerServices;
-using BfsClient.Async;
-using BfsClient.Cache;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <param name="SetIdBefore">The file's setuid and setgid bits before the write.</param>
 internal readonly record struct WriteCompletion(OpenInode Inode, uint SetIdBefore);

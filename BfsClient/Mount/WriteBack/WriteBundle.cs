@@ -1,9 +1,9 @@
 using System.Buffers;
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// The data of one operation: one piece in a Write, several of a file in a WriteParts, or a run of adjoining pieces in

@@ -1,9 +1,9 @@
 using System.Buffers;
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// A contiguous range of dirty data. Its buffer has headroom for a Write's header, so that a piece that is sent alone

@@ -1,9 +1,9 @@
 using System.Runtime.InteropServices;
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 using BfsCore;
 using BfsCore.FileProtocol;
 
-namespace BfsClient.WriteBack;
+namespace BfsClient.Mount.WriteBack;
 
 /// <summary>Whether and when a file's adjoining pieces are sent in bulk Writes.</summary>
 /// <param name="MayStart">Fewer bulk requests are in flight than a client may have.</param>

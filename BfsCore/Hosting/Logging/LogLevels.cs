@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace BfsCore.Logging;
+namespace BfsCore.Hosting.Logging;
 
 /// <summary>Log levels as operators write them.</summary>
 internal static class LogLevels

@@ -1,4 +1,4 @@
-namespace BfsCore.Logging;
+namespace BfsCore.Hosting.Logging;
 
 /// <summary>
 /// Bounds a log file: a full one is copied to NAME.1 and truncated, and older copies move up to NAME.4. It is not

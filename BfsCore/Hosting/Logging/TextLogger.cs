@@ -1,7 +1,7 @@
 using System.Globalization;
 using Microsoft.Extensions.Logging;
 
-namespace BfsCore.Logging;
+namespace BfsCore.Hosting.Logging;
 
 /// <summary>
 /// Writes one line per event: time, level, text. Never fails: a full disk under the log must not stop a replica.

@@ -1,5 +1,5 @@
+using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Replicas;
-using BfsCore.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting;

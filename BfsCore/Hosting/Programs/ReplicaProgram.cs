@@ -1,10 +1,10 @@
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using BfsCore.Hosting.KeyHolding;
+using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
-using BfsCore.Logging;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting;

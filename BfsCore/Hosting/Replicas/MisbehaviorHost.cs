@@ -1,4 +1,4 @@
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;
 

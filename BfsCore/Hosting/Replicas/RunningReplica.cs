@@ -2,10 +2,10 @@ using System.Runtime.CompilerServices;
 using System.Runtime.Versioning;
 using BfsCore.Crypto;
 using BfsCore.Hosting.KeyHolding;
+using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Storage;
-using BfsCore.Logging;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;
 

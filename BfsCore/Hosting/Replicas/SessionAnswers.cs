@@ -1,6 +1,6 @@
 using BfsCore.Hosting.Net;
+using BfsCore.Hosting.Sessions;
 using BfsCore.Replication;
-using BfsCore.Sessions;
 using BfsCore.State;
 
 namespace BfsCore.Hosting.Replicas;

@@ -1,5 +1,5 @@
 using System.Globalization;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 using Microsoft.Extensions.Logging;
 
 namespace BfsCore.Hosting;

@@ -1,5 +1,5 @@
 using System.Buffers.Binary;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
 namespace BfsCore.Hosting;
 

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace BfsCore.Misbehavior;
+namespace BfsCore.Messages.Misbehavior;
 
 /// <summary>What a replica can be accused of (docs/misbehavior.md). Frozen numbers.</summary>
 internal enum Offense : byte

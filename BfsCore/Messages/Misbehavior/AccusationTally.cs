@@ -1,4 +1,4 @@
-namespace BfsCore.Misbehavior;
+namespace BfsCore.Messages.Misbehavior;
 
 /// <summary>One witness' accusations: at most one for each replica and offense.</summary>
 internal sealed class AccusationTally(int n)

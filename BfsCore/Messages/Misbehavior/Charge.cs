@@ -1,4 +1,4 @@
-namespace BfsCore.Misbehavior;
+namespace BfsCore.Messages.Misbehavior;
 
 /// <summary>A replica or a client that has seen an offense.</summary>
 /// <param name="MountPoint">Of a mount on this machine; else null.</param>

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace BfsCore.Misbehavior;
+namespace BfsCore.Messages.Misbehavior;
 
 /// <summary>
 /// Claims in messages and files. Times travel as ages, so that the clocks of sender and receiver need not agree.

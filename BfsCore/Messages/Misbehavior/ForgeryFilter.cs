@@ -1,4 +1,4 @@
-namespace BfsCore.Misbehavior;
+namespace BfsCore.Messages.Misbehavior;
 
 /// <summary>
 /// Tells forged messages from stale ones. Every key change invalidates the MACs in flight, so a wrong MAC counts only

@@ -1,4 +1,4 @@
-namespace BfsCore.Misbehavior;
+namespace BfsCore.Messages.Misbehavior;
 
 /// <summary>An accusation and the principal that makes it: a replica's or a client's id.</summary>
 internal readonly record struct Claim(int Witness, Accusation Accusation);

@@ -1,4 +1,4 @@
-namespace BfsCore.Misbehavior;
+namespace BfsCore.Messages.Misbehavior;
 
 /// <summary>
 /// Weighs the witnesses' accusations. A charge is confirmed only by authenticated evidence that f+1 replicas, or one of

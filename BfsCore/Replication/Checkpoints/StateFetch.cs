@@ -1,6 +1,6 @@
 using System.Numerics;
 using BfsCore.Messages;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 using BfsCore.State;
 
 namespace BfsCore.Replication;

@@ -1,5 +1,5 @@
 using BfsCore.Messages;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
 namespace BfsCore.Replication;
 

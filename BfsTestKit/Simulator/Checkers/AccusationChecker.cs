@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.Client;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 using BfsCore.Replication;
 
 namespace BfsSim.Checkers;

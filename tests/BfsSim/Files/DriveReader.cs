@@ -1,5 +1,5 @@
 using System.Text;
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsReplica.Snfsd;

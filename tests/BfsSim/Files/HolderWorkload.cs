@@ -1,6 +1,6 @@
 using System.Text;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsSim.Nodes;

@@ -1,7 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;

@@ -1,5 +1,3 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Kernel;
 

@@ -1,10 +1,11 @@
 using System.Runtime.InteropServices;
 using System.Text;
 using BfsClient;
-using BfsClient.Async;
 using BfsClient.Fuse;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.FileProtocol;

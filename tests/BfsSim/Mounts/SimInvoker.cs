@@ -1,5 +1,5 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.Client;
 using BfsCore.FileProtocol;

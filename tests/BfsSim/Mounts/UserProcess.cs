@@ -1,4 +1,3 @@
-using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Checks;
 using BfsSim.Mounts.Kernel;

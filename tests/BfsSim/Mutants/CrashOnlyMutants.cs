@@ -13,15 +13,15 @@ internal static class CrashOnlyMutants
             ">= quorums.SufficientDisks", ">= quorums.Weak"),
         new("crash-accepted", "a VIEW-CHANGE names what its sender has accepted", Source,
             Engine("ViewChange/AcceptedHistory"), "binds: true", "binds: false"),
-        new("crash-damaged-log", "a replica whose log is damaged is blank", Source, "BfsCore/Host/ReplicaStorage.cs",
+        new("crash-damaged-log", "a replica whose log is damaged is blank", Source, "BfsCore/Hosting/Replicas/ReplicaStorage.cs",
             "_votes!.HasLostRecords && !_toleratesLiars", "_votes!.HasLostRecords && _toleratesLiars")
         {
             Survives = "a short search found no seed; CrashOnlyTests sees it",
         },
         new("unreadable-journal", "an unreadable journal counts as incomplete", "state.md, Starting",
-            "BfsCore/Storage/StateFile.cs", "ReadJournal(disk)?.For(", "StateJournal.Read(disk)?.For("),
+            "BfsCore/Hosting/Storage/Image/StateFile.cs", "ReadJournal(disk)?.For(", "StateJournal.Read(disk)?.For("),
         new("unreadable-meta", "an unreadable state.meta counts as damaged", "state.md, Starting",
-            "BfsCore/Storage/StateDisk.cs", "return new byte[bytes.Length];", "throw;"),
+            "BfsCore/Hosting/Storage/Image/StateDisk.cs", "return new byte[bytes.Length];", "throw;"),
     ];
 
     private static string Engine(string component) => $"BfsCore/Replication/{component}.cs";

@@ -6,34 +6,34 @@ internal static class HostMutants
     public static IEnumerable<Mutant> All { get; } =
     [
         new("name-unresolved", "a replica whose name does not resolve is unreachable, nothing more",
-            "operating.md", "BfsCore/Transport/ReplicaEndPoints.cs", "if (found.Length == 0)",
+            "operating.md", "BfsCore/Hosting/Net/ReplicaEndPoints.cs", "if (found.Length == 0)",
             "if (found.Length < config.N)")
         {
             SoakFaults = "kill,names",
         },
         new("recovery-unchecked", "a recovery checks the configuration, and sets aside only a state that is to blame",
-            "operating.md", "BfsCore/Supervisor/RecoveryMonitor.cs", "present = await _check.RunAsync()",
+            "operating.md", "BfsCore/Hosting/Recovery/RecoveryMonitor.cs", "present = await _check.RunAsync()",
             "present = await Task.FromResult(_config)")
         {
             SoakFaults = "recover,config",
-            Also = ("BfsCore/Supervisor/RecoveryRun.cs",
+            Also = ("BfsCore/Hosting/Recovery/RecoveryRun.cs",
                 "(_failure?.Cause == ControlLine.DamagedState || check.StateWasAltered) && ++blamed == Attempts - 1",
                 "++blamed == Attempts - 1 && new StateArchive(directory, id).SetAside() is null"),
         },
         new("member-veto", "one replica that poses as an earlier build blocks no member change",
-            "protocol.md, Members", "BfsCore/Cluster/MembershipClient.cs", "old.Length > survey.Members.F",
+            "protocol.md, Members", "BfsCore/Hosting/Cluster/MembershipClient.cs", "old.Length > survey.Members.F",
             "old.Length > 0")
         {
             SoakFaults = "replace,add,revoke,intruder",
         },
         new("former-key", "a packet under a former key, or of another incarnation, shuts nobody out",
-            "protocol.md, Between machines", "BfsCore/Transport/Channel.cs", """
+            "protocol.md, Between machines", "BfsCore/Hosting/Net/Channels/Channel.cs", """
             if (key < _usedKey) { _formerWindows.Add(number); return Opened.UnderFormerKey; } if (key > _usedKey) {
             (_usedKey, _formerWindows, _windows) = (key, _windows, _windows.ForNextKey(number)); }
             """, "if (!_windows.IsNew(number)) { return Opened.Refused; }")
         {
             SoakFaults = "intruder",
-            Also = ("BfsCore/Transport/ReplayWindows.cs",
+            Also = ("BfsCore/Hosting/Net/Channels/ReplayWindows.cs",
                 "Find(number.Incarnation)?.IsNew(number.Value) ?? true",
                 "Find(number.Incarnation) is not { } one || (one == _incarnations[^1] && one.IsNew(number.Value))"),
         },

@@ -3,7 +3,7 @@ namespace BfsSim.Mutants;
 /// <summary>Who said something, and whether it is what was meant.</summary>
 public static partial class MutantList
 {
-    private const string KeysFile = "BfsCore/Authentication/ReplicaKeys.cs";
+    private const string KeysFile = "BfsCore/Messages/Authentication/ReplicaKeys.cs";
 
     private static readonly Mutant[] _authentication =
     [

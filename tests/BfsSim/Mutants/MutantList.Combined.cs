@@ -36,15 +36,15 @@ public static partial class MutantList
             Stops = true,
         },
         new("change-threshold", "a change needs enough signatures", "protocol.md, Who signs",
-            "BfsCore/Configuration/Refusal.cs", "change.Signatures.Count >= signers.Needed ? null",
+            "BfsCore/Model/Configuration/Refusal.cs", "change.Signatures.Count >= signers.Needed ? null",
             "change.Signatures.Count > 0 ? null"),
         new("change-retired", "a hand-over retires the founding administrator's key", "protocol.md, Who signs",
-            "BfsCore/Configuration/Authority.cs", "Administrators = change.Administrators,", ""),
+            "BfsCore/Model/Configuration/Authority.cs", "Administrators = change.Administrators,", ""),
         new("invitation-expiry", "an acceptance that is ordered after its expiry does nothing",
             "protocol.md, Who signs", Engine("SystemOperations/MemberOperation"),
             "change.HasExpired(timeNanos)", "change.HasExpired(long.MinValue)"),
         new("invitation-once", "an invitation ends when it is used or withdrawn", "protocol.md, Who signs",
-            "BfsCore/Configuration/Authority.cs",
+            "BfsCore/Model/Configuration/Authority.cs",
             "Invitations = [.. Invitations.Where(other => other.Principal != change.Principal)],", ""),
         new("replica-moved", "replicas send to the address that a replica has moved to", "protocol.md, Members",
             Engine("Core/Peers"), "network.Move(moved.Id, moved.Host, moved.Port);", "")
@@ -52,14 +52,14 @@ public static partial class MutantList
             Stops = true,
         },
         new("client-address", "a client's address is not the one that its NEW-KEY came from first",
-            "protocol.md, Between machines", "BfsCore/Authentication/ReplicaKeys.cs",
+            "protocol.md, Between machines", "BfsCore/Messages/Authentication/ReplicaKeys.cs",
             "serial > _addressSerial[clientIndex]", "false")
         {
             Stops = true,
             Seeds = 5000,
         },
         new("key-asked", "a forwarded request does not use up its client's KEY-REQUEST",
-            "protocol.md, Between machines", "BfsCore/Authentication/ReplicaKeys.cs",
+            "protocol.md, Between machines", "BfsCore/Messages/Authentication/ReplicaKeys.cs",
             "|| source != _askedAt[index - _config.N]", "")
         {
             Stops = true,

@@ -3,8 +3,8 @@ namespace BfsSim.Mutants;
 /// <summary>What keeps the caches and locks of several mounts coherent.</summary>
 public static partial class MutantList
 {
-    private const string CacheFiles = "BfsClient/Cache/", WriteBackFiles = "BfsClient/WriteBack/",
-        VfsFiles = "BfsClient/Vfs/", FuseFiles = "BfsClient/Fuse/", ServiceFiles = "BfsReplica/Snfsd/";
+    private const string CacheFiles = "BfsClient/Mount/Cache/", WriteBackFiles = "BfsClient/Mount/WriteBack/",
+        VfsFiles = "BfsClient/Mount/Vfs/", FuseFiles = "BfsClient/Mount/Fuse/", ServiceFiles = "BfsReplica/Snfsd/";
 
     private const string LockGuarantee = "using.md, Several machines", OpenGuarantee = "using.md, close-to-open";
 

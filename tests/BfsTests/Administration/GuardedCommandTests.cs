@@ -1,7 +1,7 @@
 using System.Text.RegularExpressions;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
 using BfsClient.Commands;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsTests.Mounted;

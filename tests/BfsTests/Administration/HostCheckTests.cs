@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Hosting.Net;
 

@@ -1,5 +1,5 @@
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using static BfsTests.Chain.TestChain;
 

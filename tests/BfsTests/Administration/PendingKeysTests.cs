@@ -1,4 +1,4 @@
-using BfsClient.Admin.Replicas;
+using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsTests.Hosting.Files;

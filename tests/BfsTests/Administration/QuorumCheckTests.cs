@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using BfsClient.Admin.Replicas;
+using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Replication;

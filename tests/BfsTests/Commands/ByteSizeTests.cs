@@ -1,4 +1,4 @@
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Terminal;
 
 namespace BfsTests.Commands;
 

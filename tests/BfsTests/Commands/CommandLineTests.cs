@@ -1,8 +1,9 @@
 using System.CommandLine;
 using System.Globalization;
 using System.Text.RegularExpressions;
-using BfsClient.Admin.Machine;
 using BfsClient.Commands;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Options;
 using BfsTests.Hosting.Files;
 using BfsTests.Mounted;
 

@@ -1,8 +1,9 @@
 using BfsClient;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Settings;
-using BfsClient.Admin.Snapshots;
 using BfsClient.Commands;
+using BfsClient.Commands.Activity;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Settings;
+using BfsClient.Commands.Snapshots;
 using BfsCore;
 
 namespace BfsTests.Commands;

@@ -1,4 +1,4 @@
-using BfsClient.Admin.Machine;
+using BfsClient.Commands.Machine;
 using BfsTests.Hosting.Files;
 using BfsTests.Mounted;
 

@@ -1,7 +1,7 @@
 using System.Runtime.Versioning;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Logging;
+using BfsCore.Hosting.Logging;
 using BfsTests.Mounted;
 
 namespace BfsTests.Commands;

@@ -1,6 +1,6 @@
 using System.Runtime.Versioning;
-using BfsClient.Admin.Machine;
-using BfsCore.Logging;
+using BfsClient.Commands.Machine;
+using BfsCore.Hosting.Logging;
 using BfsTests.Hosting.Files;
 using Microsoft.Extensions.Logging;
 

@@ -1,7 +1,7 @@
 using BfsClient;
-using BfsClient.Admin.Mounts;
-using BfsClient.Rpc;
-using BfsClient.Statistics;
+using BfsClient.Commands.Relays;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Statistics;
 using BfsCore.FileProtocol;
 using BfsTests.Mounted;
 using BfsTests.Watching;

@@ -1,6 +1,5 @@
 using BfsClient;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Relays;
 
 namespace BfsTests.Commands;
 

@@ -1,5 +1,6 @@
-using BfsClient.Admin.Status;
 using BfsClient.Commands;
+using BfsClient.Commands.Cluster;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;

@@ -1,9 +1,8 @@
 using System.Runtime.Versioning;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Service;
-using BfsClient.Admin.Terminal;
-using BfsClient.Commands;
-using BfsClient.Fuse;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Mounts;
+using BfsClient.Commands.Service;
+using BfsClient.Mount.Fuse;
 using BfsCore.Hosting;
 using Microsoft.Extensions.Logging;
 

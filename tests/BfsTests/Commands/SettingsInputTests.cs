@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
-using BfsClient.Admin.Settings;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Settings;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;

@@ -1,6 +1,6 @@
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Snapshots;
 using BfsClient.Commands;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Snapshots;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Commands;

@@ -1,6 +1,5 @@
-using BfsClient.Admin.Snapshots;
-using BfsClient.Commands;
-using BfsClient.Rpc;
+using BfsClient.Commands.Snapshots;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using BfsTests.Snfsd;
 

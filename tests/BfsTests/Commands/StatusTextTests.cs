@@ -1,4 +1,4 @@
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using Spectre.Console;

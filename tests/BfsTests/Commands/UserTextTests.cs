@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Relays;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsTests.Mounted;

@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using BfsClient.Commands;
+using BfsClient.Commands.Options;
 using BfsTests.Mounted;
 
 namespace BfsTests.Commands;

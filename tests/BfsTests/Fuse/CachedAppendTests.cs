@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;
 

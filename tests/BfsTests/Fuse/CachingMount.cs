@@ -1,8 +1,8 @@
 using System.Runtime.InteropServices;
 using System.Text;
-using BfsClient.Async;
-using BfsClient.Fuse;
-using BfsClient.Vfs;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsTests.Snfsd;

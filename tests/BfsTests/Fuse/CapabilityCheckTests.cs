@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Fuse;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;
 

@@ -1,4 +1,3 @@
-using BfsClient.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;

@@ -1,6 +1,4 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 

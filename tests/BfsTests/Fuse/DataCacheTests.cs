@@ -1,4 +1,4 @@
-using BfsClient.Cache;
+using BfsClient.Mount.Cache;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

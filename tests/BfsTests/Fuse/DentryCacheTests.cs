@@ -1,5 +1,5 @@
 using System.Text;
-using BfsClient.Cache;
+using BfsClient.Mount.Cache;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

@@ -1,7 +1,7 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;

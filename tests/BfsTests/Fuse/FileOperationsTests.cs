@@ -1,7 +1,5 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using Attributes = BfsCore.FileProtocol.FileAttributes;
 

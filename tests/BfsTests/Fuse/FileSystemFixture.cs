@@ -1,6 +1,4 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 

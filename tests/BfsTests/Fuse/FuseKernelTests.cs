@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 
 namespace BfsTests.Fuse;
 

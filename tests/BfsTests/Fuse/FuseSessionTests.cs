@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Text;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;
 

@@ -1,4 +1,4 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;

@@ -1,4 +1,3 @@
-using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.VolatileMount;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;

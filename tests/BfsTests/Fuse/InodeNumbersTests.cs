@@ -1,4 +1,4 @@
-using BfsClient.Vfs;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

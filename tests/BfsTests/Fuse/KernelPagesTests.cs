@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
-using BfsClient.Async;
-using BfsClient.Fuse;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.CachingMount;
 using static BfsTests.Fuse.TestKernel;

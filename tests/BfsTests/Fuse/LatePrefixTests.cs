@@ -1,5 +1,3 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.PartialHolders;
 using static BfsTests.Fuse.VolatileMount;

@@ -1,5 +1,4 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

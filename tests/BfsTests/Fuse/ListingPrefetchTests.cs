@@ -1,7 +1,4 @@
 using System.Text;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 

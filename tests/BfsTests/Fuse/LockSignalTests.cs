@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

@@ -1,6 +1,4 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

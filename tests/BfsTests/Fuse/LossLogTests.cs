@@ -1,4 +1,3 @@
-using BfsClient.WriteBack;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

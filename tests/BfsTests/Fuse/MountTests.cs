@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using BfsClient;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 

@@ -119,14 +119,14 @@ internal sealed class MountedDrive : IDisposable
         }
         else if (_abandoned || (_result.Succeeded && !_end.Succeeded))
         {
-            BfsClient.Fuse.FuseMount.Unmount(Directory, lazy: true, out _);
+            BfsClient.Mount.Fuse.FuseMount.Unmount(Directory, lazy: true, out _);
         }
         if (!_abandoned && !_thread.IsAlive)
         {
             _relay?.Dispose();
         }
         _mounted.Dispose();
-        if (!_thread.IsAlive && BfsClient.Fuse.MountTable.Find(Directory) is null
+        if (!_thread.IsAlive && BfsClient.Mount.Fuse.MountTable.Find(Directory) is null
             && System.IO.Directory.Exists(Directory))
         {
             System.IO.Directory.Delete(Directory);

@@ -1,6 +1,4 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
 using BfsCore.FileProtocol;
 using Attributes = BfsCore.FileProtocol.FileAttributes;
 

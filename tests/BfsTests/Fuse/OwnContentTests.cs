@@ -1,6 +1,5 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using Attributes = BfsCore.FileProtocol.FileAttributes;
 

@@ -1,6 +1,4 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.PartialHolders;
 using static BfsTests.Fuse.VolatileMount;

@@ -1,5 +1,4 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.VolatileMount;

@@ -1,6 +1,6 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;

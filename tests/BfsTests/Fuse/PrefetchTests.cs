@@ -1,5 +1,5 @@
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsTests.Snfsd;

@@ -1,4 +1,4 @@
-using BfsClient.WriteBack;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using BfsSim;
 

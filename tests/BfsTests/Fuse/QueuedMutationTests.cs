@@ -1,8 +1,8 @@
-using BfsClient.Async;
 using BfsClient.FileSystem;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsSim;

@@ -1,5 +1,4 @@
 using System.Text;
-using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Fuse;

@@ -1,4 +1,3 @@
-using BfsClient.Vfs;
 using BfsCore.FileProtocol;
 using BfsSim;
 using static BfsTests.Fuse.PartialHolders;

@@ -1,4 +1,4 @@
-using BfsClient.Rpc;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsTests.Snfsd;

@@ -1,4 +1,4 @@
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.CachingMount;
 using static BfsTests.Fuse.TestKernel;

@@ -1,7 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.TestKernel;
 

@@ -1,11 +1,11 @@
 using System.Runtime.InteropServices;
 using System.Text;
 using BfsClient;
-using BfsClient.Fuse;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.Windows;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.Windows;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using static BfsTests.Fuse.PartialHolders;
 using static BfsTests.Fuse.VolatileMount;

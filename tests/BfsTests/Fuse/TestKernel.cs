@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsClient.Fuse;
-using BfsClient.Vfs;
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 using BfsSim.Mounts.Kernel;
 

@@ -1,4 +1,4 @@
-using BfsClient.Async;
+using BfsClient.Mount.Async;
 
 namespace BfsTests.Fuse;
 

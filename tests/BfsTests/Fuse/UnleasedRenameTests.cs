@@ -1,6 +1,6 @@
-using BfsClient.Async;
-using BfsClient.Cache;
-using BfsClient.Rpc;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Cache;
+using BfsClient.Mount.Rpc;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 

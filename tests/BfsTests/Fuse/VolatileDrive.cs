@@ -1,6 +1,6 @@
-using BfsClient.Async;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.State;

@@ -1,7 +1,6 @@
 using System.Text;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 

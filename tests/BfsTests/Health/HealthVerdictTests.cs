@@ -1,12 +1,12 @@
-using BfsClient.Admin.Doctor;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Doctor;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 using BfsCore.Replication;
 using Spectre.Console;
-using static BfsClient.Admin.Status.HealthLevel;
+using static BfsClient.Commands.Status.HealthLevel;
 using static BfsTests.Health.ModelCluster;
 
 namespace BfsTests.Health;

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
 namespace BfsTests.Health;
 

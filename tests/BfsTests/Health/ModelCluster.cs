@@ -1,8 +1,8 @@
-using BfsClient.Admin.Misbehavior;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Misbehavior;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
 namespace BfsTests.Health;
 

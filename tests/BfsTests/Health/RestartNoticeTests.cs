@@ -1,5 +1,5 @@
 using System.Runtime.Versioning;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;

@@ -1,9 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Mounts;
-using BfsClient.Admin.Replicas;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Members;
+using BfsClient.Commands.Relays;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;

@@ -1,5 +1,5 @@
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text;
-using BfsClient.Admin.Joining;
+using BfsClient.Commands.Joining;
 using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;

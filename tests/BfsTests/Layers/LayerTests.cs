@@ -29,9 +29,9 @@ public class LayerTests
     {
         List<FolderUse> uses = UsesIn("BfsCore", "BfsCore");
 
-        Assert.Contains(new("BfsCore/Configuration", "ChangeEncoding", "BfsCore/Crypto", "PublicKeys"), uses);
-        Assert.Contains(new("BfsCore/Authentication", "IKeyExchange", "BfsCore/Messages", "NewKey"), uses);
-        Assert.Contains(new("BfsCore/Configuration", "MessageFormat", "BfsCore/Crypto", "MacKey"), uses);
+        Assert.Contains(new("BfsCore/Model/Configuration", "ChangeEncoding", "BfsCore/Crypto", "PublicKeys"), uses);
+        Assert.Contains(new("BfsCore/Messages/Authentication", "IKeyExchange", "BfsCore/Messages", "NewKey"), uses);
+        Assert.Contains(new("BfsCore/Model/Configuration", "MessageFormat", "BfsCore/Crypto", "MacKey"), uses);
     }
 
     [Fact]

@@ -2,7 +2,7 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Messages;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 using BfsCore.State;
 using BfsSim;
 using BfsSim.Checkers;

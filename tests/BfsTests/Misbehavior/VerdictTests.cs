@@ -1,12 +1,12 @@
 using System.Diagnostics;
 using System.Text.Json;
-using BfsClient.Admin.Misbehavior;
+using BfsClient.Commands.Misbehavior;
 using BfsCore;
 using BfsCore.Hosting;
+using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Replicas;
-using BfsCore.Logging;
 using BfsCore.Messages;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 using Microsoft.Extensions.Logging;
 
 namespace BfsTests.Misbehavior;

@@ -1,5 +1,5 @@
 using System.Text.Json.Nodes;
-using BfsClient.Admin.Monitoring;
+using BfsClient.Commands.Monitoring;
 
 namespace BfsTests.Monitoring;
 

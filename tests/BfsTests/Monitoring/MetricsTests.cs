@@ -1,8 +1,8 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using BfsClient.Admin.Monitoring;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Monitoring;
+using BfsClient.Commands.Status;
 using BfsTests.Mounted;
 
 namespace BfsTests.Monitoring;

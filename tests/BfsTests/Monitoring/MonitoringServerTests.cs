@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using BfsClient.Admin.Monitoring;
+using BfsClient.Commands.Monitoring;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsTests.Hosting.Files;

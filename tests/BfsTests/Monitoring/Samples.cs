@@ -1,14 +1,14 @@
 using System.Runtime.InteropServices;
-using BfsClient.Admin.Misbehavior;
-using BfsClient.Admin.Monitoring;
-using BfsClient.Admin.Status;
-using BfsClient.Statistics;
+using BfsClient.Commands.Misbehavior;
+using BfsClient.Commands.Monitoring;
+using BfsClient.Commands.Status;
+using BfsClient.Mount.Statistics;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Hosting.Recovery;
-using BfsCore.Misbehavior;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
+using BfsCore.Messages.Misbehavior;
 
 namespace BfsTests.Monitoring;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using BfsBench;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsTests.Fuse;

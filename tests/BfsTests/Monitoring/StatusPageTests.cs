@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text;
-using BfsClient.Admin.Monitoring;
-using BfsClient.Statistics;
+using BfsClient.Commands.Monitoring;
+using BfsClient.Mount.Statistics;
 using BfsCore.Hosting;
 
 namespace BfsTests.Monitoring;

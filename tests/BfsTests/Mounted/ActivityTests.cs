@@ -1,11 +1,11 @@
 using System.Diagnostics;
 using System.Text.Json;
-using BfsClient.Admin.Mounts;
-using BfsClient.Commands;
-using BfsClient.Statistics;
+using BfsClient.Commands.Mounts;
+using BfsClient.Commands.Relays;
+using BfsClient.Mount.Statistics;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
 namespace BfsTests.Mounted;
 

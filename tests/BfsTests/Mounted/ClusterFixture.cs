@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
-using BfsClient.Admin.Machine;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 

@@ -1,9 +1,9 @@
 using System.Text.Json;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsSoak.Machines;
-using static BfsClient.Admin.Status.HealthLevel;
+using static BfsClient.Commands.Status.HealthLevel;
 
 namespace BfsTests.Mounted;
 

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore.Hosting;
 
 namespace BfsTests.Mounted;

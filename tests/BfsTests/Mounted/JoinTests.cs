@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
-using BfsClient.Admin.Joining;
-using BfsClient.Admin.Terminal;
+using BfsClient.Commands.Joining;
+using BfsClient.Commands.Terminal;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
 

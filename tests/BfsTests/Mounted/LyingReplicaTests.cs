@@ -1,9 +1,9 @@
 using System.Text.Json;
-using BfsClient.Admin.Misbehavior;
+using BfsClient.Commands.Misbehavior;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Replicas;
-using BfsCore.Misbehavior;
+using BfsCore.Messages.Misbehavior;
 
 namespace BfsTests.Mounted;
 

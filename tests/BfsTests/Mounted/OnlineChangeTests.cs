@@ -1,5 +1,5 @@
 using System.Text.Json;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 

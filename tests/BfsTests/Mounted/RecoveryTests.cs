@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Text.Json;
 using System.Text.RegularExpressions;
-using BfsClient.Admin.Status;
+using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;

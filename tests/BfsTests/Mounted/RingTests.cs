@@ -1,6 +1,6 @@
-using BfsClient.Admin.Machine;
-using BfsClient.Commands;
-using BfsClient.Fuse;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Mounts;
+using BfsClient.Mount.Fuse;
 using BfsCore;
 using BfsCore.Hosting;
 

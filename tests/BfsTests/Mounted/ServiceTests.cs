@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text;
 using BfsBench;
-using BfsClient.Admin.Service;
+using BfsClient.Commands.Machine;
 using BfsTests.Fuse;
 
 namespace BfsTests.Mounted;

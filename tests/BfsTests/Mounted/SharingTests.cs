@@ -1,4 +1,4 @@
-using BfsClient.Commands;
+using BfsClient.Commands.Mounts;
 using BfsCore;
 using BfsCore.Hosting;
 

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using BfsClient.Admin.Machine;
+using BfsClient.Commands.Machine;
 using BfsCore;
 using BfsCore.Hosting;
 

@@ -1,6 +1,6 @@
 using BfsCore;
+using BfsCore.Hosting.Logging;
 using BfsCore.Hosting.Replicas;
-using BfsCore.Logging;
 using BfsCore.Messages;
 using BfsCore.Replication;
 using Microsoft.Extensions.Logging;

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using BfsClient;
-using BfsClient.Rpc;
 using BfsCore.FileProtocol;
 using BfsSim;
 using BfsSim.Mounts;

@@ -1,5 +1,5 @@
 using BfsCore.FileProtocol;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 using BfsReplica.Snfsd;
 
 namespace BfsTests.Snfsd;

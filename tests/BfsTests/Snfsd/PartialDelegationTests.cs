@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
-using BfsClient.WriteBack;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 using BfsReplica.Snfsd;
 
 namespace BfsTests.Snfsd;

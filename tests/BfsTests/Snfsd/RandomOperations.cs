@@ -1,5 +1,5 @@
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Rpc;
+using BfsClient.Mount.WriteBack;
 using BfsCore.FileProtocol;
 using BfsReplica.Snfsd;
 using BfsSim;

@@ -1,6 +1,6 @@
 using BfsCore;
 using BfsCore.Crypto;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 using BfsTests.Joining;
 using BfsTests.Replication;
 

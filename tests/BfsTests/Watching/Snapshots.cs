@@ -1,4 +1,4 @@
-using BfsClient.Statistics;
+using BfsClient.Mount.Statistics;
 
 namespace BfsTests.Watching;
 

@@ -1,7 +1,6 @@
-using BfsClient.Admin.Activity;
-using BfsClient.Admin.Mounts;
-using BfsClient.Commands;
-using BfsClient.Statistics;
+using BfsClient.Commands.Activity;
+using BfsClient.Commands.Relays;
+using BfsClient.Mount.Statistics;
 using Spectre.Console;
 
 namespace BfsTests.Watching;

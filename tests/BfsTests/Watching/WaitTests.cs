@@ -1,10 +1,10 @@
 using BfsClient.Mount;
-using BfsClient.Statistics;
-using BfsClient.Vfs;
+using BfsClient.Mount.Statistics;
+using BfsClient.Mount.Vfs;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
-using BfsCore.Sessions;
+using BfsCore.Hosting.Sessions;
 
 namespace BfsTests.Watching;
 

@@ -1,9 +1,8 @@
 using System.Text;
-using BfsClient.Async;
-using BfsClient.Dokan;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.Windows;
+using BfsClient.Mount.Async;
+using BfsClient.Mount.Dokan;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.Windows;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
 using static BfsTests.Windows.DokanDriver;

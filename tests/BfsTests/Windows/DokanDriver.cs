@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 using System.Text;
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 
 namespace BfsTests.Windows;
 

@@ -1,4 +1,4 @@
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
 using static BfsTests.Windows.DokanDrive;

@@ -1,4 +1,4 @@
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 using BfsCore.FileProtocol;
 using static BfsTests.Windows.DokanDrive;
 using static BfsTests.Windows.DokanDriver;

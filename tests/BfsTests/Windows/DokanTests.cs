@@ -1,6 +1,6 @@
 using System.Text;
-using BfsClient.Dokan;
-using BfsClient.Windows;
+using BfsClient.Mount.Dokan;
+using BfsClient.Mount.Windows;
 using BfsCore.Hosting;
 using static BfsTests.Windows.DokanDrive;
 using static BfsTests.Windows.DokanDriver;

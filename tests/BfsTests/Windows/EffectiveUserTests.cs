@@ -1,6 +1,4 @@
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsCore.State;

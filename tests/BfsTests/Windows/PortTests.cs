@@ -5,7 +5,7 @@ using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using System.Text;
 using BfsClient;
-using BfsClient.Admin.Mounts;
+using BfsClient.Commands.Relays;
 using BfsCore.Crypto;
 using BfsCore.Hosting.Net;
 

@@ -1,6 +1,5 @@
 using System.Text;
-using BfsClient.Rpc;
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Windows;

@@ -1,8 +1,6 @@
 using System.Text;
-using BfsClient.Rpc;
-using BfsClient.Vfs;
-using BfsClient.Windows;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Vfs;
+using BfsClient.Mount.Windows;
 using BfsCore.FileProtocol;
 using BfsTests.Fuse;
 

@@ -1,5 +1,5 @@
 using System.Text;
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 using BfsCore.FileProtocol;
 
 namespace BfsTests.Windows;

@@ -1,4 +1,4 @@
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 using static BfsTests.Windows.DokanDriver;
 
 namespace BfsTests.Windows;

@@ -1,5 +1,5 @@
 using System.Text;
-using BfsClient.Windows;
+using BfsClient.Mount.Windows;
 
 namespace BfsTests.Windows;
 

@@ -1,6 +1,5 @@
 using System.Text;
-using BfsClient.Fuse;
-using BfsClient.Rpc;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

@@ -1,6 +1,4 @@
-using BfsClient.Fuse;
-using BfsClient.Rpc;
-using BfsClient.WriteBack;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

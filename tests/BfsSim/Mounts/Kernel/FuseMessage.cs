@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Text;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 
 namespace BfsSim.Mounts.Kernel;
 

@@ -1,4 +1,4 @@
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 
 namespace BfsSim.Mounts.Kernel;

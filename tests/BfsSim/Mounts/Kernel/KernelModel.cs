@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using BfsClient.Fuse;
+using BfsClient.Mount.Fuse;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 
 namespace BfsSim.Mounts.Kernel;

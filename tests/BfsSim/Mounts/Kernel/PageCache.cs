@@ -1,5 +1,4 @@
-using BfsClient.Fuse;
-using BfsClient.Rpc;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

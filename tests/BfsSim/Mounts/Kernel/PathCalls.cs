@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Text;
-using BfsClient.Fuse;
-using BfsClient.Rpc;
+using BfsClient.Mount.Fuse;
 using BfsCore.FileProtocol;
 using static BfsSim.Mounts.Kernel.FuseMessage;
 

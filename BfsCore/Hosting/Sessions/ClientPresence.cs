@@ -1,4 +1,4 @@
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>
 /// When a replica last heard each client, by its beacons or, for mounts of earlier releases and programs that use the

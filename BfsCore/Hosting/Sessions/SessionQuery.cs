@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Security.Cryptography;
 using BfsCore.Hosting;
 
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>
 /// Asks the replicas who uses the drive. Their hosts answer, not the file service: the query is not ordered, needs no

@@ -1,4 +1,4 @@
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>Who uses the drive, as the replicas say.</summary>
 /// <param name="Answers">How many have answered. With a quorum, liars can neither add nor hide anything.</param>

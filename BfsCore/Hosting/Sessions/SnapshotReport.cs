@@ -1,6 +1,6 @@
 using BfsCore.FileProtocol;
 
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>A mount of one snapshot, as the mount says.</summary>
 internal sealed record SnapshotMount(string? Snapshot, string? Host, string? MountPoint);

@@ -1,6 +1,6 @@
 using BfsCore.Replication;
 
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>
 /// A replica's cache of verified tickets. Anybody can send forged ones, so verifications are limited in rate; a flood

@@ -1,6 +1,6 @@
 using BfsCore.Hosting;
 
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>
 /// Tells the replicas that a mount runs: an idle one sends nothing else. Beacons go from sockets of their own, on the

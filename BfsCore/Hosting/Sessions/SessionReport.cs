@@ -1,7 +1,7 @@
 using System.Text;
 using BfsCore.FileProtocol;
 
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>A service whose clients hold locks or a delegation.</summary>
 internal interface ISessionState

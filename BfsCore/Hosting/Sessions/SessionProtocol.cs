@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>A mount's word that it runs, or that it has ended.</summary>
 /// <param name="KeyCounter">Of its last NEW-KEY. With <paramref name="Serial"/>, it orders a client's beacons.</param>

@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>AES-GCM under the key of one <see cref="SessionTicket"/> at one replica, with random nonces.</summary>
 internal sealed class SessionCipher

@@ -3,7 +3,7 @@ using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using BfsCore.Crypto;
 
-namespace BfsCore.Sessions;
+namespace BfsCore.Hosting.Sessions;
 
 /// <summary>
 /// A member's signed ephemeral public key, which gives it an encrypted and authenticated channel to each replica in one

@@ -1,0 +1,28 @@
+using BfsClient.Mount.Fuse;
+using BfsClient.Mount.Vfs;
+using BfsCore.FileProtocol;
+
+namespace BfsClient.Fuse;
+
+/// <summary>The parameters of a session, and the TTLs of the kernel's caches.</summary>
+public sealed record FuseSessionOptions
+{
+    /// <summary>The TTL of the kernel's attributes, microseconds.</summary>
+    public required long AttributeMicros { get; init; }
+
+    /// <summary>The TTL of the kernel's dentries, microseconds.</summary>
+    public required long EntryMicros { get; init; }
+
+    /// <summary>No page caching, appends at the real end.</summary>
+    public required bool Strict { get; init; }
+
+    /// <summary>If false, the first request for one gets ENOSYS, and the kernel sends no more.</summary>
+    public bool ExtendedAttributes { get; init; }
+
+    public required int ReadaheadBytes { get; init; }
+
+    internal MountRoot Root { get; init; } = new(FileHandle.Root);
+
+    /// <summary>The size of the kernel's pages, in which it counts the limit of a request.</summary>
+    internal int PageBytes { get; init; } = Environment.SystemPageSize;
+}
