@@ -21,7 +21,7 @@ cluster of replicas on this machine; later it takes up the same one with all its
   --replicas N     for a new cluster: how many replicas (default: 4, or 3 with --tolerate crashes)
   --size 16G       for a new cluster: the drive's size (default: 16G)
   --no-rep         one unreplicated server instead, in a directory of its own
-  -o OPTIONS       mount options, as for bfs mount: see docs/using.md
+  -o OPTIONS       mount options, as for bfs mount: see docs/guide/using.md
   --foreground     stay until the drive is unmounted; Ctrl-C unmounts
   --unmount        unmount, and stop the replicas that were started for it
   --help           this text

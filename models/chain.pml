@@ -1,5 +1,5 @@
 /*
- * Which chain a party follows while keys are retired (docs/protocol.md, "Following the chain"). docs/models.md says
+ * Which chain a party follows while keys are retired (docs/internals/membership.md, "Following the chain"). docs/internals/models.md says
  * what is abstracted.
  *
  * The changes form a tree, in which each is authorized by those before it. The administrators sign successors of the

@@ -1,5 +1,5 @@
 /*
- * A crash-only cluster (docs/protocol.md, "Crash-only clusters").
+ * A crash-only cluster (docs/internals/agreement.md, "Crash-only clusters").
  *
  * Three replicas agree on one sequence number. The primary of view v is replica v % 3. Votes are logged but not synced;
  * the view is stored before a VIEW-CHANGE is sent. Messages stay in flight forever, also over a power failure, and may

@@ -1,6 +1,6 @@
 /*
- * Durable requests, receipts and cold restarts (docs/protocol.md, "Durability"), for one sequence number and two
- * batches, A and B. docs/models.md says what is abstracted.
+ * Durable requests, receipts and cold restarts (docs/internals/durability.md, "Durability"), for one sequence number and two
+ * batches, A and B. docs/internals/models.md says what is abstracted.
  *
  * Three correct replicas have state. The fourth is faulty and has none: every quorum test assumes that it says what
  * helps least, so "2f+1" is "two correct ones" and "f+1" is "one". Every primary may equivocate, in NEW-VIEW too. The

@@ -1,6 +1,6 @@
 /*
- * Member changes with restarts, log replay, catch-up, state transfer and power failures (docs/protocol.md, "Members").
- * docs/models.md says what is abstracted.
+ * Member changes with restarts, log replay, catch-up, state transfer and power failures (docs/internals/membership.md, "Members").
+ * docs/internals/models.md says what is abstracted.
  *
  * Agreement is given: there is one history of batches. A power failure cuts it anywhere above its durable prefix, which
  * is what durability.pml guarantees. A batch is a member change, or a write of the client that one change revokes.

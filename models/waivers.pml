@@ -1,5 +1,5 @@
 /*
- * Waivers of a lease (docs/protocol.md, "Leases").
+ * Waivers of a lease (docs/internals/leases.md, "Leases").
  *
  * One client caches one part under the lease of one correct replica, while others change that part. The client may
  * waive it at any time. LEASE and GRANT messages are lost, delayed, reordered and duplicated. An invalidation is one

@@ -133,7 +133,7 @@ needs() {
   all_answer
 }
 
-# relocate FROM TO HOST: moves replica 1 to another machine, as docs/configuration.md says.
+# relocate FROM TO HOST: moves replica 1 to another machine, as docs/reference/configuration.md says.
 relocate() {
   bfs_on client replica move 1 --host "$3"
   timeout 60 sh -c "while [ -e '$scratch/$1/replica-1/monitor.sock' ]; do sleep 0.2; done" || die "replica 1 stays"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the models in models/ with SPIN. See usage below, and docs/models.md.
+# Checks the models in models/ with SPIN. See usage below, and docs/internals/models.md.
 set -euo pipefail
 export LC_ALL=C
 

@@ -10,7 +10,7 @@ usage() {
   cat <<CUT
 Usage: scripts/join-trial.sh
 
-Runs the commands of docs/operating.md, "Several machines", on four hosts and a client in network namespaces of their
+Runs the commands of docs/operate/operating.md, "Several machines", on four hosts and a client in network namespaces of their
 own, with at most two commands on each. Only printed lines pass between them. User 1000 then writes and reads a file,
 and a fifth host, behind NAT, replaces a replica by invitation. Needs root, ip and nft. Everything is removed at the
 end.

@@ -18,7 +18,7 @@ Makes packages of the present source, in Release:
   linux-arm64      the same for the other processor
   tool             the same as a .NET tool, for machines that have .NET
   win-x64          the client for Windows: a folder with bfs.exe and all that it needs, .NET too
-  library          the NuGet packages BfsCore, BfsHosting and BfsTestKit, with their symbols (docs/library.md)
+  library          the NuGet packages BfsCore, BfsHosting and BfsTestKit, with their symbols (docs/guide/library.md)
 
 Without a name, all of them.
 
@@ -48,7 +48,7 @@ package_windows() {
   cp "$BFS_ROOT/LICENSE" "$folder/"
   shipped_packages "$folder" | notices >"$folder/THIRD-PARTY-NOTICES.txt"
   # Without the links to pages that are not there.
-  sed -Ez 's/\[([^]]*)\]\([a-z-]+\.md[^)]*\)/\1/g' "$BFS_ROOT/docs/windows.md" >"$folder/README.md"
+  sed -Ez 's/\[([^]]*)\]\([a-z./-]+\.md[^)]*\)/\1/g' "$BFS_ROOT/docs/guide/windows.md" >"$folder/README.md"
 }
 
 package_library() {

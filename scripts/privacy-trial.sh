@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The recipe of docs/privacy.md: gocryptfs on the drive. See usage below.
+# The recipe of docs/guide/privacy.md: gocryptfs on the drive. See usage below.
 set -euo pipefail
 export LC_ALL=C
 
@@ -11,7 +11,7 @@ usage() {
   cat <<CUT
 Usage: scripts/privacy-trial.sh
 
-Follows docs/privacy.md on a temporary drive. Shows that every replica's files have the name and content of a plain
+Follows docs/guide/privacy.md on a temporary drive. Shows that every replica's files have the name and content of a plain
 file, that none has those of a file in gocryptfs or the password, and that a second mount reads the encrypted files,
 also after a restart of the replicas. Needs gocryptfs. Everything is removed at the end.
 

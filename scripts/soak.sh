@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Combines faults while programs work on a drive, and checks what they saw. See --help and docs/soak.md.
+# Combines faults while programs work on a drive, and checks what they saw. See --help and docs/internals/soak.md.
 set -euo pipefail
 export LC_ALL=C
 

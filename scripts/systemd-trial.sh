@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/operating.md, service.md and monitoring.md under a real systemd. See usage below.
+# Runs the commands of docs/operate/operating.md, service.md and monitoring.md under a real systemd. See usage below.
 set -euo pipefail
 
 BFS_ROOT=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/.." && pwd)
@@ -11,7 +11,7 @@ usage() {
 Usage: scripts/systemd-trial.sh [--packages DIR] [PART...]
 
 Boots systemd in a container with files and a network of its own, and runs there, as an ordinary user, the commands
-that docs/operating.md, service.md and monitoring.md show. It takes them from the pages. As root.
+that docs/operate/operating.md, service.md and monitoring.md show. It takes them from the pages. As root.
 
   one          one machine: status, recovery, upgrade, lost and restored state, quotas
   several      five machines in network namespaces: members that change
@@ -30,7 +30,7 @@ END
 
 # commands_of_pages: the lines of code blocks, and commands in backquotes, without comments.
 commands_of_pages() {
-  local pages=("$BFS_ROOT"/docs/{operating,service,monitoring}.md) programs='bfs|sudo|curl|mount|umount|tar|dotnet|man|mkdir'
+  local pages=("$BFS_ROOT"/docs/operate/{operating,service,monitoring}.md) programs='bfs|sudo|curl|mount|umount|tar|dotnet|man|mkdir'
   {
     sed -En "s/^    (($programs) .*)/\1/p" "${pages[@]}" | sed -E 's/ +#.*//'
     cat "${pages[@]}" | tr '\n' ' ' | grep -o '`[^`]*`' | tr -d '`' | tr -s ' ' | grep -E "^($programs) "
@@ -262,7 +262,7 @@ part_service() {
 
 # set_fstab [OPTIONS]: the page's line, with these options instead.
 set_fstab() {
-  grep -h '^    bfs:' "$BFS_ROOT/docs/service.md" | OPTIONS=${1:-} awk 'ENVIRON["OPTIONS"] { $4 = ENVIRON["OPTIONS"] } 1' |
+  grep -h '^    bfs:' "$BFS_ROOT/docs/operate/service.md" | OPTIONS=${1:-} awk 'ENVIRON["OPTIONS"] { $4 = ENVIRON["OPTIONS"] } 1' |
     inside tee /etc/fstab
   check 'sudo systemctl daemon-reload'
 }

@@ -6,7 +6,8 @@ namespace BfsCore.Client;
 /// <summary>
 /// The replicas' promises to send invalidations, and the invalidations so far. A result may be cached if 2f+1 of the
 /// replicas that gave it had promised before it was requested. It is valid while all promises hold and nothing that it
-/// depends on has changed (docs/protocol.md, "Leases"). Leases are requested only while <see cref="Use"/> is called.
+/// depends on has changed (docs/internals/leases.md, "Leases"). Leases are requested only while <see cref="Use"/> is
+/// called.
 /// </summary>
 /// <remarks>
 /// To cache results: take <see cref="Stamp"/> before invoking an operation; in <see cref="IClientHandler.Completed"/>,

@@ -169,7 +169,8 @@ internal sealed class ClientSlot(int n)
 
     /// <summary>
     /// Whose replies to a durable request show that no power failure can undo it: in one view, a quorum knows that, or
-    /// enough have it on their own disks (docs/protocol.md, "What is on the disks"). Zero while they do not.
+    /// enough have it on their own disks (docs/internals/durability.md, "What is on the disks"). Zero while they do
+    /// not.
     /// </summary>
     public ulong WhoProvesDurable(in Digest digest, Quorums quorums)
     {

@@ -4,8 +4,8 @@ namespace BfsCore.Client;
 
 /// <summary>
 /// The parts that a client does not cache for now, so that nobody waits for it to acknowledge their invalidations.
-/// It waives a part before those waits would cost it the whole lease (docs/protocol.md, "Leases"). Which parts it
-/// chooses affects only speed.
+/// It waives a part before those waits would cost it the whole lease (docs/internals/leases.md, "Leases"). Which parts
+/// it chooses affects only speed.
 /// </summary>
 /// <param name="termMicros">How long the client relies on a grant, from its request.</param>
 internal sealed class LeaseWaivers(int quorum, long termMicros)

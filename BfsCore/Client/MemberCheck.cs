@@ -3,7 +3,7 @@ namespace BfsCore.Client;
 /// <summary>
 /// Decides when a client asks the replicas for changes of the members, and when it may accept results. A client that
 /// was away may be talking to a quorum of retired machines; it waits until every replica has answered, or has had time
-/// to (docs/protocol.md, "Members").
+/// to (docs/internals/membership.md, "Members").
 /// </summary>
 /// <param name="membersMayChange">False in a cluster without an administrator: nothing is ever waited for.</param>
 internal sealed class MemberCheck(int n, bool membersMayChange)

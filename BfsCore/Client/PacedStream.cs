@@ -1,8 +1,9 @@
 namespace BfsCore.Client;
 
 /// <summary>
-/// Tells backpressure from loss (docs/protocol.md, "Backpressure"). In sustained writing the primary makes pauses, and
-/// retransmissions would only add to the load. It serves requests in order, so one that is overtaken was lost.
+/// Tells backpressure from loss (docs/internals/transport.md, "Backpressure"). In sustained writing the primary makes
+/// pauses, and retransmissions would only add to the load. It serves requests in order, so one that is overtaken was
+/// lost.
 /// </summary>
 internal sealed class PacedStream(ClusterConfig config, ClientClock clock)
 {

@@ -1,6 +1,6 @@
 namespace BfsCore.FileProtocol;
 
-/// <summary>What a Delegate asks for (docs/file-protocol.md, "Partial delegations").</summary>
+/// <summary>What a Delegate asks for (docs/internals/file-protocol.md, "Partial delegations").</summary>
 internal enum DelegationRequest : byte
 {
     /// <summary>Only the whole drive will do: all that mounts of earlier releases know.</summary>

@@ -4,7 +4,7 @@ namespace BfsCore.FileProtocol;
 
 /// <summary>
 /// A fencing token: what a client believes about its locks on a file. The replicas refuse an operation that carries one
-/// with <see cref="Errno.ELOCKLOST"/> unless both conditions hold (docs/file-protocol.md, "Fencing").
+/// with <see cref="Errno.ELOCKLOST"/> unless both conditions hold (docs/internals/file-protocol.md, "Fencing").
 /// </summary>
 /// <param name="Serial">
 /// The client has locks on the file that were set with this serial number or a later one; 0: no condition.

@@ -2,7 +2,7 @@ using System.Text;
 
 namespace BfsCore.FileProtocol;
 
-/// <summary>The handles, names and bounds of snapshots (docs/file-protocol.md, "Snapshots").</summary>
+/// <summary>The handles, names and bounds of snapshots (docs/internals/file-protocol.md, "Snapshots").</summary>
 internal static class SnapshotWire
 {
     /// <summary>No drive has so many inodes, so this bit marks the handles of snapshots.</summary>

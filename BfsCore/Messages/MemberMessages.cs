@@ -6,7 +6,7 @@ namespace BfsCore.Messages;
 /// <summary>
 /// MEMBER: a change of the members, and what the last one is at the sender. Changes carry their own signatures. A
 /// replica vouches for its last one with a MAC of the header, or with a signature of <see cref="Statement"/> for
-/// those who share no key with it (docs/protocol.md, "Members").
+/// those who share no key with it (docs/internals/membership.md, "Members").
 ///
 ///      0 tag, flags (1 signed), size   8 replica u16 (0xffff: none), bytes of the change u16, serial of the query u32
 ///     16 number of the last change i64   24 its digest (32)   56 the change, if there is one

@@ -3,8 +3,9 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 /// <summary>
-/// The operation with which a replica says that it has made room for a size (docs/protocol.md, "Members"), in a REQUEST
-/// like that of a <see cref="VersionStatement"/>. It goes to the other replicas and is not ordered by itself.
+/// The operation with which a replica says that it has made room for a size (docs/internals/membership.md, "Members"),
+/// in a REQUEST like that of a <see cref="VersionStatement"/>. It goes to the other replicas and is not ordered by
+/// itself.
 ///
 ///      0 "RESERVED" u64   8 size of the service's region i64   16 time i64 (nanoseconds since 1970)
 /// </summary>

@@ -3,10 +3,10 @@ using System.Buffers.Binary;
 namespace BfsCore.Messages;
 
 /// <summary>
-/// A checksum of all ordered requests that were executed in a client's session, and of their results (docs/protocol.md,
-/// "Clients that outlive a power failure"). Each reply carries it, and a client that computes another one knows that
-/// requests were undone, or executed again with other results.
-/// It detects accidents only: a quorum vouches for its value. Zero says nothing.
+/// A checksum of all ordered requests that were executed in a client's session, and of their results
+/// (docs/internals/durability.md, "Clients that outlive a power failure"). Each reply carries it, and a client that
+/// computes another one knows that requests were undone, or executed again with other results. It detects accidents
+/// only: a quorum vouches for its value. Zero says nothing.
 /// </summary>
 internal static class Verifier
 {

@@ -4,8 +4,9 @@ using static BfsCore.Messages.MessageHeader;
 namespace BfsCore.Messages;
 
 /// <summary>
-/// The operation with which a replica announces the latest version that it supports (docs/protocol.md, "Versions"), in
-/// a REQUEST like that of a <see cref="RecoveryRequest"/>. It goes to the other replicas and is not ordered by itself.
+/// The operation with which a replica announces the latest version that it supports (docs/internals/membership.md,
+/// "Versions"), in a REQUEST like that of a <see cref="RecoveryRequest"/>. It goes to the other replicas and is not
+/// ordered by itself.
 ///
 ///      0 "SPEAKING" u64   8 version i64   16 time i64 (the sender's clock, nanoseconds since 1970)
 /// </summary>

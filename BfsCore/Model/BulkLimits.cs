@@ -1,7 +1,8 @@
 namespace BfsCore;
 
 /// <summary>
-/// Bounds of bulk requests: ordered requests above <see cref="Limits.MaxOperationBytes"/> (docs/protocol.md).
+/// Bounds of bulk requests: ordered requests above <see cref="Limits.MaxOperationBytes"/>
+/// (docs/internals/transport.md).
 /// </summary>
 internal static class BulkLimits
 {

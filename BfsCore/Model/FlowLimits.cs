@@ -1,6 +1,8 @@
 namespace BfsCore;
 
-/// <summary>What clients and replicas assume about backpressure (docs/protocol.md, "Backpressure").</summary>
+/// <summary>
+/// What clients and replicas assume about backpressure (docs/internals/transport.md, "Backpressure").
+/// </summary>
 internal static class FlowLimits
 {
     /// <summary>Requests with an operation of at least this size are paced.</summary>

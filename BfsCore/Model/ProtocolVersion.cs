@@ -2,7 +2,7 @@ namespace BfsCore;
 
 /// <summary>
 /// One version for the messages between replicas, the execution of operations and the layout of the state
-/// (docs/protocol.md, "Versions"). Replicas switch to a later one together, once all support it.
+/// (docs/internals/membership.md, "Versions"). Replicas switch to a later one together, once all support it.
 /// </summary>
 public static class ProtocolVersion
 {

@@ -2,7 +2,7 @@ namespace BfsCore;
 
 /// <summary>
 /// The parts of the state that an execution read and changed, as the service names them. Clients cache results, and
-/// receive an invalidation when a part that a result depends on changes (docs/protocol.md, "Leases"). A part is
+/// receive an invalidation when a part that a result depends on changes (docs/internals/leases.md, "Leases"). A part is
 /// whatever the service chooses, such as an inode or a key. Only the low 16 bits of its number count, so parts may
 /// collide. Naming too many costs only time; naming too few gives clients stale results.
 /// </summary>

@@ -4,8 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Builds the components of one replica, lowest layer first: a component is given only what was built before it.
-/// docs/architecture.md describes the layers. This is also the one place where the algorithm is chosen: PBFT, or
-/// Viewstamped Replication for a crash-only cluster.
+/// docs/internals/architecture.md describes the layers. This is also the one place where the algorithm is chosen: PBFT,
+/// or Viewstamped Replication for a crash-only cluster.
 /// </summary>
 internal sealed class ReplicaComponents
 {

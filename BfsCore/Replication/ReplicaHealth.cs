@@ -1,6 +1,6 @@
 namespace BfsCore.Replication;
 
-/// <summary>What health checks ask of a replica (docs/health.md).</summary>
+/// <summary>What health checks ask of a replica (docs/operate/health.md).</summary>
 internal readonly struct ReplicaHealth(ReplicaComponents parts)
 {
     /// <summary>Null while the state is not whole, or if the service does not say.</summary>

@@ -7,8 +7,8 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// snfsd (§6.3): the file service. Executes the operations of <c>docs/file-protocol.md</c> deterministically on a
-/// <see cref="StateRegion"/>. Any bytes are a valid operation: malformed ones get EINVAL, unknown ones ENOSYS.
+/// snfsd (§6.3): the file service. Executes the operations of <c>docs/internals/file-protocol.md</c> deterministically
+/// on a <see cref="StateRegion"/>. Any bytes are a valid operation: malformed ones get EINVAL, unknown ones ENOSYS.
 /// </summary>
 public sealed class FileService(ClusterConfig config) : IService, ISessionState
 {

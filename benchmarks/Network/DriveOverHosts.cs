@@ -6,8 +6,8 @@ using BfsCore.Hosting;
 namespace BfsBench;
 
 /// <summary>
-/// A drive set up as in docs/operating.md: four replicas on separate hosts, a mount on a fifth, and a sixth as a spare.
-/// The hosts share this machine's files, including the cluster directory.
+/// A drive set up as in docs/operate/operating.md: four replicas on separate hosts, a mount on a fifth, and a sixth as
+/// a spare. The hosts share this machine's files, including the cluster directory.
 /// </summary>
 internal sealed class DriveOverHosts : IDisposable
 {

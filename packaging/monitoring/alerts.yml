@@ -1,4 +1,4 @@
-# Prometheus alert rules for "bfs metrics" (docs/monitoring.md). Most follow a named check of "bfs status --check".
+# Prometheus alert rules for "bfs metrics" (docs/operate/monitoring.md). Most follow a named check of "bfs status --check".
 groups:
   - name: bfs
     rules:

@@ -14,7 +14,7 @@ internal sealed record SoakOptions
 
         Tests a drive with real processes. Writers, readers, random programs and real ones (tar, git,
         make, sqlite3, rsync) work on several mounts while a seeded nemesis combines faults and operators' mistakes.
-        The history of all calls is checked against the manual. Everything is removed at the end. See docs/soak.md.
+        The history of all calls is checked against the manual. Everything is removed at the end. See docs/internals/soak.md.
 
           --minutes N     duration; default 5
           --episodes N    stop after this many episodes of faults instead

@@ -80,7 +80,7 @@ internal static class ClusterCommands
         Option<bool> vote = new("--vote")
         {
             Description = "Let replicas that lost votes or their state vote again, and continue from the most advanced "
-                + "state among all that run (docs/operating.md)"
+                + "state among all that run (docs/operate/operating.md)"
         };
         LogLevelOption logLevel = new();
         Option<bool> forMount = new("--for-mount") { Hidden = true };

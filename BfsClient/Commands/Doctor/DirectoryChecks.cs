@@ -60,7 +60,7 @@ internal static class DirectoryChecks
     public static Finding? Reserve(ClusterDirectory directory, ClusterConfig config, Func<string, bool> isOnZfs) =>
         config.Replicas.Select(replica => directory.Replica(replica.Id)).FirstOrDefault(isOnZfs) is { } path
             ? Finding.Well("disk reserve", $"{path} is on ZFS, where fallocate reserves nothing: a replica may be "
-                + "unable to save on a full pool. Give it a dataset with a reservation (docs/operating.md)")
+                + "unable to save on a full pool. Give it a dataset with a reservation (docs/operate/operating.md)")
             : null;
 
     /// <summary>The first file that matches a test of find(1), at most two levels deep.</summary>

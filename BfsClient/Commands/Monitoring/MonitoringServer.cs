@@ -10,8 +10,8 @@ using Spectre.Console;
 namespace BfsClient.Commands.Monitoring;
 
 /// <summary>
-/// What "bfs metrics" serves (docs/monitoring.md). It queries the replicas as "bfs status" does, and runs as a separate
-/// process, so that no HTTP input reaches a replica.
+/// What "bfs metrics" serves (docs/operate/monitoring.md). It queries the replicas as "bfs status" does, and runs as a
+/// separate process, so that no HTTP input reaches a replica.
 /// </summary>
 /// <param name="config">As read at the start.</param>
 /// <param name="warn">Told when the cluster's files become unreadable, or sampling fails.</param>

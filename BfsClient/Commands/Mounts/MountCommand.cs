@@ -37,7 +37,7 @@ internal static class MountCommand
         Option<string[]> options = new("-o", "--options")
         {
             Description = "Mount options, as for mount(8); "
-            + "docs/using.md lists them",
+            + "docs/guide/using.md lists them",
             HelpName = "opts"
         };
         Option<string?> client = new("--client")

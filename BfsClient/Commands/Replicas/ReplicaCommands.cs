@@ -20,7 +20,7 @@ internal static class ReplicaCommands
         Option<bool> vote = new("--vote")
         {
             Description = "Vote again at once, and trust any single replica that is ahead. Only if the drive still "
-                + "waits after several machines lost their disks (docs/operating.md)",
+                + "waits after several machines lost their disks (docs/operate/operating.md)",
         };
         LogLevelOption logLevel = new();
         Command start = Verb("start", "Start one of this machine's replicas in the background, and wait until it "

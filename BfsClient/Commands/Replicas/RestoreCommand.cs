@@ -92,7 +92,7 @@ internal static class RestoreCommand
             + (aside is null ? "" : $"; the state that it had is now {aside}"));
         Output.Say($"start it with: bfs replica start {id.Value}. It does not vote at first, and follows the others "
             + "if a quorum of them votes. To make the restored state the drive's, see \"Restoring a state\" in "
-            + "docs/operating.md");
+            + "docs/operate/operating.md");
 
         CommandException Runs() =>
             new($"replica {id.Value} or its recovery monitor runs; first: bfs replica stop {id.Value}");

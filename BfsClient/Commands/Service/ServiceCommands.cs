@@ -37,7 +37,7 @@ internal static class ServiceCommands
         };
         Option<string> options = new("-o", "--options")
         {
-            Description = "Options of these mounts; docs/using.md lists them",
+            Description = "Options of these mounts; docs/guide/using.md lists them",
             HelpName = "opts",
             DefaultValueFactory = _ => ""
         };

@@ -23,7 +23,8 @@ internal static class MoveReport
                 ? ", and answers there"
                 : ", but does not answer there yet. If that is another machine, stop the replica, copy cluster.json "
                     + $"and members/ there, and move replica-{id}/, keys/replica-{id}.key and any keys/"
-                    + "administrator.key there (docs/configuration.md, Moving a replica). Then run on that machine: "
+                    + "administrator.key there (docs/reference/configuration.md, Moving a replica). Then run on "
+                    + "that machine: "
                     + $"bfs replica start {id}");
     }
 

@@ -43,7 +43,7 @@ internal static class AvailabilityChecks
             found.Fail($"{counts}, but {status.NonVoting} of them may have forgotten votes and do not vote yet; "
                 + $"{quorum} votes are needed, and the drive waits",
                 $"start all replicas: they continue once {quorum} of them run with their state. If the others are "
-                + "lost for good, see \"Lost state\" in docs/operating.md");
+                + "lost for good, see \"Lost state\" in docs/operate/operating.md");
         }
         return found.Or("");
     }
@@ -55,7 +55,7 @@ internal static class AvailabilityChecks
             + "not vote, so that they cannot outvote a replica that has the data; the drive waits",
             "start all other replicas. If it still waits, continue from the most advanced state: on each machine, "
             + "those with blank replicas last, run bfs cluster stop, then bfs cluster start --vote "
-            + "(docs/operating.md)");
+            + "(docs/operate/operating.md)");
 
     public static HealthCheck Execution(ClusterStatus status)
     {

@@ -12,7 +12,7 @@ internal enum HealthLevel
     Critical,
 }
 
-/// <summary>The result of one named check (docs/health.md).</summary>
+/// <summary>The result of one named check (docs/operate/health.md).</summary>
 /// <param name="Name">One of <see cref="CheckNames.All"/>.</param>
 /// <param name="Cause">What was found, also if the check passes. Plain text, which must be escaped for display.</param>
 /// <param name="Remedy">What to do; null if the check passes.</param>

@@ -55,7 +55,7 @@ internal static class ReplicaChecks
         {
             found.Warn($"ALARM: the recovery of replica {id} takes longer than {config.RecoveryAlarmSeconds} s, and "
                 + "somebody may be obstructing it", $"start the replicas that are down, and read replica-{id}/"
-                + "replica.log on its machine (docs/operating.md, Recovery)");
+                + "replica.log on its machine (docs/operate/operating.md, Recovery)");
         }
         bool isScheduled = config.CanRecover && config.WatchdogSeconds > 0;
         long periodMicros = config.WatchdogSeconds * 1_000_000L;

@@ -8,8 +8,8 @@ namespace BfsClient.Mount.Cache;
 
 /// <summary>
 /// Serves attributes, link targets and file data from memory, and stores what the replicas reply
-/// (docs/client-cache.md). It sends nothing: on a miss the caller fetches. <see cref="DirectoryCache"/> does the same
-/// for names, and <see cref="CacheUpdater"/> applies this mount's mutations.
+/// (docs/internals/client-cache.md). It sends nothing: on a miss the caller fetches. <see cref="DirectoryCache"/> does
+/// the same for names, and <see cref="CacheUpdater"/> applies this mount's mutations.
 /// </summary>
 internal sealed class ClientCache
 {

@@ -1,4 +1,3 @@
-using BfsClient.Mount.Fuse;
 using BfsClient.Mount.Vfs;
 using BfsCore.FileProtocol;
 

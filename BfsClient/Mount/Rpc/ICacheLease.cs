@@ -3,8 +3,8 @@ using BfsClient.Mount.Async;
 namespace BfsClient.Mount.Rpc;
 
 /// <summary>
-/// The lease under which results may be cached: the replicas promise to report changes (docs/protocol.md, "Leases").
-/// Each inode is one part of the state, identified by its number.
+/// The lease under which results may be cached: the replicas promise to report changes (docs/internals/leases.md,
+/// "Leases"). Each inode is one part of the state, identified by its number.
 /// </summary>
 internal interface ICacheLease
 {

@@ -69,7 +69,8 @@ public interface IInvoker
     /// Invokes an operation. The replicas order concurrent operations arbitrarily: a caller that needs an order awaits
     /// each.
     /// </summary>
-    /// <param name="operation">Encoded as in docs/file-protocol.md; must not change until the result arrives.</param>
+    /// <param name="operation">Encoded as in docs/internals/file-protocol.md; must not change until the result
+    /// arrives.</param>
     /// <param name="readOnly">
     /// The operation does not change the state, so the read-only path may be tried (§5.1.3).
     /// </param>

@@ -3,8 +3,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.Rpc;
 
 /// <summary>
-/// An operation that changes the drive (docs/file-protocol.md). It is encoded once, into the buffer that it is sent
-/// from.
+/// An operation that changes the drive (docs/internals/file-protocol.md). It is encoded once, into the buffer that it
+/// is sent from.
 /// </summary>
 /// <param name="file">The file or directory that it names first.</param>
 internal abstract class Mutation(FileOp op, Credentials cred, FileHandle file)

@@ -6,7 +6,7 @@ namespace BfsClient.Mount.Rpc;
 
 /// <summary>
 /// Retries operations that are refused because another mount holds a delegation, and has that recalled
-/// (docs/client-cache.md, "Delegation").
+/// (docs/internals/client-cache.md, "Delegation").
 /// </summary>
 /// <param name="self">The credentials of recalls.</param>
 /// <param name="nowMicros">A monotonic clock.</param>

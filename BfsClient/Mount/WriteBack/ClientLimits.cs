@@ -5,8 +5,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// Finds the mutations that a client's limits may decide (docs/file-protocol.md, "Limited clients"). These are not
-/// predicted, as their result also depends on the replicas' protocol version.
+/// Finds the mutations that a client's limits may decide (docs/internals/file-protocol.md, "Limited clients"). These
+/// are not predicted, as their result also depends on the replicas' protocol version.
 /// </summary>
 internal static class ClientLimits
 {

@@ -7,8 +7,8 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// The right to acknowledge mutations before the replicas have them (docs/client-cache.md, "Delegation"): of the whole
-/// drive, or of some inodes. It is requested when there is work, and returned when it is recalled or idle.
+/// The right to acknowledge mutations before the replicas have them (docs/internals/client-cache.md, "Delegation"): of
+/// the whole drive, or of some inodes. It is requested when there is work, and returned when it is recalled or idle.
 /// </summary>
 internal sealed class Delegation
 {

@@ -7,7 +7,7 @@ namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
 /// This mount's locks at the replicas, which grant them for as long as they are renewed. Sets and renews them, detects
-/// their loss, and fences mutations of locked files (docs/client-cache.md, "Locks").
+/// their loss, and fences mutations of locked files (docs/internals/client-cache.md, "Locks").
 /// </summary>
 /// <param name="delegation">Null if the mount never requests it.</param>
 /// <param name="standIn">Says in its place whether this mount holds the whole drive; usually null.</param>

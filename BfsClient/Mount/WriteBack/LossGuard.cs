@@ -5,9 +5,9 @@ using BfsCore.FileProtocol;
 namespace BfsClient.Mount.WriteBack;
 
 /// <summary>
-/// Keeps a lost mutation from costing more than itself (docs/client-cache.md, "Late changes"). A program that was told
-/// that its copy exists may remove the original at any later time. So a loss makes the mount read-only until a user
-/// accepts it, and what the mount has taken by then may add to the drive, but not destroy.
+/// Keeps a lost mutation from costing more than itself (docs/internals/client-cache.md, "Late changes"). A program that
+/// was told that its copy exists may remove the original at any later time. So a loss makes the mount read-only until a
+/// user accepts it, and what the mount has taken by then may add to the drive, but not destroy.
 /// </summary>
 internal sealed class LossGuard
 {

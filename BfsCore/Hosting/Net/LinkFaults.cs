@@ -1,8 +1,8 @@
 namespace BfsCore.Hosting.Net;
 
 /// <summary>
-/// Links between replicas that a test has cut (docs/testing.md), one bit for each replica. Datagrams of clients and
-/// monitors always pass.
+/// Links between replicas that a test has cut (docs/internals/testing.md), one bit for each replica. Datagrams of
+/// clients and monitors always pass.
 /// </summary>
 internal sealed class LinkFaults(SourceAddress[] replicas, ulong from, ulong to)
 {

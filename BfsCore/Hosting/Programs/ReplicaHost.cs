@@ -7,7 +7,7 @@ namespace BfsCore.Hosting;
 /// <summary>
 /// Runs a replica of a service in this process. The replica logs before it sends, so it resumes from its files however
 /// the process ended, and fetches what it has missed from the others. Periodically it recovers: it restarts from its
-/// files with new keys, and verifies its state against the others' (docs/operating.md).
+/// files with new keys, and verifies its state against the others' (docs/operate/operating.md).
 ///
 /// It accepts the commands of "bfs": status, recover, recoveries and stop.
 /// </summary>

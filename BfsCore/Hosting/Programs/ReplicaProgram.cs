@@ -11,7 +11,7 @@ namespace BfsCore.Hosting;
 
 /// <summary>
 /// The entry point for a replica that runs as three processes: the replica, the holder of its private key, and the
-/// recovery monitor, which starts both and verifies the program files (docs/operating.md). A program needs only
+/// recovery monitor, which starts both and verifies the program files (docs/operate/operating.md). A program needs only
 ///
 ///     return ReplicaProgram.Run(args, new ServiceDefinition("Counter", _ => new Counter()));
 /// </summary>

@@ -529,7 +529,8 @@ internal sealed class RecoveryMonitor : IDisposable
             if (!_replica.IsRunning)
             {
                 _logger.LogWarning("monitor: replica {Id} has moved, and stays stopped here: {Message}. If it belongs "
-                    + "on another machine, see \"Moving a replica\" in docs/configuration.md", _id.Value, e.Message);
+                    + "on another machine, see \"Moving a replica\" in docs/reference/configuration.md",
+                    _id.Value, e.Message);
                 await StopAsync().ConfigureAwait(false);
             }
         }

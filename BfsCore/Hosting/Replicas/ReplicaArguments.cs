@@ -59,8 +59,8 @@ internal sealed record ReplicaArguments(Role Role, string Cluster, ReplicaId Id)
         run        the replica, until SIGTERM or SIGINT; then it saves its state and its log
 
           --manifest DIGEST  the SHA-256 digest of the list of installed files
-          --recover          begin with a recovery (proactive recovery, docs/operating.md)
-          --vote             vote again, though votes may be forgotten (docs/operating.md)
+          --recover          begin with a recovery (proactive recovery, docs/operate/operating.md)
+          --vote             vote again, though votes may be forgotten (docs/operate/operating.md)
 
         Exit codes: 0 stopped in order, 1 could not start or save, 2 wrong arguments,
         74 the disk is full or fails, 75 the key holder has gone,

@@ -5,7 +5,7 @@ namespace BfsCore;
 
 /// <summary>
 /// Finds the present members from what replicas say, for a party without a current state: a client, a command, a
-/// replica that was away (docs/protocol.md, "Following the chain").
+/// replica that was away (docs/internals/membership.md, "Following the chain").
 ///
 /// Signatures do not show that a change was executed. A change is confirmed when a change other than an acceptance
 /// names it or a later one as its predecessor, or when f+1 of the members followed so far vouch for it. The longest

@@ -2,7 +2,7 @@ using System.Buffers.Binary;
 
 namespace BfsCore.Messages.Misbehavior;
 
-/// <summary>What a replica can be accused of (docs/misbehavior.md). Frozen numbers.</summary>
+/// <summary>What a replica can be accused of (docs/operate/misbehavior.md). Frozen numbers.</summary>
 internal enum Offense : byte
 {
     /// <summary>An authentic reply that contradicts a quorum's replies for the same execution.</summary>

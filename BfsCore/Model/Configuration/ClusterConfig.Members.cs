@@ -1,6 +1,6 @@
 namespace BfsCore;
 
-// The administrators change a cluster while it runs (docs/protocol.md, "Members").
+// The administrators change a cluster while it runs (docs/internals/membership.md, "Members").
 public sealed partial record ClusterConfig
 {
     /// <summary>

@@ -6,7 +6,8 @@ namespace BfsCore;
 /// <summary>
 /// A change that the administrators have decided: a new machine and key for a replica, a new client, a revocation, or
 /// since version 8 an address, settings, a size, a command, other administrators, or an invitation and what becomes of
-/// it. Each names its predecessor's digest, so that the changes form one chain (docs/protocol.md, "Members").
+/// it. Each names its predecessor's digest, so that the changes form one chain (docs/internals/membership.md,
+/// "Members").
 /// </summary>
 public sealed record MemberChange
 {

@@ -5,7 +5,7 @@ namespace BfsCore.Replication;
 /// <summary>
 /// After a power failure of all replicas, a view may begin with a state that only some had retained; the next view,
 /// decided by others, may begin before it. Such a checkpoint is provisional, and nobody is told what it contains, until
-/// a quorum has it stable (docs/protocol.md, "After a power failure").
+/// a quorum has it stable (docs/internals/durability.md, "After a power failure").
 /// </summary>
 internal sealed class ProvisionalCheckpoint(ReplicaCore core, StateMachine machine, LogSync sync, ICheckpointRule rule)
 {

@@ -3,7 +3,8 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Leases: clients cache results, and are told of a change before any reply shows it (docs/protocol.md, "Leases").
+/// Leases: clients cache results, and are told of a change before any reply shows it (docs/internals/leases.md,
+/// "Leases").
 /// </summary>
 internal sealed class ClientLeases(ReplicaCore core, LeaseTable table, DurableReplies durable)
 {

@@ -1,6 +1,8 @@
 namespace BfsCore.Replication;
 
-/// <summary>The protocol version that brought each change of the engine (docs/protocol.md, "Versions").</summary>
+/// <summary>
+/// The protocol version that brought each change of the engine (docs/internals/membership.md, "Versions").
+/// </summary>
 internal static class ProtocolFeatures
 {
     /// <summary>The service does background work when replicas report their space.</summary>

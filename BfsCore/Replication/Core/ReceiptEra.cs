@@ -1,8 +1,8 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// From which number on all replicas follow the durability rules of version 9 (docs/protocol.md, "Receipts"). The log
-/// keeps that, because after a power failure the state may be of the version before.
+/// From which number on all replicas follow the durability rules of version 9 (docs/internals/durability.md,
+/// "Receipts"). The log keeps that, because after a power failure the state may be of the version before.
 /// </summary>
 internal sealed class ReceiptEra(ReceiptKey key, WriteAheadLog wal)
 {

@@ -5,8 +5,8 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Issues and checks receipts (docs/protocol.md, "Receipts"): MACs of this replica's own votes, under a key that only
-/// its disk has. A vote that a power failure has taken from the log can so be handed back, but not made up.
+/// Issues and checks receipts (docs/internals/durability.md, "Receipts"): MACs of this replica's own votes, under a key
+/// that only its disk has. A vote that a power failure has taken from the log can so be handed back, but not made up.
 /// </summary>
 internal sealed class ReceiptKey(ClusterConfig config, IStableStore store, IEntropy entropy, SyncGate gate)
 {

@@ -4,7 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Batches that the vote log records as committed, but that were not re-executed: after a power failure the other
-/// replicas may have lost them, and a new view may then drop them (docs/protocol.md, "After a power failure").
+/// replicas may have lost them, and a new view may then drop them (docs/internals/durability.md, "After a power
+/// failure").
 /// </summary>
 internal sealed class RetainedBatches
 {

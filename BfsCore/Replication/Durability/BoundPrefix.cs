@@ -2,8 +2,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// How far this replica's log would bind a new view, by P, by its durability mark or by a stable checkpoint. A batch
-/// that was only learned is on the disk too, but a view may begin without it (docs/protocol.md, "What is on the
-/// disks").
+/// that was only learned is on the disk too, but a view may begin without it (docs/internals/durability.md, "What is on
+/// the disks").
 /// </summary>
 internal sealed class BoundPrefix(ViewState view, WaterMarks marks)
 {

@@ -2,8 +2,9 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Tracks what each replica has on disk. Batches on 2f+1 disks survive a power failure of all replicas; but afterwards
-/// a replica can rely on that only if it logged a durability mark, or if all replicas had them in P (docs/protocol.md,
-/// "What is on the disks"). In a crash-only cluster a quorum of disks suffices without a mark.
+/// a replica can rely on that only if it logged a durability mark, or if all replicas had them in P
+/// (docs/internals/durability.md, "What is on the disks"). In a crash-only cluster a quorum of disks suffices without a
+/// mark.
 /// </summary>
 internal sealed class DiskProgress(ReplicaId self, ClusterConfig config, IVoteLog log, ReplicaMode mode)
 {

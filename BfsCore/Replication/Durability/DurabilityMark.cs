@@ -2,8 +2,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// The log record which says that a quorum has all batches through a number on disk. After a power failure of all
-/// replicas, with one missing, only this record can tell (docs/protocol.md, "What is on the disks"). It costs a second
-/// sync, so the last replicas are first given a moment to make it unnecessary.
+/// replicas, with one missing, only this record can tell (docs/internals/durability.md, "What is on the disks"). It
+/// costs a second sync, so the last replicas are first given a moment to make it unnecessary.
 /// </summary>
 internal sealed class DurabilityMark(ReplicaCore core, StateMachine machine, DiskProgress disk)
 {

@@ -4,7 +4,8 @@ namespace BfsCore.Replication;
 
 /// <summary>
 /// Syncs the write-ahead log when a checkpoint, a durable request or another replica waits for it, and follows how far
-/// all disks are (docs/protocol.md, "What is on the disks"). Everything that waits during one sync shares the next.
+/// all disks are (docs/internals/durability.md, "What is on the disks"). Everything that waits during one sync shares
+/// the next.
 /// </summary>
 internal sealed class LogSync(ReplicaCore core, StateMachine machine, DiskProgress disk, BoundPrefix bound,
     DurabilityMark mark, DiskReports reports, DiskClaims claims, DurableReplies replies)

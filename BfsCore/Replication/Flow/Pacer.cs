@@ -1,9 +1,9 @@
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Decides when the primary may order the next paced request (docs/protocol.md, "Backpressure"). It waits while a
-/// quorum lacks credit. It also waits for other replicas, which may lie, but only for as long as it has not waited:
-/// the time in which paced requests flow is saved up as an allowance, which such waits spend.
+/// Decides when the primary may order the next paced request (docs/internals/transport.md, "Backpressure"). It waits
+/// while a quorum lacks credit. It also waits for other replicas, which may lie, but only for as long as it has not
+/// waited: the time in which paced requests flow is saved up as an allowance, which such waits spend.
 /// </summary>
 internal sealed class Pacer(ReplicaCore core, PacedTraffic traffic, Credits credits)
 {

@@ -5,9 +5,10 @@ using BfsCore.State;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Room for a larger state (docs/protocol.md, "Members"). A replica that executes a size without it exits, so it votes
-/// for none. Such a batch would block the drive if too few voted for it; therefore a size takes effect only with recent
-/// statements of a quorum that it has the room. Without them the request does nothing, and everybody votes for it.
+/// Room for a larger state (docs/internals/membership.md, "Members"). A replica that executes a size without it exits,
+/// so it votes for none. Such a batch would block the drive if too few voted for it; therefore a size takes effect only
+/// with recent statements of a quorum that it has the room. Without them the request does nothing, and everybody votes
+/// for it.
 /// </summary>
 internal sealed class Reservations(ReplicaCore core, StateMachine machine, Members members)
 {

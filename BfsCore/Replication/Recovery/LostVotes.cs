@@ -3,8 +3,8 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Takes back votes that a power failure has cut from the log, from the replicas that count on them (docs/protocol.md,
-/// "Receipts"). They join Q, so the next VIEW-CHANGE backs what has prepared elsewhere.
+/// Takes back votes that a power failure has cut from the log, from the replicas that count on them
+/// (docs/internals/durability.md, "Receipts"). They join Q, so the next VIEW-CHANGE backs what has prepared elsewhere.
 /// </summary>
 internal sealed class LostVotes(ReplicaCore core, ViewChangeSets sets, OldBatches oldBatches, BatchReader batches,
     StatusSchedule schedule, BatchExecutor executor)

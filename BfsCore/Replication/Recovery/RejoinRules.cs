@@ -103,7 +103,8 @@ internal sealed class ByzantineRejoin(ReplicaCore core, StateFetch fetch) : IRej
 
 /// <summary>
 /// A crash-only replica rejoins without any loss if a quorum of others remembers. Otherwise any quorum of replicas that
-/// have their disks restarts cold: one of them has whatever was durable (docs/protocol.md, "Crash-only clusters").
+/// have their disks restarts cold: one of them has whatever was durable (docs/internals/agreement.md, "Crash-only
+/// clusters").
 /// </summary>
 internal sealed class CrashRejoin(ReplicaCore core) : IRejoinRule
 {

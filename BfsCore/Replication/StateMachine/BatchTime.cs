@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// The three agreed times of a batch (docs/protocol.md, "Time"), in nanoseconds. Each is derived from the previous
-/// batch's times and the primary's proposal.
+/// The three agreed times of a batch (docs/internals/agreement.md, "Time"), in nanoseconds. Each is derived from the
+/// previous batch's times and the primary's proposal.
 /// </summary>
 /// <param name="Logical">Strictly increasing (§5.4), so it nearly stops after the clocks are set back.</param>
 /// <param name="Clock">For dates: it follows the clocks back when they are corrected.</param>

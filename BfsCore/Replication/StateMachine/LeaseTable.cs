@@ -6,7 +6,8 @@ namespace BfsCore.Replication;
 /// <summary>
 /// A server's leases (Gray and Cheriton, SOSP 1989). A lease holder may cache a result until a part of the state on
 /// which it depends is invalidated. No reply that shows a change is sent until the holder has acknowledged the
-/// invalidation or its lease has expired. So a cached result is as current as a new read (docs/protocol.md, "Leases").
+/// invalidation or its lease has expired. So a cached result is as current as a new read (docs/internals/leases.md,
+/// "Leases").
 /// </summary>
 /// <param name="places">The number of slots of all clients.</param>
 /// <param name="send">Sends a GRANT; the flag says whether it grants the client's last request.</param>

@@ -3,8 +3,8 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Changes of the members (docs/protocol.md, "Members"). Every replica that receives an authorized change has it
-/// ordered, and the first request that executes puts it into the state.
+/// Changes of the members (docs/internals/membership.md, "Members"). Every replica that receives an authorized change
+/// has it ordered, and the first request that executes puts it into the state.
 /// </summary>
 internal sealed class MemberOperation(ReplicaCore core, StateMachine machine, Members members, LeaseTable leases,
     PendingRequests pending, SystemRequests requests, RecoveryOperation recoveries, Reservations reservations,

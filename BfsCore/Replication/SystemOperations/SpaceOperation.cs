@@ -3,9 +3,9 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// What the hosts' disks can hold is an agreed value (docs/protocol.md, "Space"): a replica has a request ordered when
-/// its own limit has changed much. These requests also drive the service's background work, which no client asks for,
-/// and serve health checks as probes.
+/// What the hosts' disks can hold is an agreed value (docs/internals/durability.md, "Space"): a replica has a request
+/// ordered when its own limit has changed much. These requests also drive the service's background work, which no
+/// client asks for, and serve health checks as probes.
 /// </summary>
 internal sealed class SpaceOperation(ReplicaCore core, StateMachine machine, LeaseTable leases, SystemRequests requests,
     Proposer proposer) : ISystemOperation

@@ -3,8 +3,9 @@ using BfsCore.Messages;
 namespace BfsCore.Replication;
 
 /// <summary>
-/// Rolling upgrades (docs/protocol.md, "Versions"): each replica signs a statement of the version that it supports, the
-/// primary has all statements ordered as one operation, and the next batch executes by the lowest of them.
+/// Rolling upgrades (docs/internals/membership.md, "Versions"): each replica signs a statement of the version that it
+/// supports, the primary has all statements ordered as one operation, and the next batch executes by the lowest of
+/// them.
 /// </summary>
 internal sealed class VersionOperation(ReplicaCore core, StateMachine machine, Members members, SystemRequests requests,
     int supported) : ISystemOperation

@@ -128,8 +128,8 @@ public static class NewViewDecision
     /// <summary>
     /// Where condition B would allow null, a batch that f+1 messages report as pre-prepared is chosen: one sender is
     /// correct, so its requests are authentic. After a power failure of all replicas, a client may have been told that
-    /// it is durable (docs/protocol.md, "After a power failure"). Among several, the one with the latest view that f+1
-    /// messages support wins.
+    /// it is durable (docs/internals/durability.md, "After a power failure"). Among several, the one with the latest
+    /// view that f+1 messages support wins.
     /// </summary>
     public static bool TryFindVouched(IReadOnlyList<ViewChangeFacts> s, int f, SeqNum seq, out Digest digest)
     {

@@ -54,9 +54,9 @@ internal sealed class VoteHistory(ReplicaCore core, PagedState pages, StateMachi
     public void DiscardUnnamedBatches() => oldBatches.KeepOnly(sets, SeqNum.Max(machine.LastCommitted, retained.Last));
 
     /// <summary>
-    /// In a cold restart (docs/protocol.md, "After a power failure") a prepared batch binds the new view only if its
-    /// votes can be handed back, or it is quorum-durable: otherwise nobody else might vouch for it, and no view could
-    /// begin. In BFT-PK P is proven, and stays.
+    /// In a cold restart (docs/internals/durability.md, "After a power failure") a prepared batch binds the new view
+    /// only if its votes can be handed back, or it is quorum-durable: otherwise nobody else might vouch for it, and no
+    /// view could begin. In BFT-PK P is proven, and stays.
     /// </summary>
     public void WeakenForColdRestart()
     {

@@ -4,7 +4,7 @@ namespace BfsReplica.Snfsd;
 
 /// <summary>
 /// Begins, extends, recalls and ends the delegations that cover some inodes instead of the whole drive
-/// (docs/file-protocol.md, "Partial delegations").
+/// (docs/internals/file-protocol.md, "Partial delegations").
 /// </summary>
 /// <param name="holderBlocks">The free blocks that each holder relies on.</param>
 internal sealed class PartialDelegations(Volume volume, Timestamps times, SpaceCheck space, long holderBlocks)

@@ -4,9 +4,9 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsReplica.Snfsd;
 
 /// <summary>
-/// Background work that makes a path of the live drive equal to a snapshot's (docs/file-protocol.md, "Restoring"). It
-/// first compares that snapshot with one of the present state, and changes nothing unless the whole restore fits. If
-/// it lacks space nevertheless, it pauses until there is some.
+/// Background work that makes a path of the live drive equal to a snapshot's (docs/internals/file-protocol.md,
+/// "Restoring"). It first compares that snapshot with one of the present state, and changes nothing unless the whole
+/// restore fits. If it lacks space nevertheless, it pauses until there is some.
 /// </summary>
 internal sealed class Restorer
 {

@@ -38,7 +38,9 @@ internal enum Reach
     Wide = 8,
 }
 
-/// <summary>The block allocator (docs/file-protocol.md, "Large drives"). Before version 5 there is one zone.</summary>
+/// <summary>
+/// The block allocator (docs/internals/file-protocol.md, "Large drives"). Before version 5 there is one zone.
+/// </summary>
 internal sealed class Zones(Volume volume, VolumeLayout layout, Bitmap bitmap)
 {
     /// <summary>How far the search for recently freed blocks extends: 64 MB of the drive.</summary>

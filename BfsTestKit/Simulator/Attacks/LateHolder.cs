@@ -5,7 +5,7 @@ namespace BfsSim.Attacks;
 
 /// <summary>
 /// Holds a lease on data that others change, rereads it at once, and acknowledges each invalidation late, which delays
-/// the writers (docs/protocol.md, "Leases"). It is never late enough to count as unresponsive.
+/// the writers (docs/internals/leases.md, "Leases"). It is never late enough to count as unresponsive.
 /// </summary>
 internal sealed class LateHolder(AttackSite site) : ClientAttack(site)
 {

@@ -6,10 +6,10 @@ namespace BfsSim.Checkers;
 /// <summary>
 /// Checks correct replicas' statements about their state. A read's reply is marked tentative if it depends on an
 /// uncommitted batch (§5.1.3). No read is answered from a state that lacks a batch which had prepared at that replica
-/// when the read arrived and later committed (docs/protocol.md, "Reads of tentative state"). Only committed states are
-/// announced as checkpoints (pitfall 27). A client accepts a result only if f+1 correct replicas reported it for the
-/// same execution, in committed states or in one tentative state (§5.1.2, §5.1.3). The clients' histories check the
-/// results themselves.
+/// when the read arrived and later committed (docs/internals/agreement.md, "Reads of tentative state"). Only committed
+/// states are announced as checkpoints (pitfall 27). A client accepts a result only if f+1 correct replicas reported it
+/// for the same execution, in committed states or in one tentative state (§5.1.2, §5.1.3). The clients' histories check
+/// the results themselves.
 /// </summary>
 internal sealed class StatementChecker(AgreementChecker agreement, ClusterConfig config)
 {

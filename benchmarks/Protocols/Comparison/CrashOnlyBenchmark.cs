@@ -3,7 +3,7 @@ using BfsCore;
 namespace BfsBench.Protocols;
 
 /// <summary>
-/// Three crash-only replicas against four Byzantine ones, with and without flushes (docs/comparison.md).
+/// Three crash-only replicas against four Byzantine ones, with and without flushes (docs/reference/comparison.md).
 /// </summary>
 internal static class CrashOnlyBenchmark
 {

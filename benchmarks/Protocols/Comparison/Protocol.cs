@@ -9,7 +9,9 @@ using BfsSim.Network;
 
 namespace BfsBench.Protocols;
 
-/// <summary>A protocol of the comparison (docs/comparison.md), in its smallest fault-tolerant configuration.</summary>
+/// <summary>
+/// A protocol of the comparison (docs/reference/comparison.md), in its smallest fault-tolerant configuration.
+/// </summary>
 /// <param name="Liars">The Byzantine replicas that it is designed for: the only figure that is not counted.</param>
 internal sealed record Protocol(string Name, int Replicas, int Liars, Func<NodeContext, IServerEngine> NewReplica,
     Func<NodeContext, IClient> NewClient)

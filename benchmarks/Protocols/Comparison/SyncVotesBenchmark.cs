@@ -2,7 +2,7 @@ namespace BfsBench.Protocols;
 
 /// <summary>
 /// What it costs to sync each vote before it is sent, on this machine's disk and with <see cref="SlowFlushes"/>
-/// (docs/performance.md).
+/// (docs/reference/performance.md).
 /// </summary>
 internal static class SyncVotesBenchmark
 {

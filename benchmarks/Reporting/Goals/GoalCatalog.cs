@@ -1,8 +1,8 @@
 namespace BfsBench;
 
 /// <summary>
-/// The performance targets, in the order of the thesis's chapter 8. See docs/performance.md, "Bottlenecks", for what
-/// limits them.
+/// The performance targets, in the order of the thesis's chapter 8. See docs/reference/performance.md, "Bottlenecks",
+/// for what limits them.
 /// </summary>
 internal static class GoalCatalog
 {

@@ -5,9 +5,9 @@ using BfsCore.Replication;
 namespace BfsSim.Combined;
 
 /// <summary>
-/// What trusted replicas claim about disks, whether or not anybody relies on it (docs/protocol.md, "What is on the
-/// disks"). A replica calls a request safe in a view only if 2f others have claimed its batch in that view, and its
-/// VIEW-CHANGE names every batch that it has claimed itself.
+/// What trusted replicas claim about disks, whether or not anybody relies on it (docs/internals/durability.md, "What is
+/// on the disks"). A replica calls a request safe in a view only if 2f others have claimed its batch in that view, and
+/// its VIEW-CHANGE names every batch that it has claimed itself.
 /// </summary>
 internal sealed class ClaimChecker(ClusterConfig config, Machine[] machines)
 {

@@ -1,8 +1,8 @@
 namespace BfsSim.Combined;
 
 /// <summary>
-/// Does what docs/operating.md says, and only where it says that an operator is needed. It never revives a machine that
-/// is gone, and a power failure is no reason for it to act.
+/// Does what docs/operate/operating.md says, and only where it says that an operator is needed. It never revives a
+/// machine that is gone, and a power failure is no reason for it to act.
 /// </summary>
 internal sealed class Operator(World world, Fleet fleet)
 {

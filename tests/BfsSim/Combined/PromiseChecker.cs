@@ -16,11 +16,11 @@ internal sealed record Call(ClientId Client, int Number, byte[] Operation, Reque
 }
 
 /// <summary>
-/// What clients are promised (docs/protocol.md), checked at every result. Histories are linearizable and execute each
-/// operation once; only a power failure of more than f replicas may undo anything, and never what was acknowledged as
-/// durable. A durable operation covers all that its client had completed, unless the client was told of a loss, which
-/// it is not told without one. Revoked clients get nothing executed, handles are not reused, and elapsed time neither
-/// goes back nor jumps.
+/// What clients are promised (docs/internals/agreement.md), checked at every result. Histories are linearizable and
+/// execute each operation once; only a power failure of more than f replicas may undo anything, and never what was
+/// acknowledged as durable. A durable operation covers all that its client had completed, unless the client was told of
+/// a loss, which it is not told without one. Revoked clients get nothing executed, handles are not reused, and elapsed
+/// time neither goes back nor jumps.
 /// </summary>
 internal sealed class PromiseChecker(Ledger ledger, bool files)
 {

@@ -4,7 +4,7 @@ namespace BfsSim.Attacks;
 
 /// <summary>
 /// Says again and again that it had the drive for itself before anybody else did something, and comes now with what it
-/// did then (docs/file-protocol.md, "Changes"): it removes files that others have made since.
+/// did then (docs/internals/file-protocol.md, "Changes"): it removes files that others have made since.
 /// </summary>
 internal sealed class LateMount(AttackSite site, long sinceNanos, int names) : ClientAttack(site)
 {

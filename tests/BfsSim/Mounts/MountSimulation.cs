@@ -6,8 +6,8 @@ namespace BfsSim.Mounts;
 
 /// <summary>
 /// Several mounts of one drive in virtual time, from one seed: random programs, a model of the kernel, and the real
-/// relay, client, replicas and file service. Each system call is checked against the guarantees of docs/using.md when
-/// it returns. See docs/mount-simulation.md.
+/// relay, client, replicas and file service. Each system call is checked against the guarantees of docs/guide/using.md
+/// when it returns. See docs/internals/mount-simulation.md.
 /// </summary>
 internal sealed class MountSimulation : ISimulation
 {

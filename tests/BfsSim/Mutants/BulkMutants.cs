@@ -3,7 +3,7 @@ namespace BfsSim.Mutants;
 /// <summary>What keeps bulk requests readable, unaltered and available.</summary>
 internal static class BulkMutants
 {
-    private const string Source = "protocol.md, Bulk requests";
+    private const string Source = "transport.md, Bulk requests";
 
     public static Mutant[] All { get; } =
     [

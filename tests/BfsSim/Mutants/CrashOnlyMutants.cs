@@ -3,7 +3,7 @@ namespace BfsSim.Mutants;
 /// <summary>The rules of a crash-only cluster.</summary>
 internal static class CrashOnlyMutants
 {
-    private const string Source = "protocol.md, Crash-only clusters";
+    private const string Source = "agreement.md, Crash-only clusters";
 
     public static Mutant[] All { get; } =
     [
@@ -13,7 +13,8 @@ internal static class CrashOnlyMutants
             ">= quorums.SufficientDisks", ">= quorums.Weak"),
         new("crash-accepted", "a VIEW-CHANGE names what its sender has accepted", Source,
             Engine("ViewChange/AcceptedHistory"), "binds: true", "binds: false"),
-        new("crash-damaged-log", "a replica whose log is damaged is blank", Source, "BfsCore/Hosting/Replicas/ReplicaStorage.cs",
+        new("crash-damaged-log", "a replica whose log is damaged is blank", Source,
+            "BfsCore/Hosting/Replicas/ReplicaStorage.cs",
             "_votes!.HasLostRecords && !_toleratesLiars", "_votes!.HasLostRecords && _toleratesLiars")
         {
             Survives = "a short search found no seed; CrashOnlyTests sees it",

@@ -21,13 +21,13 @@ internal static class HostMutants
                 "++blamed == Attempts - 1 && new StateArchive(directory, id).SetAside() is null"),
         },
         new("member-veto", "one replica that poses as an earlier build blocks no member change",
-            "protocol.md, Members", "BfsCore/Hosting/Cluster/MembershipClient.cs", "old.Length > survey.Members.F",
+            "membership.md, Members", "BfsCore/Hosting/Cluster/MembershipClient.cs", "old.Length > survey.Members.F",
             "old.Length > 0")
         {
             SoakFaults = "replace,add,revoke,intruder",
         },
         new("former-key", "a packet under a former key, or of another incarnation, shuts nobody out",
-            "protocol.md, Between machines", "BfsCore/Hosting/Net/Channels/Channel.cs", """
+            "transport.md, Between machines", "BfsCore/Hosting/Net/Channels/Channel.cs", """
             if (key < _usedKey) { _formerWindows.Add(number); return Opened.UnderFormerKey; } if (key > _usedKey) {
             (_usedKey, _formerWindows, _windows) = (key, _windows, _windows.ForNextKey(number)); }
             """, "if (!_windows.IsNew(number)) { return Opened.Refused; }")

@@ -56,7 +56,7 @@ public static partial class MutantList
             Seeds = 60,
             Stops = true,
         },
-        new("lease-delays", "what others wait for the holder of a lease adds up", "protocol.md, Leases",
+        new("lease-delays", "what others wait for the holder of a lease adds up", "leases.md, Leases",
             Engine("StateMachine/LeaseTable"), "return before + waited > DelayBudgetMicros;",
             "return waited > DelayBudgetMicros;")
         {
@@ -86,20 +86,22 @@ public static partial class MutantList
             Seeds = 40,
             Stops = true,
         },
-        new("replaced-key", "the key of a replica that was replaced is worth nothing any more", "protocol.md, Members",
+        new("replaced-key", "the key of a replica that was replaced is worth nothing any more",
+            "membership.md, Members",
             Engine("Core/Peers"), "keys.Replace(successor.Id.Value, successor.PublicKey);", "")
         {
             Profile = SimProfiles.ReplacedName,
             Stops = true,
         },
         new("replaced-votes", "what a replaced replica voted for counts only in complete certificates",
-            "protocol.md, Members", Engine("SystemOperations/MemberConfirmation"), "core.Agenda.PostKeyRefresh();", "")
+            "membership.md, Members", Engine("SystemOperations/MemberConfirmation"),
+            "core.Agenda.PostKeyRefresh();", "")
         {
             Profile = SimProfiles.ReplacedName,
             Survives = "takes a liar beside the one that is replaced, and there must be none",
         },
         new("replaced-silence", "who takes a replica's place votes for nothing that the one before can have voted for",
-            "protocol.md, Members", Engine("Recovery/Rejoin"), "&& stable >= ReplacedThrough)",
+            "membership.md, Members", Engine("Recovery/Rejoin"), "&& stable >= ReplacedThrough)",
             "&& ReplacedThrough.Value >= 0)")
         {
             Profile = SimProfiles.ReplacedName,

@@ -3,7 +3,7 @@ namespace BfsSim.Mutants;
 /// <summary>What lets 2f+1 correct replicas continue after any power failure. Without it, the drive stops.</summary>
 internal static class OutageMutants
 {
-    private const string Restart = "protocol.md, After a power failure", Receipts = "protocol.md, Receipts";
+    private const string Restart = "durability.md, After a power failure", Receipts = "durability.md, Receipts";
 
     public static Mutant[] All { get; } =
     [

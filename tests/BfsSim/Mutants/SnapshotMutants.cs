@@ -16,7 +16,7 @@ internal static class SnapshotMutants
             "state.Age.Nanos < 0"),
         new("snapshot-jump", "a clock that jumps does not age a snapshot", Source, Snfsd("Storage/SnapshotState"),
             "is > 0 and < MaxStepNanos and var step", "is > 0 and var step"),
-        new("size-unreserved", "a size needs the reservations of a quorum", "protocol.md, Members",
+        new("size-unreserved", "a size needs the reservations of a quorum", "membership.md, Members",
             "BfsCore/Replication/SystemOperations/MemberOperation.cs",
             "change.Kind == ChangeKind.Size && machine.Replies.Version >= ProtocolFeatures.Reservations;",
             "change.Kind == ChangeKind.Size && machine.Replies.Version < 0;"),

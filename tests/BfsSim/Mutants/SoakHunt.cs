@@ -3,7 +3,7 @@ using System.Globalization;
 
 namespace BfsSim.Mutants;
 
-/// <summary>Runs the soak (docs/soak.md), for protections in code that the simulator does not run.</summary>
+/// <summary>Runs the soak (docs/internals/soak.md), for protections in code that the simulator does not run.</summary>
 internal static class SoakHunt
 {
     public const string Profile = "soak";

@@ -1,7 +1,7 @@
 namespace BfsSoak.Faults;
 
 /// <summary>
-/// The faults and operations of a soak; docs/soak.md describes them under these names, in lower case.
+/// The faults and operations of a soak; docs/internals/soak.md describes them under these names, in lower case.
 /// </summary>
 internal enum Fault
 {

@@ -24,7 +24,9 @@ internal enum Mode
     Sweep,
 }
 
-/// <summary>What programs choose from; docs/soak.md describes them under these names, in lower case.</summary>
+/// <summary>
+/// What programs choose from; docs/internals/soak.md describes them under these names, in lower case.
+/// </summary>
 [Flags]
 internal enum Activity
 {

@@ -1,6 +1,6 @@
 namespace BfsSoak.Programs;
 
-/// <summary>The shapes of a round; docs/soak.md describes them under these names, in lower case.</summary>
+/// <summary>The shapes of a round; docs/internals/soak.md describes them under these names, in lower case.</summary>
 internal enum RoundKind
 {
     Busy,

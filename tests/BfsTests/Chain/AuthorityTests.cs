@@ -5,7 +5,7 @@ using static BfsTests.Chain.TestChain;
 
 namespace BfsTests.Chain;
 
-/// <summary>Who may sign what, and why a change is refused (docs/protocol.md, "Who signs").</summary>
+/// <summary>Who may sign what, and why a change is refused (docs/internals/membership.md, "Who signs").</summary>
 public sealed class AuthorityTests
 {
     private static readonly ClusterConfig s_founding = Found(Board(2, Ann, Bob, Eve));

@@ -5,7 +5,9 @@ using static BfsTests.Chain.TestChain;
 
 namespace BfsTests.Chain;
 
-/// <summary>A party follows the chain, and nothing else (docs/protocol.md, "Following the chain").</summary>
+/// <summary>
+/// A party follows the chain, and nothing else (docs/internals/membership.md, "Following the chain").
+/// </summary>
 public sealed class FollowingTests(ITestOutputHelper output)
 {
     private static readonly ClusterConfig s_founding = Found(Administrators.Single(Key(Ann)));

@@ -30,7 +30,7 @@ public partial class DocumentTests
     public void Files_that_pages_name_exist() => None(s_pages.SelectMany(page => page.Paths(s_root)
         .Where(path => !Exists(path)).Select(path => $"{page.Path}: {path}")));
 
-    /// <summary>As in: docs/protocol.md, "Leases".</summary>
+    /// <summary>As in: docs/internals/leases.md, "Leases".</summary>
     [Fact]
     public void Pages_and_headings_that_code_names_exist() => None(Files(".cs").SelectMany(file =>
         PageInCode().Matches(LineInComment().Replace(Read(file), " "))
@@ -43,7 +43,7 @@ public partial class DocumentTests
     {
         string tests = string.Concat(Files(".cs").Where(f => f.StartsWith("tests/", StringComparison.Ordinal))
             .Select(f => f + Read(f)));
-        string[] rows = [.. Read("docs/pitfalls.md").Split('\n').Where(line => PitfallRow().IsMatch(line))];
+        string[] rows = [.. Read("docs/internals/pitfalls.md").Split('\n').Where(line => PitfallRow().IsMatch(line))];
         Assert.NotEmpty(rows);
         foreach (string row in rows)
         {
@@ -107,7 +107,7 @@ public partial class DocumentTests
         Assert.True(all.Length == 0, all);
     }
 
-    [GeneratedRegex("""(?<page>docs/[\w-]+\.md)(, "(?<heading>[^"]+)")?""")]
+    [GeneratedRegex("""(?<page>docs/[\w/-]+\.md)(, "(?<heading>[^"]+)")?""")]
     private static partial Regex PageInCode();
 
     [GeneratedRegex(@"\n\s*///? ")]

@@ -4,12 +4,15 @@ using BfsBench;
 
 namespace BfsTests.Documents;
 
-/// <summary>The tables of docs/performance.md show what the commands above them have written to docs/figures.</summary>
+/// <summary>
+/// The tables of docs/reference/performance.md show what the commands above them have written to docs/figures.
+/// </summary>
 public sealed partial class FigureTests
 {
     private const string RatioColumn = "BFS / NO-REP";
 
-    private static readonly string s_page = File.ReadAllText(Path.Combine(Project.Root, "docs", "performance.md"));
+    private static readonly string s_page =
+        File.ReadAllText(Path.Combine(Project.Root, "docs/reference/performance.md"));
 
     [Fact]
     public void Each_table_shows_the_figures_of_the_command_before_it()

@@ -28,7 +28,7 @@ public sealed partial class ManualTests
     public void The_recipe_for_a_move_skips_the_holes_and_keeps_the_reserve()
     {
         using var temp = new TempDirectory();
-        string recipe = Recipe().Match(Read("docs/configuration.md")).Value;
+        string recipe = Recipe().Match(Read("docs/reference/configuration.md")).Value;
 
         Assert.Equal("far\n1 1\nadministrator.key\nreplica-2.key\n", Shell.Run(temp.Path, $$"""
             mkdir -p old/.bfs/{keys,members,replica-2} new; root=$PWD; cd old/.bfs; HOME=$root/old

@@ -6,8 +6,8 @@ using static BfsTests.Fuse.TestKernel;
 namespace BfsTests.Fuse;
 
 /// <summary>
-/// How many operations programs' system calls cost, as in the table of docs/client-cache.md: with the requests that the
-/// kernel makes of them, over the real file service. Each operation is a round trip.
+/// How many operations programs' system calls cost, as in the table of docs/internals/client-cache.md: with the
+/// requests that the kernel makes of them, over the real file service. Each operation is a round trip.
 /// </summary>
 public sealed class RoundTripTests : IDisposable
 {

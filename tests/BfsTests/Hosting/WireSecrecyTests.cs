@@ -13,8 +13,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace BfsTests.Hosting;
 
 /// <summary>
-/// What docs/operating.md says can be read on the network, against every datagram of a cluster whose members change.
-/// Each party has a directory of its own, and the replicas listen behind a router.
+/// What docs/operate/operating.md says can be read on the network, against every datagram of a cluster whose members
+/// change. Each party has a directory of its own, and the replicas listen behind a router.
 /// </summary>
 public sealed class WireSecrecyTests : IAsyncLifetime
 {

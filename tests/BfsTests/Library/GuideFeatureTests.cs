@@ -8,7 +8,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Library;
 
-/// <summary>Space, chores and durable calls, used as docs/library.md describes, on in-process replicas.</summary>
+/// <summary>Space, chores and durable calls, used as docs/guide/library.md describes, on in-process replicas.</summary>
 public sealed class GuideFeatureTests : IAsyncLifetime
 {
     private const long StateBytes = 16 << 20;

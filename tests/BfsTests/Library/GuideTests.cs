@@ -6,7 +6,7 @@ namespace BfsTests.Library;
 public sealed class GuideTests
 {
     [Theory]
-    [InlineData("docs/library.md")]
+    [InlineData("docs/guide/library.md")]
     [InlineData("BfsCore/README.md")]
     public void A_page_shows_the_counter_that_runs(string page)
     {

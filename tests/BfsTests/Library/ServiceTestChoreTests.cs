@@ -4,7 +4,7 @@ using BfsTestKit;
 
 namespace BfsTests.Library;
 
-/// <summary>The test kit with services that have chores, as docs/library.md describes.</summary>
+/// <summary>The test kit with services that have chores, as docs/guide/library.md describes.</summary>
 public sealed class ServiceTestChoreTests
 {
     private static readonly ServiceTestOptions s_options = new() { Seeds = 1, Operations = 100 };

@@ -57,7 +57,7 @@ public sealed class FourMountsTests : IDisposable
         def move(name, to, again=5):
             try: os.rename(name, to)
             except OSError as error:
-                # Of a directory that another mount has moved: docs/using.md, "Errors".
+                # Of a directory that another mount has moved: docs/guide/using.md, "Errors".
                 if error.errno != errno.ESTALE or name[-2] != "d" or again == 0: raise
                 os.path.exists(name), os.path.exists(to)
                 move(name, to, again - 1)

@@ -4,7 +4,7 @@ using BfsCore;
 
 namespace BfsTests.Mounted;
 
-/// <summary>The disk under replicas fills up while programs write (docs/protocol.md, "Space").</summary>
+/// <summary>The disk under replicas fills up while programs write (docs/internals/durability.md, "Space").</summary>
 [Trait("Category", "Mounted")]
 [Collection("Recovering")]
 public sealed class FullDiskTests : IDisposable

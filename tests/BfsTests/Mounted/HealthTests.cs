@@ -7,7 +7,9 @@ using static BfsClient.Commands.Status.HealthLevel;
 
 namespace BfsTests.Mounted;
 
-/// <summary>The conditions of docs/health.md come and go on one real cluster. Full disks: FullDiskTests.</summary>
+/// <summary>
+/// The conditions of docs/operate/health.md come and go on one real cluster. Full disks: FullDiskTests.
+/// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Operating")]
 public sealed class HealthTests : IDisposable

@@ -4,8 +4,8 @@ using BfsCore;
 namespace BfsTests.Mounted;
 
 /// <summary>
-/// The power fails at all replicas while programs write: what fsync returned for is there afterwards (docs/protocol.md,
-/// "What is on the disks").
+/// The power fails at all replicas while programs write: what fsync returned for is there afterwards
+/// (docs/internals/durability.md, "What is on the disks").
 /// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Recovering")]

@@ -4,8 +4,8 @@ using BfsCore.Hosting;
 namespace BfsTests.Mounted;
 
 /// <summary>
-/// Several mounts that work on the same files, each with what it knows of them (docs/protocol.md, "Leases"). The kernel
-/// keeps no attributes and names here, so that each system call asks the relay.
+/// Several mounts that work on the same files, each with what it knows of them (docs/internals/leases.md, "Leases").
+/// The kernel keeps no attributes and names here, so that each system call asks the relay.
 /// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]

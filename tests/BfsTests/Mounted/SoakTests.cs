@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 
 namespace BfsTests.Mounted;
 
-/// <summary>A short run of the soak test (docs/soak.md), and what it relies on.</summary>
+/// <summary>A short run of the soak test (docs/internals/soak.md), and what it relies on.</summary>
 [Trait("Category", "Mounted")]
 [Collection("Mounted")]
 public sealed class SoakTests : IDisposable

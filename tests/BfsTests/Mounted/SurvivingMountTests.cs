@@ -3,7 +3,9 @@ using BfsCore;
 
 namespace BfsTests.Mounted;
 
-/// <summary>The power fails at all replicas, but not where the drive is mounted (docs/using.md, "Errors").</summary>
+/// <summary>
+/// The power fails at all replicas, but not where the drive is mounted (docs/guide/using.md, "Errors").
+/// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Recovering")]
 public sealed class SurvivingMountTests : IDisposable

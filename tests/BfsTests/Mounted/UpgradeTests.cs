@@ -9,7 +9,8 @@ using BfsCore.Hosting.Storage;
 namespace BfsTests.Mounted;
 
 /// <summary>
-/// A new version comes one replica after the other, while the drive is in use (docs/protocol.md, "Versions").
+/// A new version comes one replica after the other, while the drive is in use (docs/internals/membership.md,
+/// "Versions").
 /// </summary>
 [Trait("Category", "Mounted")]
 [Collection("Operating")]

@@ -13,7 +13,7 @@ public sealed class ComparisonTests
     [Fact]
     public void The_manual_shows_what_is_counted()
     {
-        string page = File.ReadAllText(Path.Combine(Project.Root, "docs", "comparison.md"));
+        string page = File.ReadAllText(Path.Combine(Project.Root, "docs/reference/comparison.md"));
 
         Assert.All(Protocol.All, protocol =>
         {

@@ -6,7 +6,7 @@ using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Replication;
 
-/// <summary>Requests of up to 1 MiB, and their bounds (docs/protocol.md, "Bulk requests").</summary>
+/// <summary>Requests of up to 1 MiB, and their bounds (docs/internals/transport.md, "Bulk requests").</summary>
 public sealed class BulkRequestTests
 {
     private const int MiB = 1 << 20, Slots = 16, BulkSlot = Slots - 1;

@@ -5,7 +5,9 @@ using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Replication;
 
-/// <summary>The replicas themselves request a service's background work (docs/protocol.md, "Space").</summary>
+/// <summary>
+/// The replicas themselves request a service's background work (docs/internals/durability.md, "Space").
+/// </summary>
 public sealed class ChoresTests
 {
     private const byte Chores = 40;

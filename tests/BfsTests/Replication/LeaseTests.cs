@@ -7,8 +7,8 @@ using ExecutionContext = BfsCore.ExecutionContext;
 namespace BfsTests.Replication;
 
 /// <summary>
-/// Results cached under leases are valid exactly as long as no client can have seen anything newer (docs/protocol.md,
-/// "Leases").
+/// Results cached under leases are valid exactly as long as no client can have seen anything newer
+/// (docs/internals/leases.md, "Leases").
 /// </summary>
 public sealed class LeaseTests
 {

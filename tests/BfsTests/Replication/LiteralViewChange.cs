@@ -6,8 +6,9 @@ namespace BfsTests.Replication;
 
 /// <summary>
 /// Figures 3-2 and 3-3 of the thesis, clause by clause and as slow as they read: what the code of the engine is
-/// compared with. Letters and conditions are the figures'. Two things are docs/protocol.md's: a later view does not
-/// contradict a batch that it has too, and where B holds a batch that f+1 vouch for goes before the null request.
+/// compared with. Letters and conditions are the figures'. Two things are docs/internals/agreement.md's: a later view
+/// does not contradict a batch that it has too, and where B holds a batch that f+1 vouch for goes before the null
+/// request.
 /// </summary>
 internal static class LiteralViewChange
 {

@@ -6,7 +6,7 @@ using BfsCore.Replication;
 
 namespace BfsTests.Replication;
 
-/// <summary>Adding, replacing and removing members (docs/protocol.md, "Members").</summary>
+/// <summary>Adding, replacing and removing members (docs/internals/membership.md, "Members").</summary>
 public sealed class MemberTests : IDisposable
 {
     private const int Spare = 2;

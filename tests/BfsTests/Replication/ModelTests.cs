@@ -2,7 +2,7 @@ using BfsTests.Mounted;
 
 namespace BfsTests.Replication;
 
-/// <summary>The Promela models in models/, with their smallest bounds (docs/models.md).</summary>
+/// <summary>The Promela models in models/, with their smallest bounds (docs/internals/models.md).</summary>
 public sealed class ModelTests : IDisposable
 {
     private readonly ClusterFixture _scripts = new();

@@ -5,7 +5,7 @@ using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Replication;
 
-/// <summary>The hosts' disk capacity is an agreed value (docs/protocol.md, "Space").</summary>
+/// <summary>The hosts' disk capacity is an agreed value (docs/internals/durability.md, "Space").</summary>
 public sealed class SpaceTests
 {
     private const long Megabyte = 1 << 20;

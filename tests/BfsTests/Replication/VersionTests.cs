@@ -7,7 +7,9 @@ using ExecutionContext = BfsCore.ExecutionContext;
 
 namespace BfsTests.Replication;
 
-/// <summary>Replicas of several builds agree on the version that they use (docs/protocol.md, "Versions").</summary>
+/// <summary>
+/// Replicas of several builds agree on the version that they use (docs/internals/membership.md, "Versions").
+/// </summary>
 public sealed class VersionTests
 {
     private const int Old = 1, New = 2;

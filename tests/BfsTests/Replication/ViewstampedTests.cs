@@ -5,7 +5,7 @@ using BfsSim;
 
 namespace BfsTests.Replication;
 
-/// <summary>The engine of a crash-only cluster (docs/protocol.md, "Crash-only clusters").</summary>
+/// <summary>The engine of a crash-only cluster (docs/internals/agreement.md, "Crash-only clusters").</summary>
 public sealed class ViewstampedTests
 {
     private const long Second = 1_000_000;

@@ -4,7 +4,7 @@ using BfsSim.Fuzz;
 namespace BfsTests.Simulator;
 
 /// <summary>
-/// A short run of the fuzzer (pitfall 25): hostile bytes harm nobody. docs/testing.md says how to run more.
+/// A short run of the fuzzer (pitfall 25): hostile bytes harm nobody. docs/internals/testing.md says how to run more.
 /// </summary>
 public sealed class FuzzTests(ITestOutputHelper output)
 {

@@ -3,12 +3,14 @@ using BfsSim.Mounts;
 
 namespace BfsTests.Simulator;
 
-/// <summary>Several mounts in virtual time, behind a model of the kernel (docs/mount-simulation.md).</summary>
+/// <summary>
+/// Several mounts in virtual time, behind a model of the kernel (docs/internals/mount-simulation.md).
+/// </summary>
 public sealed class MountSimulationTests
 {
     private const long SeedWithWaivers = 2000003;
 
-    /// <summary>Short runs, each of which fails without some protection (docs/assurance.md).</summary>
+    /// <summary>Short runs, each of which fails without some protection (docs/internals/assurance.md).</summary>
     private static readonly long[] s_seeds =
         [47, 59, 66, 78, 232, 330, 441, 1494, 1563, 2296, 3707, 8287, 116725, 119340, 500247, 1000449, 2000004];
 

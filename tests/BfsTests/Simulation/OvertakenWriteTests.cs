@@ -8,8 +8,8 @@ using BfsSim.Mounts.Kernel;
 namespace BfsTests.Simulator;
 
 /// <summary>
-/// A limit of docs/semantics.md: an open and a read in the middle of a write can leave the old page in the kernel's
-/// cache. The simulation's checks accept that, and nothing more.
+/// A limit of docs/reference/semantics.md: an open and a read in the middle of a write can leave the old page in the
+/// kernel's cache. The simulation's checks accept that, and nothing more.
 /// </summary>
 public sealed class OvertakenWriteTests
 {

@@ -4,8 +4,8 @@ using BfsReplica.Snfsd;
 namespace BfsTests.Snfsd;
 
 /// <summary>
-/// Drives with more blocks than short pointers reach (docs/file-protocol.md, "Large drives"): of that size, and small
-/// ones with small zones, which can be filled.
+/// Drives with more blocks than short pointers reach (docs/internals/file-protocol.md, "Large drives"): of that size,
+/// and small ones with small zones, which can be filled.
 /// </summary>
 public sealed class LargeDriveTests
 {

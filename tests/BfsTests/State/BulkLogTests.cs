@@ -5,7 +5,9 @@ using BfsTests.Hosting.Files;
 
 namespace BfsTests.State;
 
-/// <summary>Bulk data is written once, and the log and the image keep their promises (docs/state.md).</summary>
+/// <summary>
+/// Bulk data is written once, and the log and the image keep their promises (docs/internals/state.md).
+/// </summary>
 public sealed class BulkLogTests
 {
     private const int PageBytes = PagedState.PageBytes;

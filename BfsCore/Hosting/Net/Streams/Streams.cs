@@ -10,8 +10,8 @@ internal interface IHashedMessageHandler : IMessageHandler
 }
 
 /// <summary>
-/// The TCP streams of one process, which carry large messages beside the datagrams (docs/protocol.md). Whenever a
-/// stream is missing or slow, its messages go in datagrams. Only the event loop's thread calls this class.
+/// The TCP streams of one process, which carry large messages beside the datagrams (docs/internals/transport.md).
+/// Whenever a stream is missing or slow, its messages go in datagrams. Only the event loop's thread calls this class.
 /// </summary>
 internal sealed class Streams : IDisposable
 {

@@ -506,8 +506,8 @@ public sealed unsafe partial class StateFile : IDisposable
     }
 
     /// <summary>
-    /// Enlarges the files and maps them again (docs/state.md, "Growing"). Replacing state.meta commits that; until then
-    /// the files are only longer than it says. A save in progress must have completed its second step.
+    /// Enlarges the files and maps them again (docs/internals/state.md, "Growing"). Replacing state.meta commits that;
+    /// until then the files are only longer than it says. A save in progress must have completed its second step.
     /// </summary>
     internal void Grow(TreeLayout grown)
     {

@@ -4,7 +4,7 @@ namespace BfsCore.Hosting.Storage;
 
 /// <summary>
 /// Finds the <em>strays</em> at a start: pages that the checkpoint has as zeros, and that may hold bulk data of later
-/// batches (docs/state.md, "Bulk data").
+/// batches (docs/internals/state.md, "Bulk data").
 /// </summary>
 /// <param name="logged">The pages that the vote log refers to. After a power failure there may be more.</param>
 internal sealed class StraySearch(IStateDisk disk, StateMeta meta, IReadOnlySet<long> logged) : IDisposable

@@ -3,8 +3,8 @@ using BfsCore.Replication;
 namespace BfsCore.Hosting.Storage;
 
 /// <summary>
-/// The vote log as the engine sees it, while the blocks of bulk requests go to the image instead (docs/state.md, "Bulk
-/// data"). Without such requests it only passes calls on.
+/// The vote log as the engine sees it, while the blocks of bulk requests go to the image instead
+/// (docs/internals/state.md, "Bulk data"). Without such requests it only passes calls on.
 /// </summary>
 internal sealed class BulkLog : IBulkLog, IDisposable
 {

@@ -4,7 +4,7 @@ namespace BfsCore.Hosting.Storage;
 
 /// <summary>
 /// The vote log at a start: verifies the payloads that the replay needs, cuts the log where one is missing
-/// (docs/state.md, "Bulk data", rule 3), and gives the engine its records whole.
+/// (docs/internals/state.md, "Bulk data", rule 3), and gives the engine its records whole.
 /// </summary>
 internal sealed class BulkReplay
 {

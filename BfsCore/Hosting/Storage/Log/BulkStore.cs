@@ -10,7 +10,7 @@ internal sealed record BulkOptions(
 
 /// <summary>
 /// Knows where each payload is, moves it from the spool to the image or into the log, and logs the moves. It runs on
-/// the replica's thread. The rules that comments cite are in docs/state.md, "Bulk data".
+/// the replica's thread. The rules that comments cite are in docs/internals/state.md, "Bulk data".
 /// </summary>
 internal sealed class BulkStore : IImageTenant, IDisposable
 {

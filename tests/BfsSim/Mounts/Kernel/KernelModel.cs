@@ -5,8 +5,8 @@ using static BfsSim.Mounts.Kernel.FuseMessage;
 namespace BfsSim.Mounts.Kernel;
 
 /// <summary>
-/// The FUSE client of Linux for one mount, as far as it decides what programs see: docs/mount-simulation.md lists what
-/// it has and lacks. This class takes what the relay writes to the device.
+/// The FUSE client of Linux for one mount, as far as it decides what programs see: docs/internals/mount-simulation.md
+/// lists what it has and lacks. This class takes what the relay writes to the device.
 /// </summary>
 internal sealed class KernelModel : IFuseReplies
 {

@@ -4,9 +4,9 @@ using BfsTests.Snfsd;
 namespace BfsTests.Replication.Liars;
 
 /// <summary>
-/// A mount returns its delegation when others need the drive (docs/file-protocol.md, "Delegation"). One that always
-/// returns it at the last moment, and requests it again as soon as it can, must not block the others for a sixth of the
-/// time.
+/// A mount returns its delegation when others need the drive (docs/internals/file-protocol.md, "Delegation"). One that
+/// always returns it at the last moment, and requests it again as soon as it can, must not block the others for a sixth
+/// of the time.
 /// </summary>
 public sealed class DelegationHolderTests : IDisposable
 {
