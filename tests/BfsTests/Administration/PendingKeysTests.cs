@@ -1,8 +1,6 @@
 using BfsClient.Commands.Members;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 
 namespace BfsTests.Administration;
 

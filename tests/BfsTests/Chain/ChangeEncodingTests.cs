@@ -2,7 +2,6 @@ using System.Text;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.KeyHolding;
-using BfsTests.Hosting.Files;
 using static BfsTests.Chain.TestChain;
 
 namespace BfsTests.Chain;

@@ -4,8 +4,6 @@ using System.Text.RegularExpressions;
 using BfsClient.Commands;
 using BfsClient.Commands.Machine;
 using BfsClient.Commands.Options;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 
 namespace BfsTests.Commands;
 

@@ -1,7 +1,6 @@
 using BfsClient.Commands;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.Commands;
 

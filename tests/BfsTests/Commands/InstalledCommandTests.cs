@@ -1,6 +1,4 @@
 using BfsClient.Commands.Machine;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 
 namespace BfsTests.Commands;
 
@@ -21,7 +19,7 @@ public sealed class InstalledCommandTests : IDisposable
         // The runtime is beside the script, whatever leads there; mount(8) may give no environment.
         string installed = _temp.File("lib dir");
         Directory.CreateDirectory(installed);
-        File.Copy(Path.Combine(ClusterFixture.Project, "packaging", "bfs"), Path.Combine(installed, "bfs"));
+        File.Copy(Path.Combine(Repository.Root, "packaging", "bfs"), Path.Combine(installed, "bfs"));
         string runtime = Path.Combine(installed, "dotnet");
         File.WriteAllText(runtime, "#!/bin/sh\necho \"$@\"\nsh -c 'command -v env'\n");
         File.SetUnixFileMode(runtime, UnixFileMode.UserRead | UnixFileMode.UserExecute);

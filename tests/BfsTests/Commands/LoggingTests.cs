@@ -1,7 +1,6 @@
 using System.Runtime.Versioning;
 using BfsClient.Commands.Machine;
 using BfsCore.Hosting.Logging;
-using BfsTests.Hosting.Files;
 using Microsoft.Extensions.Logging;
 
 namespace BfsTests.Commands;

@@ -3,7 +3,6 @@ using BfsClient.Commands.Relays;
 using BfsClient.Mount.Rpc;
 using BfsClient.Mount.Statistics;
 using BfsCore.FileProtocol;
-using BfsTests.Mounted;
 using BfsTests.Watching;
 
 namespace BfsTests.Commands;

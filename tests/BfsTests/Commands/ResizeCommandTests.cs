@@ -5,7 +5,6 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsTests.Chain;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.Commands;
 

@@ -1,5 +1,3 @@
-using BfsTests.Mounted;
-
 namespace BfsTests.Commands;
 
 /// <summary>scripts/common.sh, and the arguments of mount.sh.</summary>
@@ -11,7 +9,7 @@ public sealed class ScriptHelperTests
     {
         using var scratch = new ClusterFixture();
         string output = scratch.Work(scratch.PathOf(""), $$"""
-            BFS_ROOT='{{ClusterFixture.Project}}'
+            BFS_ROOT='{{Repository.Root}}'
             . "$BFS_ROOT/scripts/common.sh"
             find_dotnet() { [ -e installed ]; }
             apt-cache() { [ -e updated ]; }
@@ -32,8 +30,8 @@ public sealed class ScriptHelperTests
         using var scratch = new ClusterFixture();
         string output = scratch.Work(scratch.PathOf(""), $$"""
             mkdir scripts
-            sed '/^need_fuse$/d' '{{ClusterFixture.Project}}/mount.sh' > mount.sh
-            cp '{{ClusterFixture.Project}}/scripts/common.sh' scripts
+            sed '/^need_fuse$/d' '{{Repository.Root}}/mount.sh' > mount.sh
+            cp '{{Repository.Root}}/scripts/common.sh' scripts
             echo 'build_if_needed() { :; }; run_bfs() { printf "<%s>" "$@"; }' >> scripts/common.sh
             bash mount.sh {{arguments}}
             """);

@@ -3,7 +3,6 @@ using BfsClient.Commands.Relays;
 using BfsClient.Commands.Terminal;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsTests.Mounted;
 
 namespace BfsTests.Commands;
 

@@ -1,6 +1,5 @@
 using System.Text.RegularExpressions;
 using BfsClient.Commands.Options;
-using BfsTests.Mounted;
 
 namespace BfsTests.Commands;
 
@@ -10,7 +9,7 @@ public sealed partial class VersionTests
     [Fact]
     public void The_version_is_the_last_of_a_list_that_only_goes_up()
     {
-        Version[] listed = [.. File.ReadLines(Path.Combine(ClusterFixture.Project, "packaging/debian/changelog"))
+        Version[] listed = [.. File.ReadLines(Path.Combine(Repository.Root, "packaging/debian/changelog"))
             .Select(line => Entry().Match(line)).Where(m => m.Success).Select(m => Version.Parse(m.Groups[1].Value))];
         Assert.Equal(listed[0].ToString(), typeof(Cli).Assembly.GetName().Version!.ToString(3));
         Assert.Equal(listed.Distinct().OrderDescending(), listed);

@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using BfsTests.Mounted;
 
 namespace BfsTests.Documents;
 
@@ -8,7 +7,7 @@ public partial class DocumentTests
 {
     private const int MaxLineLength = 120;
 
-    private static readonly string s_root = ClusterFixture.Project;
+    private static readonly string s_root = Repository.Root;
 
     /// <summary>All files, below the project's directory.</summary>
     private static readonly string[] s_files = [.. FilesIn(s_root).Select(f => Path.GetRelativePath(s_root, f))];

@@ -1,6 +1,4 @@
 using System.Text.RegularExpressions;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 using BfsTests.Rescue;
 
 namespace BfsTests.Documents;
@@ -43,7 +41,7 @@ public sealed partial class ManualTests
             """));
     }
 
-    private static string Read(string file) => File.ReadAllText(Path.Combine(ClusterFixture.Project, file));
+    private static string Read(string file) => File.ReadAllText(Path.Combine(Repository.Root, file));
 
     [GeneratedRegex("""add_docs "\$folder"(( \\\n)? +(?<page>[\w-]+))+""")]
     private static partial Regex Packaged();

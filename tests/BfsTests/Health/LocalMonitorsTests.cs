@@ -3,7 +3,6 @@ using System.Runtime.Versioning;
 using BfsClient.Commands.Status;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.Health;
 

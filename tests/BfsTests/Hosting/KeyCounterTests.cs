@@ -5,7 +5,6 @@ using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Replicas;
-using BfsTests.Hosting.Files;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;

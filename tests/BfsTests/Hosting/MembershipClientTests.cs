@@ -11,7 +11,6 @@ using BfsCore.Hosting.Joining;
 using BfsCore.Hosting.KeyHolding;
 using BfsCore.Messages;
 using BfsTests.Chain;
-using BfsTests.Hosting.Files;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -6,7 +6,6 @@ using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
-using BfsTests.Hosting.Files;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -5,7 +5,6 @@ using BfsCore;
 using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Joining;
-using BfsTests.Mounted;
 
 namespace BfsTests.Joining;
 

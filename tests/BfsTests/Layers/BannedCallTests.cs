@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using BfsTests.Mounted;
 
 namespace BfsTests.Layers;
 
@@ -9,7 +8,7 @@ public sealed partial class BannedCallTests
     /// <summary>On Linux, .NET ignores a failed fsync. DurableFile uses its flush on Windows only.</summary>
     [Fact]
     public void Only_DurableFile_uses_the_flush_to_disk_of_dotnet() => Assert.Equal(["DurableFile.cs"],
-        Directory.EnumerateFiles(ClusterFixture.Project, "*.cs", SearchOption.AllDirectories)
+        Directory.EnumerateFiles(Repository.Root, "*.cs", SearchOption.AllDirectories)
             .Where(file => FlushToDisk().IsMatch(File.ReadAllText(file))).Select(Path.GetFileName).Distinct());
 
     [GeneratedRegex(@"\.Flush\(\s*(true|flushToDisk)|\.FlushToDisk\(")]

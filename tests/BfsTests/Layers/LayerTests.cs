@@ -1,5 +1,4 @@
 using System.Reflection;
-using BfsTests.Mounted;
 
 namespace BfsTests.Layers;
 
@@ -43,7 +42,7 @@ public class LayerTests
     }
 
     private static List<FolderUse> UsesIn(string project, string assembly) =>
-        FolderGraph.UsesIn(Assembly.Load(assembly), Path.Combine(ClusterFixture.Project, project));
+        FolderGraph.UsesIn(Assembly.Load(assembly), Path.Combine(Repository.Root, project));
 
     private static string Describe(List<FolderUse> uses) => string.Join('\n', uses
         .GroupBy(use => $"{use.From} -> {use.To}").OrderBy(edge => edge.Count())

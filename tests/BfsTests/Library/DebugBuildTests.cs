@@ -1,5 +1,3 @@
-using BfsTests.Mounted;
-
 namespace BfsTests.Library;
 
 /// <summary>Editors build in Debug, where the compiler rejects some code that it accepts in Release.</summary>
@@ -11,7 +9,7 @@ public sealed class DebugBuildTests
     public void The_sources_compile_in_Debug()
     {
         using var scratch = new ClusterFixture();
-        string projects = Path.Combine(ClusterFixture.Project, "BfsFs.sln");
+        string projects = Path.Combine(Repository.Root, "BfsFs.sln");
         scratch.Run("dotnet", "build", projects, "-c", "Debug", "-v", "quiet", "-p:RunAnalyzers=false",
             "-nodeReuse:false", "--artifacts-path", scratch.PathOf("artifacts")).Succeeded();
     }

@@ -1,6 +1,5 @@
 using BfsBench;
 using BfsCore.Hosting.Storage;
-using BfsTests.Hosting.Files;
 using EarlierProgram;
 
 namespace BfsTests.Library;

@@ -3,7 +3,6 @@ using System.Diagnostics;
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Messages;
-using BfsTests.Hosting.Files;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Library;

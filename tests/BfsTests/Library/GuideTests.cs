@@ -1,5 +1,3 @@
-using BfsBench;
-
 namespace BfsTests.Library;
 
 /// <summary>What readers copy is what the tests run.</summary>
@@ -10,8 +8,8 @@ public sealed class GuideTests
     [InlineData("BfsCore/README.md")]
     public void A_page_shows_the_counter_that_runs(string page)
     {
-        string program = File.ReadAllText(Path.Combine(Project.Root, "examples/Counter/Program.cs"));
-        Assert.Contains($"```csharp\n{program}```", File.ReadAllText(Path.Combine(Project.Root, page)),
+        string program = File.ReadAllText(Path.Combine(Repository.Root, "examples/Counter/Program.cs"));
+        Assert.Contains($"```csharp\n{program}```", File.ReadAllText(Path.Combine(Repository.Root, page)),
             StringComparison.Ordinal);
     }
 }

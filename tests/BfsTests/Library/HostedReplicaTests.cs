@@ -5,7 +5,6 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using BfsHosting;
-using BfsTests.Hosting.Files;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using BfsBench;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.Library;
 
@@ -13,7 +11,7 @@ public sealed class PackagedLibrary : IDisposable
     private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(10);
 
     private readonly TempDirectory _directory = new();
-    private readonly string _root = Project.Root;
+    private readonly string _root = Repository.Root;
 
     public PackagedLibrary()
     {

@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using BfsClient.Commands.Monitoring;
 using BfsClient.Commands.Status;
-using BfsTests.Mounted;
 
 namespace BfsTests.Monitoring;
 
@@ -131,7 +130,7 @@ public sealed partial class MetricsTests
         })];
         File.WriteAllText(scratch.PathOf("queries.yml"),
             $$"""{"groups": [{"name": "dashboard", "rules": {{new JsonArray(queries).ToJsonString()}}}]}""");
-        scratch.Work(Path.Combine(ClusterFixture.Project, Files), $"""
+        scratch.Work(Path.Combine(Repository.Root, Files), $"""
             '{promtool}' check metrics < '{scratch.PathOf("metrics")}'
             '{promtool}' check rules alerts.yml '{scratch.PathOf("queries.yml")}'
             '{promtool}' test rules alerts.test.yml
@@ -141,7 +140,7 @@ public sealed partial class MetricsTests
     private static IEnumerable<string> Queries() => JsonNode.Parse(Read(Files + "dashboard.json"))!["panels"]!.AsArray()
         .SelectMany(panel => panel!["targets"]?.AsArray() ?? []).Select(target => (string)target!["expr"]!);
 
-    private static string Read(string file) => File.ReadAllText(Path.Combine(ClusterFixture.Project, file));
+    private static string Read(string file) => File.ReadAllText(Path.Combine(Repository.Root, file));
 
     [GeneratedRegex("""^(?<name>\w+)(\{((?<label>\w+)="([^"\\\n]|\\["\\])*",?)+\})? -?[\d.]+(E[+-]\d+)?$""",
         RegexOptions.Multiline)]

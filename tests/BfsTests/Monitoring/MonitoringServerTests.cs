@@ -4,7 +4,6 @@ using System.Text;
 using BfsClient.Commands.Monitoring;
 using BfsCore;
 using BfsCore.Hosting;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.Monitoring;
 

@@ -1,5 +1,3 @@
-using BfsTests.Mounted;
-
 namespace BfsTests.Replication;
 
 /// <summary>The Promela models in models/, with their smallest bounds (docs/internals/models.md).</summary>

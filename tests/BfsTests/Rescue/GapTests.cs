@@ -3,7 +3,6 @@ using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
-using BfsTests.Mounted;
 
 namespace BfsTests.Rescue;
 

@@ -1,7 +1,6 @@
 using BfsCore.Hosting.Storage;
 using BfsReplica.Offline;
 using BfsSim.Storage;
-using BfsTests.Hosting.Files;
 using BfsTests.State;
 
 namespace BfsTests.Rescue;

@@ -4,7 +4,6 @@ using BfsCore.Hosting.Storage;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsTests.Chain;
-using BfsTests.Mounted;
 
 namespace BfsTests.Rescue;
 

@@ -4,7 +4,6 @@ using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
 using BfsReplica.Snfsd;
-using BfsTests.Mounted;
 using BfsTests.Snfsd;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -8,8 +8,6 @@ using BfsCore.Replication;
 using BfsReplica.Commands;
 using BfsReplica.Offline;
 using BfsReplica.Snfsd;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;

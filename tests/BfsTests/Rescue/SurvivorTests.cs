@@ -3,8 +3,6 @@ using BfsCore.FileProtocol;
 using BfsCore.Hosting;
 using BfsCore.Replication;
 using BfsReplica.Offline;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 using BfsTests.Snfsd;
 
 namespace BfsTests.Rescue;

@@ -2,7 +2,6 @@ using System.Text.RegularExpressions;
 using BfsCore;
 using BfsCore.FileProtocol;
 using BfsReplica.Snfsd;
-using BfsTests.Mounted;
 
 namespace BfsTests.Snfsd;
 
@@ -17,7 +16,7 @@ public sealed class FeatureTests
 
     [Fact]
     public void No_version_is_compared_with_a_bare_number() => Assert.Empty(
-        System.IO.Directory.EnumerateFiles(Path.Combine(ClusterFixture.Project, "BfsReplica/Snfsd"), "*.cs",
+        System.IO.Directory.EnumerateFiles(Path.Combine(Repository.Root, "BfsReplica/Snfsd"), "*.cs",
                 SearchOption.AllDirectories)
             .SelectMany(File.ReadLines)
             .Where(line => Regex.IsMatch(line, @"\b([Vv]ersion|[Rr]ules) (is )?([<>]=?|[=!]=) \d")).ToList());

@@ -1,7 +1,6 @@
 using System.IO.Compression;
 using BfsCore.FileProtocol;
 using BfsReplica.Snfsd;
-using BfsTests.Mounted;
 using FileAttributes = BfsCore.FileProtocol.FileAttributes;
 
 namespace BfsTests.Snfsd;
@@ -18,7 +17,7 @@ public sealed class StoredVolumeTests
     /// </summary>
     private static byte[] Format2()
     {
-        string path = Path.Combine(ClusterFixture.Project, "tests/BfsTests/Snfsd/Stored/format2.gz");
+        string path = Path.Combine(Repository.Root, "tests/BfsTests/Snfsd/Stored/format2.gz");
         using var content = new GZipStream(File.OpenRead(path), CompressionMode.Decompress);
         byte[] stored = new byte[SizeBytes];
         content.ReadExactly(stored);

@@ -1,7 +1,6 @@
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
 using BfsSim.Storage;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.State;
 

@@ -3,7 +3,6 @@ using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
 using BfsSim.Storage;
-using BfsTests.Hosting.Files;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.State;

@@ -4,7 +4,6 @@ using BfsCore.Hosting.Storage;
 using BfsCore.State;
 using BfsSim;
 using BfsSim.Storage;
-using BfsTests.Hosting.Files;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.State;

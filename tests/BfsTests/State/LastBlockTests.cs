@@ -1,7 +1,6 @@
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Storage;
-using BfsTests.Mounted;
 
 namespace BfsTests.State;
 

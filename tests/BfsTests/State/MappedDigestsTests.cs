@@ -1,6 +1,5 @@
 using BfsCore.Hosting.Storage;
 using BfsCore.State;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.State;
 

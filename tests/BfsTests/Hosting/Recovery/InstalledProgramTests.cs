@@ -1,7 +1,6 @@
 using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.Hosting.Recovery;
 

@@ -6,7 +6,6 @@ using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.KeyHolding;
 using BfsCore.Messages;
-using BfsTests.Hosting.Files;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Hosting.Recovery;

@@ -8,8 +8,6 @@ using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
 using BfsCore.Replication;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace BfsTests.Hosting.Recovery;

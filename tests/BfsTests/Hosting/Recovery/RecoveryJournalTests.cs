@@ -1,5 +1,4 @@
 using BfsCore.Hosting.Recovery;
-using BfsTests.Hosting.Files;
 
 namespace BfsTests.Hosting.Recovery;
 

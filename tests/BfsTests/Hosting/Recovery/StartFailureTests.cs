@@ -4,7 +4,6 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
-using BfsTests.Hosting.Files;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -3,8 +3,6 @@ using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
 using BfsCore.Hosting.Storage;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 
 namespace BfsTests.Hosting.Recovery;
 

@@ -6,8 +6,6 @@ using BfsCore.Crypto;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Recovery;
 using BfsCore.Hosting.Replicas;
-using BfsTests.Hosting.Files;
-using BfsTests.Mounted;
 using BfsTests.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -4,7 +4,6 @@ using System.Net.Sockets;
 using BfsCore;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
-using BfsTests.Mounted;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;

@@ -2,7 +2,6 @@ using BfsCore;
 using BfsCore.Hosting;
 using BfsCore.Hosting.Net;
 using BfsCore.Messages;
-using BfsTests.Mounted;
 using BfsTests.Replication;
 
 namespace BfsTests.Hosting;

@@ -1,0 +1,61 @@
+using System.Globalization;
+using System.Text.RegularExpressions;
+using BfsBench;
+
+namespace BfsTests.Benchmarks;
+
+/// <summary>
+/// The tables of docs/reference/performance.md show what the commands above them have written to docs/figures.
+/// </summary>
+public sealed partial class FigureTests
+{
+    private const string RatioColumn = "BFS / NO-REP";
+
+    private static readonly string s_page =
+        File.ReadAllText(Path.Combine(Project.Root, "docs/reference/performance.md"));
+
+    [Fact]
+    public void Each_table_shows_the_figures_of_the_command_before_it()
+    {
+        IReadOnlyList<Figure> figures = [];
+        string[]? header = null;
+        int checkedCells = 0;
+        foreach (string line in s_page.Split('\n'))
+        {
+            if (FigureFile().Match(line) is { Success: true } file)
+            {
+                figures = Results.Read(Path.Combine(Project.Root, file.Groups[1].Value));
+            }
+            string[] cells = line.Split('|', StringSplitOptions.TrimEntries);
+            if (!line.StartsWith('|') || header is null)
+            {
+                header = line.StartsWith('|') ? cells : null;
+                continue;
+            }
+            foreach ((string column, string cell) in header.Zip(cells))
+            {
+                if (cell is [>= '0' and <= '9', ..] && Measured(figures, column) is { Length: > 0 } values)
+                {
+                    Assert.True(values.Contains(cell), $"{cell} is not a figure of {column}: {line}");
+                    checkedCells++;
+                }
+            }
+        }
+        Assert.True(checkedCells > 20, $"only {checkedCells} figures were found on the page");
+    }
+
+    [Fact]
+    public void Each_file_of_figures_has_its_command_on_the_page() => Assert.Equal(
+        Directory.GetFiles(Path.Combine(Project.Root, "docs", "figures"), "*.json", SearchOption.AllDirectories)
+            .Select(f => Path.GetRelativePath(Project.Root, f)).Order(StringComparer.Ordinal),
+        FigureFile().Matches(s_page).Select(m => m.Groups[1].Value).Distinct().Order(StringComparer.Ordinal));
+
+    /// <param name="column">A system's name, optionally followed by a colon and a label, or the ratio.</param>
+    private static string[] Measured(IReadOnlyList<Figure> figures, string column) => column == RatioColumn
+        ? [.. figures.Where(f => f.System == SystemNames.Bfs)
+            .Select(f => f.OverNoRep?.ToString("0.00", CultureInfo.InvariantCulture) ?? "")]
+        : [.. figures.Where(f => f.System == column.Split(':')[0]).Select(f => ResultTable.Text(f.Value))];
+
+    [GeneratedRegex(@"--json (docs/figures/\S+\.json)")]
+    private static partial Regex FigureFile();
+}

@@ -1,0 +1,69 @@
+using BfsCore.State;
+using BfsReplica.Offline;
+using BfsTests.Mounted;
+
+namespace BfsTests.Mounted;
+
+/// <summary>A replica's directory whose latest file data is in the image, ahead of the checkpoint.</summary>
+[Trait("Category", "Mounted")]
+[Trait("Category", "Long")]
+[Collection("Mounted")]
+public sealed class BulkRescueTests : IDisposable
+{
+    private readonly ClusterFixture _cluster = new();
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Fact]
+    public void Data_that_was_written_once_is_checked_and_rescued_and_its_damage_is_reported()
+    {
+        string drive = _cluster.Start("--size", "32M").Mount(), local = _cluster.PathOf("local");
+        string replica = _cluster.Files.Replica(new(1)), write = $"dd if={local} bs=1M conv=fsync of=";
+        // The image gets a hole below its last page, and the next large file wraps around into it.
+        _cluster.Work(drive, $"head -c 12M /dev/urandom > {local}; {write}first; {write}second; rm first; sync .");
+        _cluster.PassCheckpoint(drive);
+        _cluster.Stop(TestedCluster.All);
+        _cluster.StartReplicas(TestedCluster.All);
+        _cluster.Work(drive, $"{write}third");
+        byte[] content = File.ReadAllBytes(local);
+        ClusterFixture.WaitFor(() => Has(new Rescued(replica), "third", content));
+        _cluster.Work(drive, $"{write}fourth count=3");
+        ClusterFixture.WaitFor(() => Has(new Rescued(replica), "fourth", content[..(3 << 20)]));
+        _cluster.Processes().ForEach(ClusterFixture.Kill);
+
+        long placed = LastPlacedPage(replica);
+        foreach (string script in (string[])["true", "rm state.regions", "rm state.digests"])
+        {
+            var rescued = new Rescued(Copy(replica, script));
+            Assert.Equal((false, false), (rescued.Report.IsDamaged, rescued.Report.IsIncomplete));
+            Assert.True(Has(rescued, "third", content) && Has(rescued, "fourth", content[..(3 << 20)]));
+        }
+        var damaged = new Rescued(Copy(replica, "rm -f votes.spool; "
+            + $"dd if=/dev/zero of=state.image bs={PagedState.PageBytes} seek={placed} count=1 conv=notrunc"));
+        Assert.True(damaged.Report.IsDamaged && Has(damaged, "second", content));
+    }
+
+    private static bool Has(Rescued rescued, string path, byte[] content)
+    {
+        using var found = new MemoryStream();
+        rescued.Entries.GetValueOrDefault(path)?.DataStream?.CopyTo(found);
+        return found.ToArray().SequenceEqual(content);
+    }
+
+    private static long LastPlacedPage(string replica)
+    {
+        using var files = ReplicaFiles.Open(replica);
+        var image = new SavedImage(files, []);
+        IReadOnlyList<long> pages = new SavedLog(files, isCopy: false, [], image.Meta.Checkpoint).PlacedPages;
+        Assert.SkipWhen(pages.Count == 0, "no bulk requests were sent, or the replica was idle and has saved them");
+        Assert.Contains(pages, page => page < image.Meta.Used);
+        return pages[^1];
+    }
+
+    private string Copy(string replica, string script)
+    {
+        string copy = _cluster.PathOf("copy");
+        Shell.Run(replica, $"rm -rf '{copy}'; cp -r --sparse=always . '{copy}'; cd '{copy}'; {script}");
+        return copy;
+    }
+}

@@ -1,0 +1,68 @@
+using System.Text.Json;
+using BfsCore;
+using BfsTests.Mounted;
+
+namespace BfsTests.Mounted;
+
+/// <summary>All disks but one are destroyed, with all keys; the last one's directory gives back the drive.</summary>
+[Trait("Category", "Mounted")]
+[Collection("Operating")]
+public sealed class LastReplicaTests : IDisposable
+{
+    private const string Describe = """
+        find . -printf '%p %y %m %U %G %n %T@ %l\n' | sort
+        find . -type f -exec sha256sum {} + | sort
+        getfattr -d -m - -e hex folder/numbers
+        """;
+
+    private readonly ClusterFixture _cluster = new();
+
+    public void Dispose() => _cluster.Dispose();
+
+    [Fact]
+    public void Every_synced_file_comes_back_with_its_attributes_and_so_does_a_snapshot()
+    {
+        string drive = _cluster.Start("--size", "64M").Mount("drive", "-o", "xattr");
+        string expected = _cluster.Work(drive, $"""
+            mkdir folder; seq 300000 > folder/numbers; ln folder/numbers hard; ln -s folder/numbers soft
+            setfattr -n user.note -v text folder/numbers; setfacl -m u:1234:rw folder/numbers
+            echo far | dd of=sparse bs=1M seek=5 status=none
+            for i in $(seq 20); do echo $i > folder/$i; sync folder/$i; done
+            sync . folder hard sparse
+            {Describe}
+            """);
+        _cluster.Bfs("snapshot", "create", "before").Succeeded();
+        _cluster.Bfs("cluster", "resize", "128M").Succeeded();
+        string later = _cluster.Work(drive, $"""
+            rm hard folder/1*; seq 7 > folder/numbers; sync . folder folder/numbers
+            {Describe}
+            """);
+        DestroyAllButTheLastReplica();
+
+        Assert.Equal(later, Extract(options: ""));
+        Assert.Equal(expected, Extract("--snapshot before"));
+    }
+
+    private void DestroyAllButTheLastReplica()
+    {
+        // A sync needs only a quorum, so the last replica may still be behind.
+        long synced = Committed().Max();
+        ClusterFixture.WaitFor(() => Committed()[^1] >= synced);
+        _cluster.Processes().ForEach(ClusterFixture.Kill);
+        _cluster.UnmountAll();
+        Directory.Move(_cluster.Files.Replica(new ReplicaId(TestedCluster.Last)), _cluster.PathOf("survivor"));
+        Directory.Delete(_cluster.Home, recursive: true);
+    }
+
+    private long[] Committed() => [.. _cluster.Status().GetProperty("replicas").EnumerateArray()
+        .Select(replica => replica.GetProperty("lastCommitted"))
+        .Select(seq => seq.ValueKind == JsonValueKind.Number ? seq.GetInt64() : -1)];
+
+    private string Extract(string options) => _cluster.Work(_cluster.PathOf(""), $"""
+        rm -rf restored drive.tar; mkdir restored
+        dotnet '{ClusterFixture.Program}' rescue survivor --output drive.tar {options} >report 2>&1 || cat report
+        tar -xpf drive.tar --numeric-owner --xattrs --xattrs-include='*' --warning=no-timestamp -C restored
+        cd restored
+        {Describe}
+        """);
+}

@@ -1,0 +1,156 @@
+#!/usr/bin/env bash
+# Makes the archives that StoredClusterTests opens. See usage below.
+set -euo pipefail
+export LC_ALL=C
+umask 022
+
+here=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
+BFS_ROOT=$(cd "$here/../.." && pwd)
+. "$BFS_ROOT/scripts/common.sh"
+
+usage() {
+  cat <<'CUT'
+Usage: tests/Stored/make.sh COMMIT KIND...
+
+Builds a release from the project's history, fills a drive with it, and packs the cluster's directory as
+COMMIT-KIND.tar.xz, without programs and text logs. Run it as root. An archive that exists is never made again.
+
+  clean      the cluster was stopped
+  killed     its replicas were killed
+  diverged   8c01875: a client was added and one revoked, and log replay has since stopped the cluster
+  stranded   the same, and then it was stopped, which discards the batches that follow the image
+  unrevoked  8c01875: members/ holds a revocation that a power failure has undone
+
+BFS_BUILT names a directory in which that commit is built already.
+CUT
+}
+
+release() { dotnet "$built/BfsClient/bin/Release/net10.0/bfs.dll" "$@" >/dev/null; }
+
+# attach OPTION...: with -o sync every operation is a batch of its own.
+attach() { release mount "$drive" -o sync "$@"; }
+
+# batches N: a checkpoint takes 128.
+batches() { for _ in $(seq "$1"); do touch "$drive/empty"; done; }
+
+# pass_checkpoint: and wait until its image is saved, so that what follows is in the log alone.
+pass_checkpoint() { batches 135; sleep 8; }
+
+# fill: what StoredClusterTests.AssertWhole expects, half of it in the image.
+fill() {
+  mkdir -m 775 "$drive/folder"
+  mkdir "$drive/empty"
+  seq 20000 >"$drive/numbers"
+  for i in {1..30}; do echo "$i" >"$drive/folder/$i"; done
+  pass_checkpoint
+  for i in {31..50}; do echo "$i" >"$drive/folder/$i"; done
+  rm "$drive"/folder/1?
+  chmod 664 "$drive/numbers"
+  truncate -s 1M "$drive/sparse"
+  echo "größer 漢字" >"$drive/Übung 漢字.txt"
+  echo "what people stored" >"$drive/folder/file"
+  ln "$drive/folder/file" "$drive/hard"
+  ln -s folder/file "$drive/link"
+  sync "$drive/hard"
+}
+
+# kill_replicas: monitors, key holders and replicas have their directory among their arguments. It must be quick, as
+# idle replicas save an image.
+kill_replicas() {
+  local all
+  mapfile -t all < <(grep -l -s -a -F -f <(say "$BFS_HOME/replica-") /proc/[0-9]*/cmdline | cut -d/ -f3)
+  [ ${#all[@]} = 0 ] || kill -9 "${all[@]}" 2>/dev/null || true
+  sleep 1
+}
+
+make_clean() { release unmount "$drive"; release cluster stop; }
+
+make_killed() { kill_replicas; release unmount --lazy "$drive"; }
+
+# The added client's root is squashed: its files belong to nobody. Replay with the founding members gives them to root.
+diverge() {
+  local status
+  mkdir -m 777 "$drive/shared"
+  release client add --name laptop --root-squash
+  release client revoke 1025
+  pass_checkpoint
+  release unmount "$drive"
+  attach --client 1032
+  mkdir "$drive"/shared/{1..150}
+  sync "$drive/shared"
+  kill_replicas
+  release unmount --lazy "$drive"
+  release cluster start 2>/dev/null || true
+  sleep 10
+  status=$(dotnet "$built/BfsClient/bin/Release/net10.0/bfs.dll" status || true)
+  [ "$(grep -c diverged <<<"$status")" -ge 3 ] || die "the replicas saved an image too soon to diverge; try again
+$status"
+}
+
+make_diverged() { diverge; kill_replicas; }
+
+make_stranded() { diverge; release cluster stop --force; }
+
+# The power failure is made by hand: the logs go back to before the revocation, and are of another boot.
+make_unrevoked() {
+  release unmount "$drive"
+  sleep 2
+  (cd "$BFS_HOME" && cp --parents replica-?/votes.? "$scratch")
+  release client revoke 1025
+  kill_replicas
+  (cd "$scratch" && cp --parents replica-?/votes.? "$BFS_HOME")
+  for log in "$BFS_HOME"/replica-?/votes.?; do
+    dd if=/dev/urandom of="$log" bs=16 seek=1 count=1 conv=notrunc status=none
+  done
+  release cluster start
+  attach --client 1026
+  batches 3
+  make_clean
+}
+
+pack() {
+  tar -C "$BFS_HOME" --sort=name --sparse --hole-detection=raw --numeric-owner -cf "$scratch/archive.tar" \
+    --exclude={'*.log','*.pid','*.lock','*.mount','*.sock',monitor,'program*',run} .
+  ! grep -q -a -F -e "$scratch" -e "$built" "$scratch/archive.tar" || die "the archive names a path of this machine"
+  xz <"$scratch/archive.tar" >"$1"
+}
+
+clean_up() {
+  umount -l "$drive" 2>/dev/null || true
+  kill_replicas
+  rm -rf -- "$scratch"
+}
+
+case "${1:-}" in -h | --help) usage; exit 0 ;; esac
+[ $# -ge 2 ] || misused "a commit and a kind are needed"
+commit=$1
+shift
+for kind in "$@"; do
+  declare -F "make_$kind" >/dev/null || misused "unknown kind '$kind'"
+  [ ! -e "$here/$commit-$kind.tar.xz" ] || die "$commit-$kind.tar.xz exists"
+done
+
+require_sdk
+scratch=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/bfs-stored-XXXXXX")")
+export BFS_HOME=$scratch/home
+drive=$scratch/drive built=${BFS_BUILT:-$scratch/built}
+trap clean_up EXIT
+trap 'exit 130' INT TERM
+mkdir "$drive"
+if [ -z "${BFS_BUILT:-}" ]; then
+  mkdir "$built"
+  git -C "$BFS_ROOT" archive "$commit" | tar x -C "$built" || die "there is no commit $commit here"
+  "$built/bfs" --version >/dev/null
+fi
+
+for kind in "$@"; do
+  say "making $commit-$kind.tar.xz ..."
+  rm -rf -- "$BFS_HOME"
+  release cluster init --size 64M
+  set_watchdog 0
+  release cluster start
+  attach
+  fill
+  "make_$kind"
+  pack "$here/$commit-$kind.tar.xz"
+done

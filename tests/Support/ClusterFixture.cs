@@ -1,0 +1,261 @@
+using System.Diagnostics;
+using System.Text;
+using System.Text.Json;
+using BfsClient.Commands.Machine;
+using BfsClient.Commands.Status;
+using BfsCore;
+using BfsCore.Hosting;
+
+namespace BfsTests;
+
+/// <summary>What a command wrote and how it ended.</summary>
+internal sealed record CommandResult(int ExitCode, string Output, string Error)
+{
+    /// <summary>Fails the test unless the command ended with 0.</summary>
+    public CommandResult Succeeded()
+    {
+        Assert.True(ExitCode == 0, $"exit code {ExitCode}\n{Output}\n{Error}");
+        return this;
+    }
+}
+
+/// <summary>
+/// A cluster of real processes in a directory of its own, through the commands that people use. What uses a drive runs
+/// in child processes. Everything is gone after the test, however it went.
+/// </summary>
+internal sealed class ClusterFixture : IDisposable
+{
+    private const int CommandMillis = 300_000;
+
+    private readonly string _root = Directory.CreateTempSubdirectory("bfs-cluster-").FullName;
+    private readonly List<string> _mounts = [];
+    private PortRange? _ports;
+
+    /// <summary>The cluster's directory, as BFS_HOME says to the commands; it does not exist yet.</summary>
+    public string Home => Path.Combine(_root, "home");
+
+    /// <summary>Whether replicas that are started now obey "bfs fault".</summary>
+    public bool TakesFaults { get; init; }
+
+    /// <summary>More for the environment of what is started.</summary>
+    public Dictionary<string, string> Variables { get; } = [];
+
+    public ClusterDirectory Files => new(Home);
+
+    /// <summary>The bfs command as it was built together with the tests.</summary>
+    public static string Program { get; } = Repository.Built("BfsClient", "bfs.dll");
+
+    /// <summary>A path in the test's own directory.</summary>
+    public string PathOf(string name) => Path.Combine(_root, name);
+
+    /// <summary>
+    /// Creates a cluster on ports that no other test takes, even while this cluster is stopped. It is the
+    /// <see cref="TestedCluster"/> unless the options name a kind.
+    /// </summary>
+    public void Init(params string[] options) => Bfs(["cluster", "init", "--port", $"{Port}", .. options,
+        .. options.Intersect(["--no-rep", "--bft-pk", "--tolerate"]).Any() ? [] : TestedCluster.Options]).Succeeded();
+
+    /// <summary>The first of this fixture's ports.</summary>
+    public int Port => (_ports ??= new PortRange()).First;
+
+    /// <summary>
+    /// Makes and starts a cluster. Its watchdogs are off: they go by the time of the day, and would start a replica
+    /// that a test has killed.
+    /// </summary>
+    public ClusterFixture Start(params string[] initOptions)
+    {
+        Init(initOptions);
+        SetWatchdog(0);
+        Bfs("cluster", "start").Succeeded();
+        return this;
+    }
+
+    /// <summary>Before the cluster is started.</summary>
+    /// <param name="seconds">T_w; 0: never.</param>
+    public void SetWatchdog(int seconds) =>
+        ClusterFile.Write(Files.ClusterFile, ClusterFile.Read(Files.ClusterFile) with { WatchdogSeconds = seconds });
+
+    /// <summary>Mounts a drive on a new directory.</summary>
+    public string Mount(string name = "drive", params string[] options)
+    {
+        string mountPoint = NewMountPoint(name);
+        Bfs(["mount", mountPoint, .. options]).Succeeded();
+        return mountPoint;
+    }
+
+    /// <summary>A directory that is unmounted at the end if it has to be.</summary>
+    public string NewMountPoint(string name)
+    {
+        string mountPoint = PathOf(name);
+        Directory.CreateDirectory(mountPoint);
+        _mounts.Add(mountPoint);
+        return mountPoint;
+    }
+
+    public CommandResult Bfs(params string[] arguments) => Run("dotnet", [Program, .. arguments]);
+
+    public CommandResult MountScript(params string[] arguments) => Script("mount.sh", arguments);
+
+    /// <summary>Runs one of the project's scripts.</summary>
+    public CommandResult Script(string path, params string[] arguments) =>
+        Run(Path.Combine(Repository.Root, path), arguments);
+
+    /// <summary>
+    /// Runs a bash script in a directory; it stops at the first command that fails, and so does the test.
+    /// </summary>
+    public string Work(string directory, string script) =>
+        Run("bash", ["-c", $"set -euo pipefail; exec 2>&1; cd '{directory}'\n{script}"]).Succeeded().Output;
+
+    /// <summary>The answer of "bfs status --json", without rates or a probe: tests ask again and again.</summary>
+    public JsonElement Status() => JsonDocument.Parse(StatusJson.Write(StatusSample.TakeWithoutProbe(Files,
+        ClusterFile.Read(Files.ClusterFile), null, TimeSpan.Zero))).RootElement;
+
+    /// <summary>
+    /// Works on a drive until a new checkpoint is stable at all replicas, with the same digest. Each sync waits, so
+    /// that each is an operation of its own: changes that nobody waits for go many in one.
+    /// </summary>
+    public void PassCheckpoint(string drive)
+    {
+        long before = LastStableCheckpoint();
+        WaitFor(() =>
+        {
+            Work(drive, "for i in $(seq 50); do echo $i > passed; sync passed; done");
+            return StableCheckpoints() is var now && now.Min(c => c.Seq) > before && now.Distinct().Count() == 1;
+        });
+    }
+
+    public long LastStableCheckpoint() => StableCheckpoints().Max(c => c.Seq);
+
+    /// <returns>Of each replica; -1 for one that does not answer.</returns>
+    private List<(long Seq, string? Digest)> StableCheckpoints() =>
+        [.. Status().GetProperty("replicas").EnumerateArray().Select(r => r.GetProperty("reachable").GetBoolean()
+            ? (r.GetProperty("stableCheckpoint").GetInt64(), r.GetProperty("stableDigest").GetString())
+            : (-1, null))];
+
+    /// <summary>Something that is sure to come; a bound only keeps a failing test from waiting for ever.</summary>
+    public static void WaitFor(Func<bool> condition)
+    {
+        var watch = Stopwatch.StartNew();
+        while (!condition())
+        {
+            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(2), "it never came");
+            Thread.Sleep(50);
+        }
+    }
+
+    /// <summary>The replicas' processes, from the locks they hold.</summary>
+    public int? PidOf(int replica) => ProcessLock.HolderOf(Files.PidFile(new ReplicaId(replica)));
+
+    /// <summary>The processes of these replicas, for a script.</summary>
+    public string PidsOf(IEnumerable<int> replicas, string separator = " ") =>
+        string.Join(separator, replicas.Select(PidOf));
+
+    /// <summary>Stops replicas even if the drive needs them.</summary>
+    public void Stop(params int[] replicas) =>
+        Array.ForEach(replicas, id => Bfs("replica", "stop", $"{id}", "--force").Succeeded());
+
+    public void StartReplicas(params int[] replicas) =>
+        Array.ForEach(replicas, id => Bfs("replica", "start", $"{id}").Succeeded());
+
+    /// <summary>Ends a process of this cluster as a crash would, and waits until it is gone.</summary>
+    public static void Kill(int pid) => Kill(pid, withChildren: false);
+
+    private static void Kill(int pid, bool withChildren)
+    {
+        try
+        {
+            using var process = Process.GetProcessById(pid);
+            process.Kill(withChildren);
+        }
+        catch (ArgumentException)
+        {
+            // It has ended already.
+        }
+        while (!LinuxProcess.HasEnded(pid))
+        {
+            Thread.Sleep(10);
+        }
+    }
+
+    /// <summary>Starts a command without waiting for it.</summary>
+    public Process Launch(string program, params string[] arguments)
+    {
+        var start = new ProcessStartInfo(program)
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+            WorkingDirectory = "/"
+        };
+        foreach (string argument in arguments)
+        {
+            start.ArgumentList.Add(argument);
+        }
+        start.Environment["BFS_HOME"] = Home;
+        // Most clusters live for seconds, a quarter of which went into optimising methods that are seldom called.
+        start.Environment["DOTNET_TC_CallCountThreshold"] = "0x800";
+        foreach ((string name, string value) in Variables)
+        {
+            start.Environment[name] = value;
+        }
+        if (TakesFaults)
+        {
+            start.Environment["BFS_TEST_FAULTS"] = "1";
+        }
+        return Process.Start(start)!;
+    }
+
+    /// <summary>Whatever runs for the cluster, in the order in which it can be killed.</summary>
+    public List<int> Processes() => Processes(Files);
+
+    public void UnmountAll()
+    {
+        foreach (string mountPoint in _mounts)
+        {
+            Bfs("unmount", "--lazy", mountPoint);
+        }
+        _mounts.Clear();
+    }
+
+    public void Dispose()
+    {
+        UnmountAll();
+        foreach (string directory in Directory.GetDirectories(_root)
+            .Where(d => File.Exists(Path.Combine(d, "cluster.json"))))
+        {
+            // A monitor may just have started a replica, which holds no lock yet.
+            while (Processes(new ClusterDirectory(directory)) is { Count: > 0 } running)
+            {
+                running.ForEach(pid => Kill(pid, withChildren: true));
+            }
+        }
+        _ports?.Dispose();
+        Directory.Delete(_root, recursive: true);
+    }
+
+    /// <summary>Whatever holds a lock in the cluster's directory is a process of this test.</summary>
+    private static List<int> Processes(ClusterDirectory directory)
+    {
+        // The monitors first: they would start others again.
+        string[] names = ["monitor.pid", "replica.pid", "keyholder.pid", "*.lock"];
+        return [.. names.SelectMany(name => Directory.GetFiles(directory.Path, name, SearchOption.AllDirectories))
+            .Select(ProcessLock.HolderOf).OfType<int>()];
+    }
+
+    public CommandResult Run(string program, params string[] arguments) => RunWithin(CommandMillis, program, arguments);
+
+    public CommandResult RunWithin(int millis, string program, params string[] arguments)
+    {
+        using Process process = Launch(program, arguments);
+        var error = new StringBuilder();
+        process.ErrorDataReceived += (_, line) => error.AppendLine(line.Data);
+        process.BeginErrorReadLine();
+        Task<string> output = process.StandardOutput.ReadToEndAsync();
+        if (!process.WaitForExit(millis))
+        {
+            process.Kill(entireProcessTree: true);
+            Assert.Fail($"{program} {string.Join(' ', arguments)} did not end\n{error}");
+        }
+        process.WaitForExit();
+        return new CommandResult(process.ExitCode, output.GetAwaiter().GetResult(), error.ToString());
+    }
+}

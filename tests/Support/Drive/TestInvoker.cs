@@ -1,0 +1,136 @@
+using BfsCore;
+using BfsCore.FileProtocol;
+using BfsCore.Hosting;
+using BfsCore.Messages;
+
+namespace BfsTests;
+
+internal delegate int Executor(ReadOnlySpan<byte> operation, Span<byte> result);
+
+/// <summary>
+/// Executes operations in this process, some turns of the loop after they were submitted, so that many are in flight.
+/// While <see cref="Held"/>, the test decides what completes.
+/// </summary>
+internal sealed class TestInvoker(EventLoop loop, Executor execute, int slots = 64, int turns = 2,
+    long timeoutMicros = 0, Func<long>? clock = null)
+    : SlotInvoker(clock ?? (() => loop.Now.MonotonicMicros), loop.AddTimer, timeoutMicros)
+{
+    private readonly EventLoop _loop = loop;
+    private readonly byte[] _result = new byte[Limits.MaxResultBytes];
+    private int _busy;
+
+    public bool Held { get; set; }
+
+    /// <summary>Submitting this operation throws, as a bug would.</summary>
+    public FileOp? Throws { get; set; }
+
+    /// <summary>Operations submitted and not executed, while held.</summary>
+    public List<(byte[] Operation, long Tag)> Pending { get; } = [];
+
+    public int MaxBusy { get; private set; }
+
+    public List<(FileOp Op, bool ReadOnly)> Submitted { get; } = [];
+
+    /// <summary>How many had been submitted with the last one that asked for the disks.</summary>
+    public int Durable { get; private set; }
+
+    /// <summary>Stands for the hashing of the operations that follow.</summary>
+    public Task<Digest[]>? Hashing { get; set; }
+
+    /// <summary>How many block digests came with each submitted operation.</summary>
+    public List<int> BlockCounts { get; } = [];
+
+    public void Flush() => SendQueued();
+
+    private protected override Task<Digest[]>? BeginHashing(ReadOnlyMemory<byte> operation) => Hashing;
+
+    private protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag,
+        ReadOnlySpan<Digest> blocks)
+    {
+        BlockCounts.Add(blocks.Length);
+        return TrySubmit(operation, kind, tag);
+    }
+
+    protected override bool TrySubmit(ReadOnlySpan<byte> operation, RequestKind kind, long tag)
+    {
+        if ((FileOp)operation[0] == Throws)
+        {
+            throw new InvalidOperationException();
+        }
+        if (_busy == slots)
+        {
+            return false;
+        }
+        _busy++;
+        MaxBusy = Math.Max(MaxBusy, _busy);
+        Submitted.Add(((FileOp)operation[0], kind == RequestKind.ReadOnly));
+        Durable = kind == RequestKind.Durable ? Submitted.Count : Durable;
+        byte[] copy = operation.ToArray();
+        if (Held)
+        {
+            Pending.Add((copy, tag));
+        }
+        else
+        {
+            Later(copy, tag, turns);
+        }
+        return true;
+    }
+
+    /// <summary>Executes a held operation.</summary>
+    public void Execute(int index) => Run(index)();
+
+    /// <summary>Executes a held operation; its result is there when the action is called.</summary>
+    public Action Run(int index)
+    {
+        (byte[] operation, long tag) = Pending[index];
+        Pending.RemoveAt(index);
+        byte[] result = new byte[_result.Length];
+        int length = execute(operation, result);
+        return () =>
+        {
+            _busy--;
+            Complete(tag, result.AsSpan(0, length));
+        };
+    }
+
+    /// <summary>Executes the two operations that are held.</summary>
+    /// <param name="secondFirst">They are executed in the other order.</param>
+    /// <param name="lateFirst">The one that is executed first has its result last.</param>
+    public void ExecuteBoth(bool secondFirst, bool lateFirst)
+    {
+        Assert.Equal(2, Pending.Count);
+        Action first = Run(secondFirst ? 1 : 0);
+        Action second = Run(0);
+        Held = false;
+        (lateFirst ? second : first)();
+        (lateFirst ? first : second)();
+    }
+
+    public void ExecuteAll()
+    {
+        while (Pending.Count > 0)
+        {
+            Execute(0);
+        }
+    }
+
+    private void Later(byte[] operation, long tag, int turnsLeft)
+    {
+        if (turnsLeft == 0)
+        {
+            Finish(operation, tag);
+        }
+        else
+        {
+            _loop.Post(() => Later(operation, tag, turnsLeft - 1));
+        }
+    }
+
+    private void Finish(byte[] operation, long tag)
+    {
+        int length = execute(operation, _result);
+        _busy--;
+        Complete(tag, _result.AsSpan(0, length));
+    }
+}

@@ -1,0 +1,59 @@
+using System.Formats.Tar;
+using BfsReplica.Commands;
+using BfsReplica.Offline;
+using BfsReplica.Rescue;
+
+namespace BfsTests;
+
+/// <summary>A rescue's report and archive, as another implementation of tar reads it.</summary>
+internal sealed class Rescued
+{
+    public Rescued(string directory, long? through = null, string? snapshot = null)
+    {
+        var output = new Output();
+        Report = Inspection.Rescue(Options(directory, through), snapshot, output, new Progress());
+        Archive = output.Bytes;
+    }
+
+    public Report Report { get; }
+
+    public byte[] Archive { get; }
+
+    /// <summary>By path, without "./". No path may occur twice.</summary>
+    public Dictionary<string, TarEntry> Entries => field ??= Read().ToDictionary(entry => entry.Name[2..]);
+
+    public static Report Check(string directory, long? through = null) =>
+        Inspection.Check(Options(directory, through), new Progress());
+
+    public string Text(string path) => new StreamReader(Entries[path].DataStream ?? Stream.Null).ReadToEnd();
+
+    private static OfflineOptions Options(string directory, long? through) =>
+        new(directory, Path.GetTempPath()) { Through = through is { } seq ? new(seq) : null };
+
+    private IEnumerable<TarEntry> Read()
+    {
+        using var reader = new TarReader(new MemoryStream(Archive));
+        while (reader.GetNextEntry(copyData: true) is { } entry)
+        {
+            yield return entry;
+        }
+    }
+
+    /// <summary>Takes exactly the size that was announced.</summary>
+    private sealed class Output : IArchiveOutput
+    {
+        private int _written;
+
+        public byte[] Bytes { get; private set; } = [];
+
+        public void Begin(long sizeBytes) => Bytes = new byte[sizeBytes];
+
+        public void Write(ReadOnlySpan<byte> bytes)
+        {
+            bytes.CopyTo(Bytes.AsSpan(_written));
+            _written += bytes.Length;
+        }
+
+        public void End() => Assert.Equal(Bytes.Length, _written);
+    }
+}
