@@ -35,18 +35,19 @@ add_runtime() {
     -Wl,--allow-shlib-undefined,--wrap=__libc_start_main,-z,now '-Wl,-rpath,$ORIGIN'
 }
 
-# add_docs FOLDER PAGE...: CHANGELOG.md and these pages of docs, without their links to pages that are not there.
+# add_docs FOLDER: CHANGELOG.md and the pages for users of the drive, without their links to pages that are not there.
 add_docs() {
-  local folder=$1 page there
-  shift
-  there=$(IFS='|'; printf '%s' "$*")
-  mkdir "$folder/docs"
-  for page in CHANGELOG "${@/#/docs/}"; do
+  local folder=$1 pages page there
+  pages=$(cd "$BFS_ROOT" && printf '%s\n' CHANGELOG.md docs/{guide,operate,reference}/*.md |
+    grep -vE '/(library|performance|comparison)\.md')
+  there=$(sed 's|.*/||; s/\.md$//' <<<"$pages" | paste -sd '|')
+  mkdir -p "$folder"/docs/{guide,operate,reference}
+  for page in $pages; do
     # What stands in brackets for the link alone goes with it.
-    sed -Ez "s/\]\(((docs\/)?($there)|\.\.\/CHANGELOG)\.md/](\1.there/g
-      s/[ \n]\(\[[^]]*\]\([^)]*\.md[^)]*\)\)//g
+    sed -Ez "s/\]\((([a-z.]+\/)*($there))\.md/](\1.there/g
+      s/[ \n]+\(\[[^]]*\]\([^)]*\.md[^)]*\)\)//g
       s/\[([^]]*)\]\([^)]*\.md[^)]*\)/\1/g
-      s/\.there/.md/g" "$BFS_ROOT/$page.md" >"$folder/$page.md"
+      s/\.there/.md/g" "$BFS_ROOT/$page" >"$folder/$page"
   done
 }
 
@@ -64,8 +65,7 @@ package_linux() {
   cp "$BFS_ROOT/packaging/bfs" "$BFS_ROOT/LICENSE" "$folder/"
   mkdir "$folder/monitoring"
   cp "$BFS_ROOT"/packaging/monitoring/{alerts.yml,dashboard.json} "$folder/monitoring/"
-  add_docs "$folder" using snapshots operating administration crash-only health misbehavior service monitoring \
-    windows semantics privacy configuration glossary
+  add_docs "$folder"
   # By the project's own build, since the package's may be for another processor.
   build_if_needed
   run_bfs manual-page >"$folder/bfs.1"

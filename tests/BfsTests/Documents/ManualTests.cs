@@ -6,19 +6,20 @@ namespace BfsTests.Documents;
 /// <summary>The manual reaches its users, and its recipes work.</summary>
 public sealed partial class ManualTests
 {
-    /// <summary>For those who change BFS, or program against it.</summary>
-    private static readonly string[] s_internals =
-        ["protocol", "state", "file-protocol", "client-cache", "performance", "library"];
-
     [Fact]
     public void The_packages_have_the_pages_that_the_guides_link_to()
     {
-        string[] packaged = [.. Packaged().Match(Read("scripts/package-linux.sh")).Groups["page"].Captures
-            .Select(page => page.Value)];
-        string[] guides = ["using", "operating", "administration", "snapshots"];
+        using var temp = new TempDirectory();
 
-        Assert.Empty(guides.SelectMany(guide => Link().Matches(Read($"docs/{guide}.md")))
-            .Select(link => link.Groups[1].Value).Except(s_internals).Except(packaged));
+        // Prints each link to a missing file, and each link that was dropped although its page is for users.
+        Assert.Equal("", Shell.Run(temp.Path, $$"""
+            BFS_ROOT='{{Repository.Root}}'; . "$BFS_ROOT/scripts/package-linux.sh"; add_docs .
+            links() { grep -oP '\]\(\K[\w./-]+\.md' "$1" || true; }
+            for page in CHANGELOG.md docs/*/*.md; do
+              for link in $(links $page); do [ -f $(dirname $page)/$link ] || echo $page $link; done
+              diff <(links "$BFS_ROOT/$page" | grep -vE 'internals/|library|performance|comparison') <(links $page)
+            done
+            """));
     }
 
     /// <summary>A copy that read the holes would not end.</summary>
@@ -42,12 +43,6 @@ public sealed partial class ManualTests
     }
 
     private static string Read(string file) => File.ReadAllText(Path.Combine(Repository.Root, file));
-
-    [GeneratedRegex("""add_docs "\$folder"(( \\\n)? +(?<page>[\w-]+))+""")]
-    private static partial Regex Packaged();
-
-    [GeneratedRegex(@"\]\(([\w-]+)\.md")]
-    private static partial Regex Link();
 
     [GeneratedRegex(@"    cd ~/\.bfs\n(    .*\n)+")]
     private static partial Regex Recipe();
