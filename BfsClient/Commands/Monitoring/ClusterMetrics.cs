@@ -6,7 +6,7 @@ using BfsCore.Messages.Misbehavior;
 namespace BfsClient.Commands.Monitoring;
 
 /// <summary>
-/// A sample as Prometheus metrics (docs/operate/monitoring.md, "Metrics"). They are rebuilt for each scrape: unknown
+/// A sample as Prometheus metrics (docs/reference/diagnostics.md). They are rebuilt for each scrape: unknown
 /// values are absent, and counters reset when a replica or a relay restarts.
 /// </summary>
 internal static class ClusterMetrics

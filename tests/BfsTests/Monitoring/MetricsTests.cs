@@ -24,7 +24,7 @@ public sealed partial class MetricsTests
         IEnumerable<string> served = s_metrics.Split('\n').Select(line => line.Split(' '))
             .Where(words => words is ["#", "TYPE", _, _]).Select(words => $"{words[2]} {words[3]} "
                 + string.Join(", ", s_series[words[2] + (words[3] == "histogram" ? "_sum" : "")]));
-        IEnumerable<string> documented = Read("docs/operate/monitoring.md").Split('\n')
+        IEnumerable<string> documented = Read("docs/reference/diagnostics.md").Split('\n')
             .Where(line => line.StartsWith("| `bfs_", StringComparison.Ordinal))
             .Select(line => string.Join(' ', line.Split('|', StringSplitOptions.TrimEntries)[1..4]))
             .Select(row => row.Replace("`", "", StringComparison.Ordinal));
