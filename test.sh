@@ -9,13 +9,14 @@ usage() {
   cat <<'CUT'
 Usage: ./test.sh [--fast | --long] [--filter EXPRESSION]
 
-Installs what the tests need, builds everything in Release, runs the tests and removes what they left.
+Installs what the tests need, builds them in Release, runs the tests and removes what they left.
 It lists the slowest tests. The last line says "N passed, N failed"; the exit code is 0 only if none failed.
 
   --fast                 leave out the tests that mount drives (Category=Mounted) or take long (Category=Slow)
   --long                 also run the long variants of scenarios (Category=Long), and give the randomized tests
                          several times as many seeds, inputs and operations
-  --filter EXPRESSION    only these tests, as in "dotnet test --filter"; for example FullyQualifiedName~Snfsd
+  --filter EXPRESSION    only these tests, as in "dotnet test --filter"; for example FullyQualifiedName~Snfsd,
+                         which builds only the test projects that contain that name
   --help                 this text
 
 BFS_TEST_FILES and BFS_TEST_FILE_BYTES make the work on mounted drives larger.
@@ -48,16 +49,17 @@ install_tools() {
     printf 'test.sh: cannot install %s; tests that use them will fail\n' "${missing[*]}" >&2
 }
 
-# clean_up: nothing that the tests made outlives them, however they ended. All of it has the scratch directory in its
-# name: mount points, and the arguments of replicas and relays.
+# clean_up: nothing that the tests made outlives them, however they ended. Their mount points lie in the scratch
+# directory, and their processes name it in their arguments or as TMPDIR.
 clean_up() {
   local target process
+  kill $(jobs -p) 2>/dev/null || true
   awk -v under="$scratch/" 'index($2, under) == 1 { print $2 }' /proc/self/mounts | while read -r target; do
     umount -l "$target" 2>/dev/null || fusermount3 -u -z "$target" 2>/dev/null || true
   done
   for process in /proc/[0-9]*; do
     process=${process#/proc/}
-    if [ "$process" != $$ ] && tr '\0' ' ' 2>/dev/null <"/proc/$process/cmdline" | grep -q -F -- "$scratch/"; then
+    if grep -q -s -z -F -e "$scratch/" -e "TMPDIR=$scratch" "/proc/$process/cmdline" "/proc/$process/environ"; then
       kill -9 "$process" 2>/dev/null || true
     fi
   done
@@ -67,7 +69,7 @@ clean_up() {
 
 # failures: what was printed for each failed test; the end of a long output shows what to look at.
 failures() {
-  awk '/^(  (Passed|Skipped) |\[xUnit|Results File)/ { shown = 0 } /^  Failed / { shown = 1 } shown' "$scratch/output"
+  awk '/^(  (Passed|Skipped) |\[xUnit|Results File)/ { shown = 0 } /^  Failed / { shown = 1 } shown' "$scratch"/*.log
 }
 
 # counter NAME: the sum of one of the counters in the result files.
@@ -91,14 +93,54 @@ slowest() {
     sort -rn | sed -n '1s/^/slowest tests:\n/; 1,10p' || true
 }
 
-filter=""
+# may_match PROJECT: false if the filter is one name, and a part of it is not in the project's sources.
+may_match() {
+  local part
+  [[ $name =~ ^(FullyQualifiedName~)?([A-Za-z0-9_.]+)$ ]] || return 0
+  for part in ${BASH_REMATCH[2]//./ }; do
+    grep -q -r -i -F --include='*.cs' --exclude-dir=obj -- "$part" "tests/$1" || return 1
+  done
+}
+
+# build: the solution, or the chosen test projects if they are not all.
+build() {
+  local project
+  if [ "${#projects[@]}" = "${#all_projects[@]}" ]; then
+    dotnet build BfsFs.sln -c Release --nologo -v quiet && touch "$BFS_STAMP" "$BENCH_STAMP"
+    return
+  fi
+  for project in "${projects[@]}"; do
+    dotnet build "tests/$project" -c Release --nologo -v quiet || return
+  done
+}
+
+# run NICENESS PROJECT...: runs those of the test projects that were chosen, one after the other.
+run() {
+  local niceness=$1 project code=0
+  local arguments=(--nologo --results-directory "$scratch/results" --logger "console;verbosity=normal")
+  [ -z "$filter" ] || arguments+=(--filter "$filter")
+  shift
+  for project in "$@"; do
+    [[ " ${projects[*]} " == *" $project "* ]] || continue
+    TMPDIR=$scratch nice -n "$niceness" dotnet test "tests/$project/bin/Release/net10.0/$project.dll" \
+      "${arguments[@]}" --logger "trx;LogFileName=$project.trx" | tee "$scratch/$project.log" || code=$?
+  done
+  return "$code"
+}
+
+# The tests on drives spend much of their time waiting, so the others run beside them, at a lower priority.
+waiting=(BfsMountedTests BfsBenchTests)
+computing=(BfsTests BfsComparisonTests)
+all_projects=("${waiting[@]}" "${computing[@]}")
+
+filter="" name=""
 while [ $# -gt 0 ]; do
   case "$1" in
     --fast) filter="Category!=Mounted&Category!=Slow&Category!=Long${filter:+&($filter)}" ;;
     --long) export BFS_TEST_LONG=1 ;;
     --filter)
       [ $# -ge 2 ] || misused "--filter needs a value"
-      filter="${filter:+$filter&}($2)"
+      filter="${filter:+$filter&}($2)" name=$2
       shift
       ;;
     -h | --help) usage; exit 0 ;;
@@ -109,15 +151,23 @@ done
 
 [ -n "$filter" ] || [ -n "${BFS_TEST_LONG:-}" ] || filter="Category!=Long"
 
+cd "$BFS_ROOT"
+projects=()
+for project in "${all_projects[@]}"; do
+  if may_match "$project"; then projects+=("$project"); fi
+done
+if [ "${#projects[@]}" = 0 ]; then
+  printf 'no test has the name %s\n0 passed, 1 failed\n' "$name"
+  exit 1
+fi
+
 require_sdk
 install_tools
-cd "$BFS_ROOT"
-say "building ..."
-if ! output=$(dotnet build BfsFs.sln -c Release --nologo -v quiet 2>&1); then
+say "building ${projects[*]} ..."
+if ! output=$(build 2>&1); then
   printf '%s\nthe build failed\n0 passed, 1 failed\n' "$output"
   exit 1
 fi
-touch "$BFS_STAMP" "$BENCH_STAMP"
 
 # realpath: the tests compare paths with those in the mount table.
 scratch=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/bfs-test-XXXXXX")")
@@ -126,13 +176,13 @@ rings=/sys/module/fuse/parameters/enable_uring # Some tests switch it on for the
 rings_were=$(cat "$rings" 2>/dev/null || true)
 trap clean_up EXIT
 trap 'exit 130' INT TERM
-arguments=(--nologo --results-directory "$scratch/results" --logger trx --logger "console;verbosity=normal")
-[ -z "$filter" ] || arguments+=(--filter "$filter")
 code=0
 # The tests start thousands of short-lived processes, which this spares from mapping all compiled code twice.
 export DOTNET_EnableWriteXorExecute=0
-TMPDIR=$scratch dotnet test tests/BfsTests/bin/Release/net10.0/BfsTests.dll "${arguments[@]}" |
-  tee "$scratch/output" || code=$?
+SECONDS=0
+run 10 "${computing[@]}" &
+run 0 "${waiting[@]}" || code=$?
+wait $! || code=$?
 
 passed=$(counter passed) failed=$(counter failed)
 skipped=$(($(counter total) - $(counter executed)))
@@ -146,5 +196,6 @@ elif [ "$passed" = 0 ] && [ "$failed" = 0 ]; then
 fi
 slowest
 failures
+say "the tests took $SECONDS s"
 say "$passed passed, $failed failed"
 [ "$failed" = 0 ]
