@@ -51,7 +51,7 @@ internal sealed record ServiceUnit(string Name, string Text)
             ],
             order: $" {NameOfReplicas(directory)}\nBefore=remote-fs.target", $"""
             ExecStop=-{Systemd.CommandLine([.. program, "unmount", mountPoint, "--lazy", "--cluster", directory.Path])}
-            RestartPreventExitStatus={Mounts.RelayProcess.LossExitCode}
+            RestartPreventExitStatus={Relays.RelayProcess.LossExitCode}
             TimeoutStopSec=60
             """);
 
