@@ -46,7 +46,7 @@ public sealed class ProcessTests : IDisposable
     }
 
     /// <summary>There its process has the identifier 0, which to kill(2) means the caller's process group.</summary>
-    [NetworkFact]
+    [RootFact]
     public void A_replica_is_stopped_from_another_PID_namespace_only_through_its_monitor()
     {
         _cluster.Start("--size", "64M", "--no-rep");

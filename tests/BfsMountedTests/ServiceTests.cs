@@ -92,7 +92,7 @@ public sealed class ServiceTests : IDisposable
     }
 
     /// <summary>Runs in private directories, with a systemctl that records its arguments.</summary>
-    [NetworkFact]
+    [RootFact]
     public void Services_are_installed_changed_shown_and_removed()
     {
         _cluster.Init("--size", "64M");
@@ -130,7 +130,7 @@ public sealed class ServiceTests : IDisposable
     }
 
     /// <summary>By mount(8), whose helper only this test sees.</summary>
-    [NetworkFact]
+    [RootFact]
     public void A_drive_becomes_read_only_and_writable_again_while_it_is_mounted()
     {
         _cluster.Start("--size", "64M");

@@ -92,7 +92,7 @@ public sealed class ZyzzyvaTests
     private sealed class Liar(NodeContext context, bool showsCertificate) : Node(context, Messages.Codec)
     {
         private readonly Signatures _signatures = new(context.Self, context.Keys);
-        private readonly Executor _executor = new(context);
+        private readonly BfsBench.Protocols.Executor _executor = new(context);
         private readonly SortedList<int, Signed<Request>> _requests = [];
         private Signed<SpecResponse>[] _certificate = [];
         private long _view;

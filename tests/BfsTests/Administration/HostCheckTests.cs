@@ -39,7 +39,7 @@ public class HostCheckTests
         Assert.Contains($"port {port} is in use", Doubts(host, port), StringComparison.Ordinal);
         socket.Close();
         // A process that another test is starting holds the socket for a moment.
-        Mounted.ClusterFixture.WaitFor(() => Doubts(host, port).Length == 0);
+        ClusterFixture.WaitFor(() => Doubts(host, port).Length == 0);
     }
 
     [Fact]
@@ -49,11 +49,11 @@ public class HostCheckTests
         ReplicaInfo any = _members.Replicas[3] with { Host = "127.0.0.1", Port = 0 };
         using var silent = new Joining.AnsweringPort(any, _ => null);
         using var talking = new Joining.AnsweringPort(any, query => query);
-        using var free = new Mounted.PortRange();
+        using var free = new PortRange();
         Assert.Contains("no machine responds", Probe(silent.Replica.Port), StringComparison.Ordinal);
-        Mounted.ClusterFixture.WaitFor(() =>
+        ClusterFixture.WaitFor(() =>
             Probe(talking.Replica.Port).Contains("a program answers", StringComparison.Ordinal));
-        Mounted.ClusterFixture.WaitFor(() => Probe(free.First).Length == 0);
+        ClusterFixture.WaitFor(() => Probe(free.First).Length == 0);
     }
 
     private static string Named(string name, string? address)

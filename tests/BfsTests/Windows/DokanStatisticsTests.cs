@@ -19,7 +19,7 @@ public sealed class DokanStatisticsTests
         drive.OnLoop(() => drive.Invoker.Held = true);
         Task saving = Task.Run(() => Save("\\b", "6"), TestContext.Current.CancellationToken);
         PendingCall[] pending = [];
-        Mounted.ClusterFixture.WaitFor(() =>
+        ClusterFixture.WaitFor(() =>
         {
             drive.OnLoop(() => pending = [.. drive.Calls.Pending]);
             return pending.Length > 0;
