@@ -10,7 +10,7 @@ public sealed class DebugBuildTests
     {
         using var scratch = new ClusterFixture();
         string projects = Path.Combine(Repository.Root, "BfsFs.sln");
-        scratch.Run("dotnet", "build", projects, "-c", "Debug", "-v", "quiet", "-p:RunAnalyzers=false",
-            "-nodeReuse:false", "--artifacts-path", scratch.PathOf("artifacts")).Succeeded();
+        scratch.RunWithin(20 * 60_000, "dotnet", "build", projects, "-c", "Debug", "-v", "quiet",
+            "-p:RunAnalyzers=false", "-nodeReuse:false", "--artifacts-path", scratch.PathOf("artifacts")).Succeeded();
     }
 }

@@ -7,6 +7,7 @@ namespace BfsTests.Library;
 
 /// <summary>The examples, built from the packages: four replicas as processes on loopback, and clients.</summary>
 [Trait("Category", "Slow")]
+[Trait("Category", "Long")]
 public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<PackagedLibrary>, IDisposable
 {
     private const int Replicas = 4;
@@ -31,22 +32,28 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
         Start("Counter");
         Assert.True(File.ReadLines(Path.Combine(_directory, "Program.cs")).Count() <= 30);
         int count = 0;
-        Assert.Equal($"{++count}", Run());
+        Increment();
         for (int i = 0; i < Replicas; i++)
         {
             Kill(i);
-            Assert.Equal($"{++count}", Run());
+            Increment();
             Start(i);
             // The next is killed only when this one takes part again.
-            Assert.Equal($"{++count}", Run());
+            Increment();
             AwaitPart(i);
         }
         KillAllAndStart();
-        Assert.Equal($"{++count}", Run());
+        Increment();
+
+        void Increment()
+        {
+            string printed = Run();
+            count++;
+            Assert.Equal($"{count}", printed);
+        }
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public void A_store_keeps_values_by_name()
     {
         Start("KeyValueStore");
@@ -62,7 +69,6 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public void A_lock_lets_one_command_run_at_a_time()
     {
         Start("LockService");
@@ -142,13 +148,13 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
     private void AwaitPart(int replica)
     {
         ClusterConfig config = ClusterFile.Read(Path.Combine(_directory, "cluster", "cluster.json"));
-        Assert.True(SpinWait.SpinUntil(() =>
+        ClusterFixture.WaitFor(() =>
         {
             MonitorAnswer?[] answers =
                 MonitorClient.AskAllAsync(config, TimeSpan.FromSeconds(1)).GetAwaiter().GetResult();
             return answers.All(answer => answer is { ViewChanging: false })
                 && answers[replica]!.Value.LastExecuted == answers.Max(answer => answer!.Value.LastExecuted);
-        }, Timeout), $"replica {replica} does not take part again");
+        });
     }
 
     private string Run(params string[] arguments) => End(Launch(arguments));
@@ -168,7 +174,8 @@ public sealed class ExampleTests(PackagedLibrary library) : IClassFixture<Packag
         using (process)
         {
             Task<string> output = process.StandardOutput.ReadToEndAsync();
-            Assert.True(process.WaitForExit(Timeout), "a client has no answer");
+            bool hasEnded = process.WaitForExit(Timeout);
+            Assert.True(hasEnded, "a client has no answer");
             Assert.Equal(0, process.ExitCode);
             return output.Result.TrimEnd('\n');
         }

@@ -110,7 +110,7 @@ public sealed class HostedReplicaTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Who_does_not_want_to_wait_any_longer_need_not()
+    public async Task A_caller_can_cancel_its_wait()
     {
         await using ServiceClient client = await ServiceClient.ConnectAsync(Cluster);
         await Task.WhenAll(_hosts.Select(host => host.StopAsync()));

@@ -67,7 +67,8 @@ public sealed class PackagedLibrary : IDisposable
         using Process process = Process.Start(start)!;
         Task<string> errors = process.StandardError.ReadToEndAsync();
         Task<string> output = process.StandardOutput.ReadToEndAsync();
-        Assert.True(process.WaitForExit(Timeout), $"{program} takes too long");
+        bool hasEnded = process.WaitForExit(Timeout);
+        Assert.True(hasEnded, $"{program} takes too long");
         Assert.True(process.ExitCode == 0, $"{program} {string.Join(' ', arguments)}: {output.Result}{errors.Result}");
     }
 }

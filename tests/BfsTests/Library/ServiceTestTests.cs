@@ -53,8 +53,9 @@ public sealed class ServiceTestTests
     }
 
     [Fact]
-    public void What_is_allowed_is_no_mistake() => ServiceTest.Run(() => new WithHarmlessOrder(), Accounts.Draw,
-        s_options with { Allowed = ["HashSet.GetEnumerator"], Seeds = 1 });
+    public void A_harmless_use_of_hash_order_is_no_mistake() =>
+        ServiceTest.Run(() => new WithHarmlessOrder(), Accounts.Draw,
+            s_options with { Allowed = ["HashSet.GetEnumerator"], Seeds = 1 });
 
     /// <summary>The simulator alone finds what the other checks are for, as it shows in what clients see.</summary>
     [Fact]
